@@ -225,6 +225,22 @@ _LEADERSHIP: list[tuple[Metric, str]] = [
 
 # The live leader's own count; a deposed leader's gauges freeze for 60 s at what they said when all was well.
 _VOTERS: list[tuple[Metric, str]] = [
+    # A server with a full disk still answers heartbeats. Autopilot calls it healthy until it is 250 entries behind.
+    # What any server has applied is committed, unlike the end of a deposed leader's log.
+    (
+        recorded.VOTERS_STUCK,
+        """
+          count by (cluster, region) (
+            max by (cluster, region, instance) (nomad_raft_appliedIndex)
+            < on (cluster, region) group_left ()
+            max by (cluster, region) (nomad_raft_appliedIndex offset $index_age)
+            and on (cluster, region, instance) changes(nomad_raft_appliedIndex[$window]) == 0
+            and on (cluster, region, instance) outrider:leader_heard
+          )
+        or
+          0 * outrider:servers_expected
+        """,
+    ),
     # A leader counts each answered heartbeat by peer. That count stops with the peer, while autopilot, which an exporter
     # reads, goes on calling it healthy until gossip gives it up: 37 to 66 s on a real Nomad.
     (
@@ -236,6 +252,7 @@ _VOTERS: list[tuple[Metric, str]] = [
               irate(nomad_raft_replication_heartbeat_count[$window]) > 0
               and on (cluster, region, instance) outrider:leader
             )
+            - on (cluster, region) outrider:voters_stuck
             """,
         ),
     ),

@@ -133,9 +133,12 @@ FAILURE_TOLERANCE = _recorded(
     "Voters that may still be lost, as the live leader counts them; absent without a live leader.",
     present=Presence.LEADER_ONLY,
 )
+VOTERS_STUCK = _recorded(
+    "outrider:voters_stuck", "Servers that hear the leader and apply nothing, though the others do, as with a full disk."
+)
 VOTERS_HEALTHY = _recorded(
     "outrider:voters_healthy",
-    "Voters the live leader hears, itself included; absent without a live leader.",
+    "Voters the live leader hears, itself included, without those that are stuck; absent without a live leader.",
     present=Presence.LEADER_ONLY,
 )
 VOTERS_QUORUM = _recorded(

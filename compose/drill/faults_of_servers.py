@@ -360,12 +360,18 @@ GOSSIP = (
     ),
 )
 
+_BEHIND_SECONDS = 40.0
+"""Until a real Nomad shows that a follower writes nothing: the log has to grow first, and indices are shown every 10 s."""
+
 DISKS = (
     Fault(
         name="disk-full",
         what="A follower's disk is full; it promises nothing, and goes on once there is room.",
         action=FullDisk(FOLLOWER),
-        arrives=_one_lost(UNHEALTHY),
+        arrives={
+            3: (one("NomadQuorumAtRisk", needs_seconds=_BEHIND_SECONDS),),
+            5: (one("NomadServerUnhealthy", needs_seconds=_BEHIND_SECONDS),),
+        },
         setup=Setup.DISKS,
     ),
     Fault(

@@ -144,6 +144,17 @@ groups:
           )[10m:5s]
         )
       )
+  - record: outrider:voters_stuck
+    expr: |-
+      count by (cluster, region) (
+          max by (cluster, region, instance) (nomad_raft_appliedIndex{cluster="demo"})
+          < on (cluster, region) group_left ()
+          max by (cluster, region) (nomad_raft_appliedIndex{cluster="demo"} offset 20s)
+          and on (cluster, region, instance) changes(nomad_raft_appliedIndex{cluster="demo"}[22s]) == 0
+          and on (cluster, region, instance) outrider:leader_heard{cluster="demo"}
+        )
+      or
+        0 * outrider:servers_expected{cluster="demo"}
   - record: outrider:voters_healthy
     expr: |-
       (max by (cluster, region) (outrider:own_voters_healthy{cluster="demo"} and on (cluster, region, instance) outrider:leader{cluster="demo"})) <= (
@@ -151,12 +162,14 @@ groups:
                 irate(nomad_raft_replication_heartbeat_count{cluster="demo"}[22s]) > 0
                 and on (cluster, region, instance) outrider:leader{cluster="demo"}
               )
+              - on (cluster, region) outrider:voters_stuck{cluster="demo"}
               )
       or (
               1 + count by (cluster, region) (
                 irate(nomad_raft_replication_heartbeat_count{cluster="demo"}[22s]) > 0
                 and on (cluster, region, instance) outrider:leader{cluster="demo"}
               )
+              - on (cluster, region) outrider:voters_stuck{cluster="demo"}
               )
       or (max by (cluster, region) (outrider:own_voters_healthy{cluster="demo"} and on (cluster, region, instance) outrider:leader{cluster="demo"}))
   - record: outrider:failure_tolerance

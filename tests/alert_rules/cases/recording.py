@@ -274,6 +274,41 @@ VOTERS = (
         recorded=(recorded("outrider:failure_tolerance", 50.0, 0),),
     ),
     Case(
+        name="a follower that writes nothing is no healthy voter, until it catches up",
+        # All apply three entries from 30 s on, s3 only at 100 s.
+        series={
+            **dict.fromkeys((f"up{{{S1}}}", f"up{{{S2}}}", f"up{{{S3}}}"), "1x40"),
+            **dict.fromkeys((f"{HEARTBEATS}{{{S2}}}", f"{HEARTBEATS}{{{S3}}}"), "0+9x40"),
+            f"{CONTACTS}{{{S1}}}": "0+9x40",
+            f'nomad_raft_replication_heartbeat_count{{{S1},peer_id="b"}}': "0+9x40",
+            f'nomad_raft_replication_heartbeat_count{{{S1},peer_id="c"}}': "0+9x40",
+            f"nomad_raft_appliedIndex{{{S1}}}": "7x5 10x34",
+            f"nomad_raft_appliedIndex{{{S2}}}": "7x6 10x33",
+            f"nomad_raft_appliedIndex{{{S3}}}": "7x19 10x20",
+        },
+        recorded=(
+            recorded("outrider:voters_stuck", 45.0, 0),
+            recorded("outrider:voters_stuck", 55.0, 1),
+            recorded("outrider:voters_healthy", 55.0, 2),
+            recorded("outrider:failure_tolerance", 55.0, 0),
+            recorded("outrider:voters_stuck", 100.0, 0),
+            recorded("outrider:voters_healthy", 100.0, 3),
+        ),
+    ),
+    Case(
+        name="a server that hears no leader, or is behind and moves, is not stuck",
+        series={
+            **dict.fromkeys((f"up{{{S1}}}", f"up{{{S2}}}", f"up{{{S3}}}"), "1x40"),
+            f"{CONTACTS}{{{S1}}}": "0+9x40",
+            f"{HEARTBEATS}{{{S2}}}": "0+9x40",
+            f"{HEARTBEATS}{{{S3}}}": "9x40",
+            f"nomad_raft_appliedIndex{{{S1}}}": "100+9x40",
+            f"nomad_raft_appliedIndex{{{S2}}}": "7+1x40",
+            f"nomad_raft_appliedIndex{{{S3}}}": "7x40",
+        },
+        recorded=(recorded("outrider:voters_stuck", 100.0, 0),),
+    ),
+    Case(
         name="nobody leads",
         series={
             f'{LEADER}{{instance="s1"}}': "_x20",
