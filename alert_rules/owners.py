@@ -15,11 +15,22 @@ REASON = "{{ reason }}"
 VOLUMES = "{{ volumes }}"
 """Stands for the volumes that a CSI plugin took with it, a sentence of its own; for nothing where there are none."""
 
+RUN = "{{ run }}"
+"""Stands for the last failed run of a batch job and the command for its logs; a parent job has no logs."""
+
 _DETAILS: dict[str, tuple[Metric, tuple[str, ...], str]] = {
     REASON: (
         workload.FAILURES,
         (CLUSTER, REGION, "namespace", "exported_job", "task_group"),
         "Task {{ .Labels.task }} failed last: {{ .Labels.reason }}.",
+    ),
+    RUN: (
+        workload.RUNS_FAILED,
+        (CLUSTER, REGION, "namespace", "exported_job"),
+        (
+            "Last failure: {{ .Labels.reason }} in group {{ .Labels.task_group }}."
+            " `nomad alloc logs -stderr -namespace {{ .Labels.namespace }} -job {{ .Labels.run }}` shows its logs."
+        ),
     ),
     VOLUMES: (
         exporter.CSI_VOLUMES_UNSCHEDULABLE,
@@ -41,7 +52,7 @@ def chosen_runbook(address: str) -> str:
 
 
 def with_details(text: str, dialect: Dialect) -> str:
-    """Return *text* with `REASON` and `VOLUMES` as the templates that ask for them."""
+    """Return *text* with `REASON`, `RUN` and `VOLUMES` as the templates that ask for them."""
     for word, (metric, labels, said) in _DETAILS.items():
         names = dialect.grouping(labels)
         matchers = ", ".join(f"{name}=%q" for name in names)

@@ -109,8 +109,12 @@ DEPLOYMENT_SECONDS = _trouble(
 RUNS_FAILED = _trouble(
     "outrider_job_runs_failed",
     Unit.COUNT,
-    "Runs of a batch, dispatched or periodic job that failed within the last hour; the last run counts for longer.",
+    "Runs of a batch, dispatched or periodic job that failed within the last hour; the last run counts for longer."
+    " `run` is the job ID of the last failed one, and `reason` its last failure.",
     *_JOB,
+    "run",
+    "task_group",
+    "reason",
 )
 RUN_START = _said(
     "outrider_job_run_start_seconds", Unit.UNIX_SECONDS, "When the last run of a batch job was started.", *_JOB

@@ -2,9 +2,10 @@
 
 from collections import deque
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
 from telemetry.exporting.cron import Cron, CronError
-from telemetry.exporting.job_bodies import NANOSECONDS, Allocation, Schedule
+from telemetry.exporting.job_bodies import NANOSECONDS, Allocation, Schedule, failures
 
 SETTLED_SECONDS = 10.0
 """How long after its last allocation ended a run is over: Nomad places another after 5 s, or says that it will."""
@@ -14,6 +15,14 @@ ENDED_MAX = 1_000
 """Runs that are known to be over, as Nomad touches their allocations again."""
 
 
+class FailedRun(NamedTuple):
+    """Which run failed, where and why. *job* is the child's ID for a periodic or parameterized job."""
+
+    job: str = ""
+    group: str = ""
+    reason: str = ""
+
+
 @dataclass(slots=True)
 class Run:
     """One run, by its allocations' names: the state of the newest of each."""
@@ -21,7 +30,7 @@ class Run:
     started_at: float
     changed_at: float
     alive: set[str] = field(default_factory=set)
-    failed: dict[str, bool] = field(default_factory=dict)
+    failed: dict[str, FailedRun] = field(default_factory=dict)
 
 
 @dataclass(slots=True)
@@ -31,10 +40,12 @@ class Runs:
     cron: tuple[Cron, ...] = ()
     may_overlap: bool = True
     started_at: float = 0.0
+    ended_at: float = 0.0
     registered_at: float = 0.0
     known_at: float = 0.0
     duration: float | None = None
     last_failed: bool = False
+    last_failure: FailedRun = field(default_factory=FailedRun)
     failed: list[float] = field(default_factory=list)
     usual: deque[float] = field(default_factory=lambda: deque(maxlen=USUAL_MAX))
     open: dict[str, Run] = field(default_factory=dict)
@@ -70,7 +81,14 @@ class Runs:
         # A failed one that has a follow-up and no successor yet is going to be replaced.
         is_over = bool(allocation.NextAllocation) or not allocation.FollowupEvalID
         (run.alive.discard if is_over else run.alive.add)(allocation.ID)
-        run.failed[allocation.ID] = allocation.ClientStatus in {"failed", "lost"} and not allocation.NextAllocation
+        if allocation.ClientStatus in {"failed", "lost"} and not allocation.NextAllocation:
+            last = max(failures(allocation), default=None)
+            reason = (
+                last.reason if last is not None and allocation.ClientStatus == "failed" else allocation.ClientStatus
+            )
+            run.failed[allocation.ID] = FailedRun(allocation.JobID, allocation.TaskGroup, reason)
+        else:
+            run.failed.pop(allocation.ID, None)
 
     def look(self, now: float) -> None:
         """Close the runs that are over."""
@@ -79,9 +97,11 @@ class Runs:
                 continue
             del self.open[job]
             self._ended[job] = run.changed_at
+            self.ended_at, self._due = max(self.ended_at, run.changed_at), None
             self.duration = run.changed_at - run.started_at
-            self.last_failed = any(run.failed.values())
+            self.last_failed = bool(run.failed)
             if self.last_failed:
+                self.last_failure = min(run.failed.values())
                 self.failed.append(run.changed_at)
             else:
                 self.usual.append(self.duration)
@@ -110,5 +130,8 @@ class Runs:
         if self._due is None:
             # Nomad forgets old runs: without any, only what is due from now on can be missed.
             since = max(self.registered_at, self.started_at or self.known_at)
+            if not self.may_overlap:
+                # Nomad skips the starts that fall into a run, as the job asks.
+                since = max(since, self.ended_at)
             self._due = min(cron.next(since) for cron in self.cron)
         return max(0.0, now - self._due)

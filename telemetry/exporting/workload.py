@@ -372,7 +372,7 @@ def _run_samples(key: _Key, runs: Runs, owner: Owner, now: float) -> Iterator[Sa
         return
     owned = (*key, *owner.labels)
     if runs.failures:
-        yield Sampled(series.RUNS_FAILED, float(runs.failures), owned)
+        yield Sampled(series.RUNS_FAILED, float(runs.failures), (*key, *runs.last_failure, *owner.labels))
     if running := runs.running_seconds(now):
         yield Sampled(series.RUN_SECONDS, running, owned)
     if late := runs.late_seconds(now):

@@ -226,11 +226,12 @@ def test_runs_of_children_count_under_their_parent():
     life = Life()
     life.job(kind="batch", name="nightly", Periodic=Schedule(Enabled=True, Spec="0 3 * * *"))
     life.allocation(10.0, "complete", job="nightly/periodic-1", created=1.0)
-    life.allocation(40.0, "failed", job="nightly/periodic-2", name="a2", created=30.0)
+    life.allocation(40.0, "failed", job="nightly/periodic-2", name="a2", created=30.0, failed=(40.0,))
+    failed = {("nightly/periodic-2", "exit code 1"): 1.0}
 
-    assert 1.0 == life.said(60.0)["runs_failed"]
+    assert failed == life.said(60.0)["runs_failed"]
     assert 10.0 == life.said(60.0)["run_duration_seconds"]
-    assert 1.0 == life.said(7_200.0)["runs_failed"]
+    assert failed == life.said(7_200.0)["runs_failed"]
 
     life.allocation(7_300.0, "complete", job="nightly/periodic-3", name="a3", created=7_290.0)
 
@@ -248,6 +249,17 @@ def test_a_periodic_job_is_late_when_its_time_passes_without_a_run():
     life.allocation(3_700.0, "running", job="hourly/periodic-1", created=3_700.0)
 
     assert "late_seconds" not in life.said(3_701.0)
+
+
+def test_a_start_that_fell_into_a_run_is_not_missed():
+    """With prohibit_overlap Nomad skips it; the next one after the run's end counts."""
+    life = Life()
+    life.job(kind="batch", name="hourly", Periodic=Schedule(Enabled=True, Spec="0 * * * *", ProhibitOverlap=True))
+    life.allocation(3_600.0, "running", job="hourly/periodic-1", created=3_600.0)
+    life.allocation(8_000.0, "complete", job="hourly/periodic-1", created=3_600.0)
+
+    assert "late_seconds" not in life.said(9_000.0)
+    assert 60.0 == life.said(10_860.0)["late_seconds"]
 
 
 def test_an_exporter_that_starts_late_knows_since_when_a_job_is_down():
@@ -376,6 +388,6 @@ def test_the_stream_of_a_real_nomad_is_understood(version):
 
     assert said["outrider_job_failures", ("crash", "g", "t", "exit code 3", "", "", "")] >= 6
     assert ("outrider_job_deployment_seconds", ("web", "failed", "shop", "", "")) in said
-    assert 1.0 == said["outrider_job_runs_failed", ("bad", "", "", "")]
+    assert 1.0 == said["outrider_job_runs_failed", ("bad", "bad", "g", "exit code 5", "", "", "")]
     assert said["outrider_job_late_seconds", ("tick", "", "", "")] > 0  # the recording ended
     assert not any(name == "outrider_job_down" for name, _ in said)
