@@ -9,15 +9,17 @@ from alert_rules.views import CLIENTS, JOB
 from telemetry.catalogue.metric import Unit
 
 _CLIENT = "cluster, region, instance"
+_POOL = "cluster, region, node_pool"
+"""Work never leaves its node pool. Before Nomad 1.6 there is no such label, and a region is one pool."""
 
 
 def _largest(what: str) -> str:
-    """Return PromQL for regions in which the rest has less free than the client with the most work needs."""
+    """Return PromQL for node pools in which the rest has less free than the client with the most work needs."""
     free = f'nomad_client_unallocated_{what}{{node_scheduling_eligibility="eligible"}}'
     used = f"nomad_client_allocated_{what}"
     return f"""
-      max by (cluster, region) (max by ({_CLIENT}) ({used}) + max by ({_CLIENT}) ({free}))
-      / sum by (cluster, region) (max by ({_CLIENT}) ({free}))
+      max by ({_POOL}) (max by ({_POOL}, instance) ({used}) + max by ({_POOL}, instance) ({free}))
+      / sum by ({_POOL}) (max by ({_POOL}, instance) ({free}))
       > 1"""
 
 
@@ -27,7 +29,7 @@ NO_SPARE_CLIENT = AlertSpec(
     ({_largest("memory")}
       or{_largest("cpu")}
     )
-    and count by (cluster, region) (nomad_client_allocated_memory > 0) > 1
+    and count by ({_POOL}) (nomad_client_allocated_memory) > 1
     """,
     onset=budget.SCRAPE,
     hold_seconds=900.0,
@@ -37,15 +39,16 @@ NO_SPARE_CLIENT = AlertSpec(
     severity=Severity.WARNING,
     summary="The work of one client of Nomad cluster {{ $labels.cluster }} would find no room if it died, in region {{ $labels.region }}.",
     description="""
-    For longer than $hold the other clients have had less memory or CPU left than the largest one has promised: with its
-    own, {{ $value | printf "%.1f" }} times what is free. If it dies, some of its jobs wait. Add a client, or ask for less.
+    For longer than $hold the other clients{{ with $labels.node_pool }} of node pool {{ . }}{{ end }} have had too little
+    free memory or CPU for its work: it has {{ $value | printf "%.1f" }} times what is free on all clients. If it dies, some
+    jobs stay down. Add a client, or reserve less.
     """,
     dashboard=CLIENTS,
     panels=(
         "Memory allocated by client",
         "CPU allocated by client",
     ),
-    no_fault="Needs hosts that are full.",
+    fault="no-spare-client",
 )
 
 _FREE = "nomad_client_host_disk_available"
@@ -82,7 +85,7 @@ DISK_FILLING = AlertSpec(
     """,
     dashboard=CLIENTS,
     panels=("Host disk usage",),
-    no_fault="Needs hosts that are full.",
+    fault="client-disk-filling",
 )
 
 NODE_PRESSURE = AlertSpec(
@@ -121,7 +124,7 @@ NODE_PRESSURE = AlertSpec(
         "Host memory usage",
         "Host disk usage",
     ),
-    no_fault="Needs hosts that are full.",
+    fault="client-out-of-inodes",
 )
 
 _TASKS_LOOKED_AT = budget.SCRAPE.plus(seconds=SLOW_SECONDS)
@@ -171,7 +174,7 @@ MEMORY_FILLING = AlertSpec(
     """,
     dashboard=CLIENTS,
     panels=("Task memory usage",),
-    no_fault="Takes hours, and a driver that limits memory.",
+    fault="memory-leak",
 )
 
 THROTTLED = AlertSpec(
@@ -200,7 +203,7 @@ THROTTLED = AlertSpec(
     """,
     dashboard=CLIENTS,
     panels=("Task CPU usage",),
-    no_fault="Needs a driver that limits CPU.",
+    no_fault="Only the docker driver limits CPU, and no receiver gets an alert of severity info.",
 )
 
 AT_MAXIMUM = AlertSpec(
@@ -230,7 +233,7 @@ AT_MAXIMUM = AlertSpec(
     is_owned=True,
     dashboard=JOB,
     panels=("Task groups", "CPU usage by allocation", "Memory usage by allocation"),
-    no_fault="Takes an hour at the maximum.",
+    fault="scaled-to-maximum",
 )
 
 ALERTS = (NO_SPARE_CLIENT, DISK_FILLING, NODE_PRESSURE, MEMORY_FILLING, THROTTLED, AT_MAXIMUM)

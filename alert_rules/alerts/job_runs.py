@@ -1,12 +1,18 @@
 """Alerts about jobs that end: batch jobs, and those that are dispatched or started by the clock."""
 
-from alert_rules.alerts.jobs import EVENT_SECONDS, LOOK, OF_A_JOB, job_summary
+from alert_rules.alerts.jobs import EVENT_SECONDS, OF_A_JOB, job_summary
 from alert_rules.budget import Onset
+from alert_rules.owners import RUN
 from alert_rules.settings import Severity
 from alert_rules.spec import AlertSpec, Number
 from alert_rules.views import JOB
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.runs import SETTLED_SECONDS
+
+_LOOK = """
+    `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` lists its runs, and
+    `nomad alloc logs -namespace {{ $labels.namespace }} -job RUN` shows the logs of one.
+    """
 
 FAILED = AlertSpec(
     alert="NomadBatchJobFailed",
@@ -18,8 +24,7 @@ FAILED = AlertSpec(
     severity=Severity.WARNING,
     summary=job_summary("A run of {job} failed"),
     description=f"""
-    {{{{ $value }}}} of its runs failed within the last hour, or its last one did; runs that were dispatched or started by
-    the clock count under their parent. {LOOK}
+    Recent runs that failed: {{{{ $value }}}}. Nomad does not try them again. {RUN}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -46,15 +51,13 @@ MISSED = AlertSpec(
     works_with_exporter=True,
     severity=Severity.WARNING,
     summary=job_summary("{job} did not start when it was due"),
-    description="""
-    It should have started {{ $value | humanizeDuration }} ago. `nomad job periodic force
-    -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` starts it now, and `nomad alloc logs
-    -namespace {{ $labels.namespace }} -job {{ $labels.exported_job }}` shows the logs of its last run.
+    description=f"""
+    It should have started {{{{ $value | humanizeDuration }}}} ago. An earlier run may still wait for a client. {_LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
     panels=("Last run",),
-    no_fault="Nothing from outside keeps a Nomad from starting a job that is due.",
+    fault="periodic-job-missed",
 )
 
 SLOW = AlertSpec(
@@ -88,12 +91,12 @@ SLOW = AlertSpec(
     summary=job_summary("A run of {job} takes far longer than usual"),
     description=f"""
     It has been running for {{{{ $value | humanizeDuration }}}}, more than $times times as long as the longest of its last
-    ten good runs. {LOOK}
+    ten good runs. {_LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
     panels=("Run duration", "CPU usage by allocation"),
-    no_fault="Needs several good runs, and one that lasts for more than ten minutes.",
+    fault="batch-job-hangs",
 )
 
 ALERTS = (FAILED, MISSED, SLOW)

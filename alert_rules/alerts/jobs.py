@@ -125,7 +125,7 @@ OUT_OF_MEMORY = AlertSpec(
     dashboard=JOB,
     panels=("Out-of-memory kills", "Memory usage by allocation"),
     see_also=(Also(JOBS, ("Out-of-memory kills by job",), "whether other jobs are hit, too"),),
-    no_fault="Needs a driver that limits memory, and a copy of the machine's programs for it.",
+    fault="out-of-memory",
 )
 
 DEPLOYMENT_FAILED = AlertSpec(
@@ -189,7 +189,7 @@ DEPLOYMENT_STUCK = AlertSpec(
     is_owned=True,
     dashboard=JOB,
     panels=("Last deployment", "Task groups"),
-    no_fault="Takes a quarter of an hour, in which other alerts tell of the same job.",
+    fault="deployment-stuck",
 )
 
 NOT_STARTING = AlertSpec(

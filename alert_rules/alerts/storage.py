@@ -29,7 +29,7 @@ CSI_UNHEALTHY = AlertSpec(
     """,
     dashboard=JOBS,
     panels=("Jobs", "Blocked placements"),
-    no_fault="Needs storage with a CSI plugin.",
+    fault="csi-plugin-silent",
 )
 
 ALERTS = (CSI_UNHEALTHY,)

@@ -134,7 +134,8 @@ FAILURE_TOLERANCE = _recorded(
     present=Presence.LEADER_ONLY,
 )
 VOTERS_STUCK = _recorded(
-    "outrider:voters_stuck", "Servers that hear the leader and apply nothing, though the others do, as with a full disk."
+    "outrider:voters_stuck",
+    "Servers that hear the leader and apply nothing, though the others do, as with a full disk.",
 )
 VOTERS_HEALTHY = _recorded(
     "outrider:voters_healthy",

@@ -146,6 +146,7 @@ class Setup(Enum):
     TWO_REGIONS = "two regions"
     DISKS = "disks that can be slowed and filled"
     EXPORTER = "an exporter beside the servers"
+    LIMITS = "an exporter, the exec driver, and a client with a small disk"
     TLS = "agents that speak mutual TLS"
     BOTH_ROLES = "agents in both roles"
     OLDER = "agents of an older version"

@@ -3,11 +3,25 @@
 from compose.drill.actions import Kill
 from compose.drill.fault import Clients, Fault, Setup, on, one
 from compose.drill.faults_of_others import CLIENT_DOWN
-from compose.drill.job_actions import Body, BreakWork, Deploy, Register
-from compose.drill.jobs import FAIL, SLEEP, job, unplaceable_job
+from compose.drill.job_actions import RUN_SECONDS, BreakWork, Deploy, HangBatch, Register
+from compose.drill.jobs import (
+    FAIL,
+    NOT_DEPLOYED,
+    SECOND,
+    SLEEP,
+    Body,
+    batch_job,
+    canary_job,
+    every_minute,
+    job,
+    unplaceable_job,
+    with_group,
+    with_job,
+    with_task,
+)
+from telemetry.exporting.runs import USUAL_MIN
 
 _SMALL = (3,)
-_SECOND = 1_000_000_000
 _PATIENCE_SECONDS = 45.0
 """How long bad work is left alone, in which nothing else may be told of it."""
 _QUARTER_SECONDS = 900.0
@@ -15,18 +29,14 @@ _DEPLOYMENT_SECONDS = 30.0
 """Until the good version is deployed and the bad one has failed."""
 _SHARE_MHZ = 2_000
 """Most of a processor: a client with a few of them has room for a few."""
-_NOT_DEPLOYED = {"MaxParallel": 0}
-"""Without a deployment, which would have ten minutes to find places, and whose failure would be told instead."""
 
 
 def _once(body: Body, **changes: object) -> Body:
     """Return the job of *body* with *changes*, whose tasks are neither restarted nor placed again."""
-    (group,) = body["Job"]["TaskGroups"]
-    restart = {"Attempts": 0, "Delay": _SECOND, "Interval": 60 * _SECOND, "Mode": "fail"}
+    restart = {"Attempts": 0, "Delay": SECOND, "Interval": 60 * SECOND, "Mode": "fail"}
     # A system job may have no such policy: Nomad never places its allocations again.
     again = None if changes.get("Type") == "system" else {"Attempts": 0, "Unlimited": False}
-    once = {**group, "RestartPolicy": restart, "ReschedulePolicy": again}
-    return {"Job": {**body["Job"], "TaskGroups": [once], **changes}}
+    return with_group(with_job(body, **changes), RestartPolicy=restart, ReschedulePolicy=again)
 
 
 def crash_looping_job(_clients: tuple[str, ...]) -> Body:
@@ -48,30 +58,47 @@ def partial_system_job(clients: tuple[str, ...]) -> Body:
     """Return the body of a system job that fails on the first of *clients* alone."""
     script = f'test "$1" != {clients[0]} && exec sleep 86400'
     body = job("collector", command=("/bin/sh", "-c", script, "sh", "${node.unique.name}"))
-    return _once(body, Type="system", Update=_NOT_DEPLOYED)
+    return _once(body, Type="system", Update=NOT_DEPLOYED)
 
 
 def crowding_job(clients: tuple[str, ...]) -> Body:
     """Return the body of a service with more allocations than *clients* have room for."""
-    body = job("crowd", count=8 * len(clients), cpu_mhz=_SHARE_MHZ)
-    return {"Job": {**body["Job"], "Update": _NOT_DEPLOYED}}
+    return with_job(job("crowd", count=8 * len(clients), cpu_mhz=_SHARE_MHZ), Update=NOT_DEPLOYED)
 
 
 def waiting_job(_clients: tuple[str, ...]) -> Body:
     """Return the body of a job whose template waits for a variable that nobody has written."""
-    body = job("waiting")
-    (group,) = body["Job"]["TaskGroups"]
     text = '{{ with nomadVar "nomad/jobs/waiting" }}{{ .password }}{{ end }}'
-    (task,) = group["Tasks"]
-    template = {"EmbeddedTmpl": text, "DestPath": "local/settings"}
-    return {"Job": {**body["Job"], "TaskGroups": [{**group, "Tasks": [{**task, "Templates": [template]}]}]}}
+    return with_task(job("waiting"), Templates=[{"EmbeddedTmpl": text, "DestPath": "local/settings"}])
+
+
+def replaced_job(_clients: tuple[str, ...]) -> Body:
+    """Return the body of a job whose task fails at once, and whose allocation Nomad replaces every 15 s."""
+    again = {"Attempts": 0, "Unlimited": True, "Delay": 15 * SECOND, "DelayFunction": "constant"}
+    return with_group(_once(job("replaced", command=FAIL), Update=NOT_DEPLOYED), ReschedulePolicy=again)
+
+
+def failing_periodic_job(_clients: tuple[str, ...]) -> Body:
+    """Return the body of a periodic job whose every run fails."""
+    return every_minute(_once(job("backup", command=FAIL), Type="batch"))
+
+
+def blocked_periodic_job(_clients: tuple[str, ...]) -> Body:
+    """Return the body of a periodic job whose first run finds no client, so that Nomad starts no other."""
+    return every_minute(with_job(batch_job("cleanup"), Datacenters=["closed"]))
+
+
+def unjudged_job(_clients: tuple[str, ...]) -> Body:
+    """Return the body of a service whose deployment waits for a person to call its allocation healthy."""
+    update = {"HealthCheck": "manual", "HealthyDeadline": 3_600 * SECOND, "ProgressDeadline": 0}
+    return with_job(job("unjudged"), Update=update)
 
 
 def _deployed(command: tuple[str, ...]) -> Body:
     """Return a version of a job of two allocations, whose deployment fails with the first that is not healthy."""
     update = {
-        "MaxParallel": 1, "HealthCheck": "task_states", "MinHealthyTime": 2 * _SECOND,
-        "HealthyDeadline": 20 * _SECOND, "ProgressDeadline": 0,
+        "MaxParallel": 1, "HealthCheck": "task_states", "MinHealthyTime": 2 * SECOND,
+        "HealthyDeadline": 20 * SECOND, "ProgressDeadline": 0,
     }  # fmt: skip
     return _once(job("shop", count=2, command=command), Update=update)
 
@@ -94,6 +121,15 @@ JOB_FAULTS = (
         lasts_seconds=_PATIENCE_SECONDS,
     ),
     Fault(
+        name="crash-loop-replaced",
+        what="A job's only task fails at once, and Nomad replaces its allocation again and again.",
+        action=Register(replaced_job),
+        # Two replacements until the third failure.
+        arrives=on(_SMALL, one("NomadJobCrashLooping", needs_seconds=40.0)),
+        setup=Setup.EXPORTER,
+        lasts_seconds=_PATIENCE_SECONDS,
+    ),
+    Fault(
         name="deployment-failed",
         what="The new version of a job ends with an error.",
         action=Deploy(_deployed(SLEEP), _deployed(FAIL)),
@@ -103,12 +139,54 @@ JOB_FAULTS = (
         lacks="deployments",
     ),
     Fault(
+        name="deployment-stuck",
+        what="A deployment waits for a manual health check that nobody makes.",
+        action=Register(unjudged_job),
+        arrives=on(_SMALL, one("NomadDeploymentStuck", needs_seconds=_QUARTER_SECONDS)),
+        setup=Setup.EXPORTER,
+        lacks="deployments",
+    ),
+    Fault(
+        name="canary-forgotten",
+        what="Nobody promotes a healthy canary.",
+        action=Deploy(canary_job("canary", cpu_mhz=20), canary_job("canary", cpu_mhz=21, promotes=False)),
+        arrives=on(_SMALL, one("NomadDeploymentStuck", needs_seconds=3_600.0 + _DEPLOYMENT_SECONDS)),
+        setup=Setup.EXPORTER,
+        lacks="deployments",
+    ),
+    Fault(
         name="batch-job-failed",
         what="A batch job ends with an error, and is not tried again.",
         action=Register(failing_batch_job),
         arrives=on(_SMALL, one("NomadBatchJobFailed")),
         setup=Setup.EXPORTER,
         lasts_seconds=_PATIENCE_SECONDS,
+    ),
+    Fault(
+        name="batch-job-hangs",
+        what="A batch job that usually takes seconds does not end.",
+        action=HangBatch(),
+        # The alert leaves every run ten minutes.
+        arrives=on(_SMALL, one("NomadBatchJobSlow", needs_seconds=USUAL_MIN * RUN_SECONDS + 600.0)),
+        setup=Setup.EXPORTER,
+    ),
+    Fault(
+        name="periodic-job-failed",
+        what="Every run of a job that starts each minute ends with an error.",
+        action=Register(failing_periodic_job),
+        arrives=on(_SMALL, one("NomadBatchJobFailed", needs_seconds=60.0)),
+        setup=Setup.EXPORTER,
+        lasts_seconds=_PATIENCE_SECONDS,
+        lacks="periodic jobs",
+    ),
+    Fault(
+        name="periodic-job-missed",
+        what="A run of a periodic job finds no client, and Nomad skips all later ones.",
+        action=Register(blocked_periodic_job),
+        # The second start is due within two minutes, and may be two minutes late.
+        arrives=on(_SMALL, one("NomadPeriodicJobMissed", needs_seconds=240.0)),
+        setup=Setup.EXPORTER,
+        lacks="periodic jobs",
     ),
     Fault(
         name="system-job-missing",

@@ -2,15 +2,16 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from typing import Any
 
 from compose.drill.fault import Action, Stage
+from compose.drill.jobs import SLEEP, Body, batch_job, job
 from compose.drill.local_stage import local
 from compose.local.cluster import LocalError
+from telemetry.exporting.runs import USUAL_MIN
 
 _DEPLOYED_SECONDS = 60.0
-
-Body = dict[str, Any]
+RUN_SECONDS = 25.0
+"""Until a run of three seconds has ended, and the exporter counts it as over."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,3 +59,38 @@ class BreakWork(Action):
     def heal(self, stage: Stage) -> None:
         """Give it back."""
         local(stage).mend_work()
+
+
+class HangBatch(Action):
+    """A batch job has some short runs, and then one that never ends."""
+
+    def inject(self, stage: Stage) -> None:
+        """Start one run after the other. Nomad runs a batch job again only if it changed."""
+        jobs = local(stage).jobs
+        for number in range(USUAL_MIN):
+            jobs.register(batch_job("export", ("/bin/sleep", f"3.{number}")))
+            stage.wait(RUN_SECONDS)
+        jobs.register(batch_job("export", SLEEP))
+
+    def heal(self, stage: Stage) -> None:
+        """Stop the job."""
+        local(stage).jobs.stop("export")
+
+
+@dataclass(frozen=True, slots=True)
+class WriteToDisk(Action):
+    """A task runs the shell's *script* on the small disk of a client."""
+
+    script: str
+
+    def inject(self, stage: Stage) -> None:
+        """Register its job."""
+        here = local(stage)
+        command = ("/bin/sh", "-c", f'cd "$1" || exit; {self.script}', "sh", str(here.small_disk.path))
+        here.jobs.register(job("writer", command=command))
+
+    def heal(self, stage: Stage) -> None:
+        """Stop the job, and delete what it wrote."""
+        here = local(stage)
+        here.jobs.stop("writer")
+        here.small_disk.empty()

@@ -15,12 +15,15 @@ _MILLION_MHZ = 1_000_000
 DATACENTERS = ("a", "b", "c")
 """Where agents of a drill are; a Nomad before 1.5 knows no wildcard for them."""
 
+SECOND = 1_000_000_000
+NOT_DEPLOYED = {"MaxParallel": 0}
+"""An update block without deployments: one would have ten minutes to succeed, and its failure would be the alert."""
+
+Body = dict[str, Any]
 T = TypeVar("T")
 
 
-def job(
-    name: str, *, count: int = 1, command: Sequence[str] = SLEEP, cpu_mhz: int = 20, memory_mb: int = 16
-) -> dict[str, Any]:
+def job(name: str, *, count: int = 1, command: Sequence[str] = SLEEP, cpu_mhz: int = 20, memory_mb: int = 16) -> Body:
     """Return the body that registers a service job of one task; a task that ends is started again for ever."""
     task = {
         "Name": "task",
@@ -33,33 +36,51 @@ def job(
     return {"Job": {"ID": name, "Type": "service", "Datacenters": list(DATACENTERS), "TaskGroups": [group]}}
 
 
-def unplaceable_job(name: str) -> dict[str, Any]:
+def with_job(body: Body, **fields: object) -> Body:
+    """Return *body* with these fields in its job."""
+    return {"Job": {**body["Job"], **fields}}
+
+
+def with_group(body: Body, **fields: object) -> Body:
+    """Return *body* with these fields in its only group."""
+    (group,) = body["Job"]["TaskGroups"]
+    return with_job(body, TaskGroups=[{**group, **fields}])
+
+
+def with_task(body: Body, **fields: object) -> Body:
+    """Return *body* with these fields in its only task."""
+    (task,) = body["Job"]["TaskGroups"][0]["Tasks"]
+    return with_group(body, Tasks=[{**task, **fields}])
+
+
+def unplaceable_job(name: str) -> Body:
     """Return the body of a job that asks for more than any client has."""
     return job(name, cpu_mhz=_MILLION_MHZ)
 
 
-def batch_job(name: str, command: Sequence[str] = ("/bin/sleep", "3")) -> dict[str, Any]:
+def batch_job(name: str, command: Sequence[str] = ("/bin/sleep", "3")) -> Body:
     """Return the body of a batch job of one task."""
-    body = job(name, command=command)
-    (group,) = body["Job"]["TaskGroups"]
-    # A batch job has no unlimited restarts; its task is not to need any.
-    return {"Job": {**body["Job"], "Type": "batch", "TaskGroups": [{**group, "RestartPolicy": None}]}}
+    # A batch job cannot have unlimited restarts.
+    return with_group(with_job(job(name, command=command), Type="batch"), RestartPolicy=None)
 
 
-def periodic_job(name: str) -> dict[str, Any]:
-    """Return the body of a batch job that is started every minute."""
-    periodic = {"Enabled": True, "SpecType": "cron", "Spec": "* * * * *"}
-    return {"Job": {**batch_job(name)["Job"], "Periodic": periodic}}
+def every_minute(body: Body) -> Body:
+    """Return the batch job *body* as one that starts every minute, unless its last run is not over."""
+    return with_job(body, Periodic={"Enabled": True, "SpecType": "cron", "Spec": "* * * * *", "ProhibitOverlap": True})
 
 
-def canary_job(name: str, *, cpu_mhz: int) -> dict[str, Any]:
+def periodic_job(name: str) -> Body:
+    """Return the body of a periodic job whose runs take so long that Nomad skips three starts in four."""
+    return every_minute(batch_job(name, ("/bin/sleep", "190")))
+
+
+def canary_job(name: str, *, cpu_mhz: int, promotes: bool = True) -> Body:
     """Return the body of a service whose new versions run beside the old one until they are healthy."""
-    second = 1_000_000_000
     update = {
-        "Canary": 1, "AutoPromote": True, "MaxParallel": 1, "HealthCheck": "task_states", "MinHealthyTime": 5 * second,
-        "HealthyDeadline": 60 * second, "ProgressDeadline": 120 * second,
+        "Canary": 1, "AutoPromote": promotes, "MaxParallel": 1, "HealthCheck": "task_states",
+        "MinHealthyTime": 5 * SECOND, "HealthyDeadline": 60 * SECOND, "ProgressDeadline": 120 * SECOND,
     }  # fmt: skip
-    return {"Job": {**job(name, count=2, cpu_mhz=cpu_mhz)["Job"], "Update": update}}
+    return with_job(job(name, count=2, cpu_mhz=cpu_mhz), Update=update)
 
 
 class Jobs:
@@ -69,15 +90,18 @@ class Jobs:
         self._servers = tuple(servers)
         self._names: set[str] = set()
 
-    def register(self, body: dict[str, Any]) -> None:
+    def register(self, body: Body) -> None:
         """Register a job or change it; raises ApiFailure when no server takes it."""
         self._names.add(body["Job"]["ID"])
         anywhere(self._servers, lambda api: api.put("/v1/jobs", body))
 
     def stop(self, name: str) -> None:
-        """Stop a job; raises ApiFailure when no server takes it."""
+        """Stop a job, and the runs that it started; raises ApiFailure when no server takes it."""
         self._names.discard(name)
         anywhere(self._servers, lambda api: api.delete(f"/v1/job/{name}"))
+        for stub in anywhere(self._servers, lambda api: api.get("/v1/jobs")).value:
+            if stub.get("ParentID") == name and stub["Status"] != "dead":
+                self.stop(stub["ID"])
 
     def stop_all(self, *, but: str) -> None:
         """Stop every job that was registered here and not stopped, apart from *but*; raises ApiFailure as `stop`."""

@@ -15,6 +15,7 @@ from compose.drill.autopilot import Autopilot
 from compose.drill.certificates import Certificates
 from compose.drill.disks import Disks
 from compose.drill.fault import Setup, Stage, Unable
+from compose.drill.host import SmallDisk, chroot_files
 from compose.drill.jobs import DATACENTERS, TIMEOUT_SECONDS, Jobs, job
 from compose.drill.network import Network
 from compose.drill.nodes import Nodes
@@ -87,19 +88,13 @@ class LocalStage(Watched):
         self._changed: dict[str, bool] = {}
         self._broken: set[str] = set()
         self._disks = Disks(settings.directory / "disks")
+        self.small_disk = SmallDisk(settings.directory / "data" / "small")
         self._needed = settings.directory / "needed-by-web"
         plain = _plain_settings(settings)
         agents_end = settings.ports + PORTS_PER_AGENT * len(plain.agents)
         self.network = Network(plain, agents_end, self._pids)
         routes = self.network.routes
-        has_such_disks = settings.setup is Setup.DISKS
-        names = [agent.name for agent in plain.server_agents]
-        complete = replace(
-            plain,
-            rpc_routes=routes.rpc,
-            scrape_routes=routes.scrapes,
-            launchers=self._disks.launchers(names) if has_such_disks else {},
-        )
+        complete = replace(plain, rpc_routes=routes.rpc, scrape_routes=routes.scrapes, launchers=self._launchers(plain))
         self.cluster = LocalCluster(complete, clock, pause)
         self.watching = Watching(self.cluster)
         apis = [api_of(self.cluster.settings, server, TIMEOUT_SECONDS) for server in complete.server_agents]
@@ -123,6 +118,8 @@ class LocalStage(Watched):
         try:
             self.network.start()
             self.cluster.start()
+            if self.settings.setup is Setup.LIMITS:
+                self.small_disk.mount()
             self.cluster.wait_ready(READY_SECONDS)
             self._register_work()
             self.observer.start()
@@ -389,6 +386,13 @@ class LocalStage(Watched):
             raise LocalError(f"{name} does not run")
         return pid
 
+    def _launchers(self, plain: LocalSettings) -> dict[str, tuple[str, ...]]:
+        if self.setup is Setup.DISKS:
+            return self._disks.launchers(agent.name for agent in plain.server_agents)
+        if self.setup is Setup.LIMITS:
+            return {plain.client_agents[0].name: self.small_disk.launcher}
+        return {}
+
     def _pids(self) -> dict[str, int]:
         # The network is there before the cluster.
         return self.cluster.agent_pids()
@@ -420,7 +424,8 @@ def _plain_settings(settings: StageSettings) -> LocalSettings:
         prometheus_port=settings.ports + 4,
         alertmanager_port=settings.ports + 5,
         receiver_port=settings.ports + 6,
-        exporter_port=settings.ports + 7 if settings.setup is Setup.EXPORTER else None,
+        exporter_port=settings.ports + 7 if settings.setup in {Setup.EXPORTER, Setup.LIMITS} else None,
+        chroot_files=chroot_files() if settings.setup is Setup.LIMITS else {},
         scrape_interval_seconds=times.scrape_interval_seconds,
         evaluation_interval_seconds=times.evaluation_interval_seconds,
         group_wait_seconds=times.group_wait_seconds,

@@ -1,6 +1,7 @@
 """The table of faults: everything that the drill can do, and what it cannot do yet. Pure."""
 
 from compose.drill.fault import Fault, Later
+from compose.drill.faults_of_capacity import CAPACITY_FAULTS
 from compose.drill.faults_of_certificates import CERTIFICATE_FAULTS
 from compose.drill.faults_of_jobs import JOB_FAULTS
 from compose.drill.faults_of_others import CLIENT_FAULTS, WATCHING_FAULTS, WORK_FAULTS
@@ -12,6 +13,7 @@ FAULTS: tuple[Fault, ...] = (
     *CLIENT_FAULTS,
     *WORK_FAULTS,
     *JOB_FAULTS,
+    *CAPACITY_FAULTS,
     *CERTIFICATE_FAULTS,
     *WATCHING_FAULTS,
     *SETUP_FAULTS,

@@ -299,7 +299,12 @@ class LocalCluster:
     def _end_leftovers(self) -> None:
         """Kill what agents of this folder started, which outlives them, and unmount what a Nomad of root mounted."""
         folder = self.settings.directory
-        for process in [*tasks_below(folder / "data"), *_with_variable(_MARK, lambda value: value == str(folder))]:
+        found = [*tasks_below(folder / "data"), *_with_variable(_MARK, lambda value: value == str(folder))]
+        # A task in a chroot has neither variable; its executor has.
+        for parent in tuple(found):
+            with suppress(psutil.Error):
+                found += parent.children(recursive=True)
+        for process in found:
             with suppress(psutil.Error):
                 process.kill()
         unmount_below(folder / "data")

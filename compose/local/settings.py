@@ -158,6 +158,8 @@ class LocalSettings:
     agent_command: tuple[str, ...] = field(default_factory=default_agent_command)
     nomad: Path | None = None
     """The program of a real Nomad, which then runs as every agent; None for our own agent."""
+    chroot_files: Mapping[str, str] = field(default_factory=dict)
+    """Files of this machine, and their paths for tasks of a real Nomad's exec driver; without any, that driver is off."""
 
     def __post_init__(self) -> None:
         if not 1 <= self.servers <= SERVERS_MAX:
@@ -295,7 +297,7 @@ def _client_blocks(settings: LocalSettings) -> str:
     return f"""client {{
   enabled = true
   servers = [{servers}]
-{"" if settings.nomad is None else _ALONE}}}
+{"" if settings.nomad is None else _alone(settings)}}}
 
 plugin "raw_exec" {{
   config {{
@@ -316,14 +318,20 @@ consul {
 """
 """Keeps a real Nomad from asking its maker for updates, and Consul for its peers."""
 
-_ALONE = """  network_interface = "lo"
-  options = {
-    "driver.allowlist"     = "raw_exec"
+
+def _alone(settings: LocalSettings) -> str:
+    """Return the options that keep a client of a real Nomad to itself.
+
+    Asking clouds, Consul and Vault takes minutes on some networks. The docker driver removes another Nomad's containers.
+    """
+    files = "".join(f"    {_quote(here)} = {_quote(there)}\n" for here, there in settings.chroot_files.items())
+    chroot = f"  chroot_env {{\n{files}  }}\n" if files else ""
+    return f"""  network_interface = "lo"
+  options = {{
+    "driver.allowlist"     = "{"raw_exec,exec" if files else "raw_exec"}"
     "fingerprint.denylist" = "consul,env_aws,env_azure,env_digitalocean,env_gce,vault"
-  }
-"""
-"""Keeps a client of a real Nomad from asking clouds, Consul and Vault, which takes minutes on some networks, and from the
-containers of this machine: it would remove those of another Nomad."""
+  }}
+{chroot}"""
 
 
 def _rpc_address(settings: LocalSettings, server: LocalAgent) -> str:

@@ -1766,10 +1766,10 @@ groups:
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} failed (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster
         }}, region {{ $labels.region }}).
-      description: '{{ $value }} of its runs failed within the last hour, or its last one did; runs that were dispatched or
-        started by the clock count under their parent. `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{
-        $labels.exported_job }}` shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job
-        }}` its allocations.'
+      description: 'Recent runs that failed: {{ $value }}. Nomad does not try them again. {{ range query (printf "topk(1,
+        outrider_job_runs_failed{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace
+        $labels.exported_job) }}Last failure: {{ .Labels.reason }} in group {{ .Labels.task_group }}. `nomad alloc logs -stderr
+        -namespace {{ .Labels.namespace }} -job {{ .Labels.run }}` shows its logs.{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadBatchJobFailed.md{{ end
         }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1787,9 +1787,9 @@ groups:
     annotations:
       summary: Nomad job {{ $labels.exported_job }} did not start when it was due (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: It should have started {{ $value | humanizeDuration }} ago. `nomad job periodic force -namespace {{ $labels.namespace
-        }} {{ $labels.exported_job }}` starts it now, and `nomad alloc logs -namespace {{ $labels.namespace }} -job {{ $labels.exported_job
-        }}` shows the logs of its last run.
+      description: It should have started {{ $value | humanizeDuration }} ago. An earlier run may still wait for a client.
+        `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` lists its runs, and `nomad alloc
+        logs -namespace {{ $labels.namespace }} -job RUN` shows the logs of one.
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadPeriodicJobMissed.md{{
         end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1810,8 +1810,8 @@ groups:
       summary: A run of Nomad job {{ $labels.exported_job }} takes far longer than usual (namespace {{ $labels.namespace }},
         cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: It has been running for {{ $value | humanizeDuration }}, more than 3 times as long as the longest of its
-        last ten good runs. `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job }}`
-        shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` its allocations.
+        last ten good runs. `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` lists its runs,
+        and `nomad alloc logs -namespace {{ $labels.namespace }} -job RUN` shows the logs of one.
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadBatchJobSlow.md{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
@@ -1820,24 +1820,24 @@ groups:
   - alert: NomadNoRoomForLostClient
     expr: |-
       (
-        max by (cluster, region) (max by (cluster, region, instance) (nomad_client_allocated_memory{cluster="demo"}) + max by (cluster, region, instance) (nomad_client_unallocated_memory{cluster="demo", node_scheduling_eligibility="eligible"}))
-        / sum by (cluster, region) (max by (cluster, region, instance) (nomad_client_unallocated_memory{cluster="demo", node_scheduling_eligibility="eligible"}))
+        max by (cluster, region, node_pool) (max by (cluster, region, node_pool, instance) (nomad_client_allocated_memory{cluster="demo"}) + max by (cluster, region, node_pool, instance) (nomad_client_unallocated_memory{cluster="demo", node_scheduling_eligibility="eligible"}))
+        / sum by (cluster, region, node_pool) (max by (cluster, region, node_pool, instance) (nomad_client_unallocated_memory{cluster="demo", node_scheduling_eligibility="eligible"}))
         > 1
         or
-        max by (cluster, region) (max by (cluster, region, instance) (nomad_client_allocated_cpu{cluster="demo"}) + max by (cluster, region, instance) (nomad_client_unallocated_cpu{cluster="demo", node_scheduling_eligibility="eligible"}))
-        / sum by (cluster, region) (max by (cluster, region, instance) (nomad_client_unallocated_cpu{cluster="demo", node_scheduling_eligibility="eligible"}))
+        max by (cluster, region, node_pool) (max by (cluster, region, node_pool, instance) (nomad_client_allocated_cpu{cluster="demo"}) + max by (cluster, region, node_pool, instance) (nomad_client_unallocated_cpu{cluster="demo", node_scheduling_eligibility="eligible"}))
+        / sum by (cluster, region, node_pool) (max by (cluster, region, node_pool, instance) (nomad_client_unallocated_cpu{cluster="demo", node_scheduling_eligibility="eligible"}))
         > 1
       )
-      and count by (cluster, region) (nomad_client_allocated_memory{cluster="demo"} > 0) > 1
+      and count by (cluster, region, node_pool) (nomad_client_allocated_memory{cluster="demo"}) > 1
     for: 15m
     labels:
       severity: warning
     annotations:
       summary: The work of one client of Nomad cluster {{ $labels.cluster }} would find no room if it died, in region {{ $labels.region
         }}.
-      description: 'For longer than 15m the other clients have had less memory or CPU left than the largest one has promised:
-        with its own, {{ $value | printf "%.1f" }} times what is free. If it dies, some of its jobs wait. Add a client, or
-        ask for less.'
+      description: 'For longer than 15m the other clients{{ with $labels.node_pool }} of node pool {{ . }}{{ end }} have had
+        too little free memory or CPU for its work: it has {{ $value | printf "%.1f" }} times what is free on all clients.
+        If it dies, some jobs stay down. Add a client, or reserve less.'
       runbook_url: http://127.0.0.1:9095/runbooks/NomadNoRoomForLostClient.md
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=667112

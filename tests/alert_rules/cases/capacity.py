@@ -234,7 +234,16 @@ CASES = (
         name="a client beside a small one without work",
         interval=15.0,
         series=_client("c1", 900, 100) | _client("c2", 0, 50),
-        silent=(1_000.0,),
+        fires=(fires(1_000.0),),
+    ),
+    Case(
+        alert="NomadNoRoomForLostClient",
+        name="only another node pool has room",
+        interval=15.0,
+        series=_client("c1", 800, 200, labels=f'{_ELIGIBLE},node_pool="gpu"')
+        | _client("c2", 800, 200, labels=f'{_ELIGIBLE},node_pool="gpu"')
+        | _client("c3", 100, 9_000, labels=f'{_ELIGIBLE},node_pool="default"'),
+        fires=(fires(1_000.0, value=2.5, node_pool="gpu"),),
     ),
     Case(
         alert="NomadNoRoomForLostClient",
