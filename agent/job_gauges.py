@@ -5,12 +5,13 @@ the others only often enough that their series do not expire.
 """
 
 import asyncio
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from itertools import chain
 from operator import attrgetter
 
 from agent.model.base import JobKey
 from agent.model.job import GroupSummary, JobStatus, JobSummary
-from agent.state.store import State, Table
+from agent.state.store import State
 from telemetry.catalogue import job
 from telemetry.catalogue.metric import Metric
 from telemetry.clock import Clock
@@ -66,47 +67,47 @@ class JobGauges:
         self._groups = 0
         self.left_out = 0
         """Jobs without series, because others have `GROUPS_MAX` groups already."""
-        self._jobs_index = -1
-        self._statuses: list[int] = []
 
     async def collect(self, state: State) -> None:
         """Record what is due; with many jobs, other tasks get a turn in between."""
-        self._count(state)
-        now, said = self._clock.monotonic(), self._said
-        summaries, work, left_out = state.job_summaries(), 0.0, 0
-        for key, summary in summaries.items():
-            known = said.get(key)
-            if known is not None and known[0] is summary and now < known[1]:
-                work += _LOOK
-            elif known is not None:
-                self._groups += len(summary.summary) - len(known[0].summary)
-                said[key] = summary, now + self._again
-                work += _SAY * self._say(state, key, summary)
-            elif self._groups + len(summary.summary) > GROUPS_MAX:
-                left_out += 1
-                work += _LOOK
-            else:
-                self._groups += len(summary.summary)
-                # A new leader records everything at once. Spread the next time, so that not everything is due together
-                # again.
-                said[key] = summary, now + self._again * (1 + len(said) % _SHARES) / _SHARES
-                work += _SAY_FIRST * self._say(state, key, summary)
+        for status, metric in _STATUSES:
+            self._recorder.set(metric, float(state.count_jobs(status)))
+        work = 0.0
+        for cost in chain(self._known_jobs(state), self._new_jobs(state)):
+            work += cost
             if work >= _WORK_AT_ONCE:
                 work = 0.0
                 await asyncio.sleep(0)
-        self.left_out = left_out
-        if len(said) + left_out > len(summaries):
-            self._said = {key: known for key, known in said.items() if key in summaries}
-            self._groups = sum(len(known[0].summary) for known in self._said.values())
+        self.left_out = len(state.job_summaries()) - len(self._said)
 
-    def _count(self, state: State) -> None:
-        index = state.table_index(Table.JOBS)
-        if index != self._jobs_index:
-            statuses = state.job_statuses()
-            self._statuses = [statuses.count(status) for status, _ in _STATUSES]
-            self._jobs_index = index
-        for (_, metric), count in zip(_STATUSES, self._statuses, strict=True):
-            self._recorder.set(metric, float(count))
+    def _known_jobs(self, state: State) -> Iterator[float]:
+        """Record the jobs that have series, or forget them; yield the cost of each."""
+        now, said, summaries = self._clock.monotonic(), self._said, state.job_summaries()
+        for key in list(said):
+            before, until = said[key]
+            summary = summaries.get(key)
+            if summary is None:
+                self._groups -= len(said.pop(key)[0].summary)
+            elif summary is before and now < until:
+                yield _LOOK
+            else:
+                self._groups += len(summary.summary) - len(before.summary)
+                said[key] = summary, now + self._again
+                yield _SAY * self._say(state, key, summary)
+
+    def _new_jobs(self, state: State) -> Iterator[float]:
+        """Give series to further jobs while there is room, so that jobs beyond the limit cost nothing."""
+        now, said, summaries = self._clock.monotonic(), self._said, state.job_summaries()
+        for key, summary in summaries.items():
+            if self._groups >= GROUPS_MAX or len(said) == len(summaries):
+                return
+            if key in said:
+                yield _LOOK
+                continue
+            self._groups += len(summary.summary)
+            # A new leader records everything at once. Spread the next time, so that not everything is due together.
+            said[key] = summary, now + self._again * (1 + len(said) % _SHARES) / _SHARES
+            yield _SAY_FIRST * self._say(state, key, summary)
 
     def _say(self, state: State, key: JobKey, summary: JobSummary) -> int:
         """Record the counts of each group; return how many groups there were."""

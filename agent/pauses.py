@@ -1,15 +1,19 @@
-"""Keeps Python's garbage collector from stopping an agent for long.
+"""Keeps Python's garbage collector and background work from holding up an agent.
 
-No thread runs while the collector looks for cycles. A full collection of a server with 20,000 jobs takes half a second,
-and a leader would lose its lease. An agent's long-lived objects have no cycles, so each object is checked once while it
-is young, and then set aside. An object that becomes part of a cycle later, such as one of a refused request, stays in
-memory until the process has grown a lot and everything is checked again.
+No thread runs while the collector looks for cycles. Checking everything takes half a second on a server with 50,000
+jobs, and a leader would lose its lease. The state has no cycles, so each object is checked once while it is young, and
+then set aside. An object that becomes part of a cycle later, such as one of a refused request, stays in memory until
+the process is much larger than its state explains. Only then is everything checked again.
 
 Source: Python's documentation of `gc`, `set_threshold` and `freeze`.
 """
 
 import gc
+import threading
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 
+from telemetry.clock import Clock
 from telemetry.process import memory_bytes
 
 _THRESHOLDS = (700, 5, 2)
@@ -18,12 +22,23 @@ _THRESHOLDS = (700, 5, 2)
 _GROWTH, _GROWTH_BYTES = 1.25, 64 * 1024 * 1024
 """How much the process must grow, as a share and at least in bytes, before everything is checked again."""
 
+_ITEM_BYTES = 32 * 1024
+"""Memory that one item of the state explains. A small job needs 10 kB with its share of a snapshot, a client 30 kB."""
+
+_WORK_SECONDS, _REST_SECONDS = 0.0003, 0.001
+"""A write passes the interpreter between threads dozens of times. With these, it mostly finds it free."""
+
 
 class Aside:
-    """Sets aside what survives a full collection, and takes everything back when the process has grown."""
+    """Sets aside what survives a full collection, and takes everything back when the process has grown without reason.
+
+    `items` says how large the server's state is.
+    """
 
     def __init__(self) -> None:
-        self._limit = 0.0
+        self.items: Callable[[], int] = lambda: 0
+        self._most_items = 0
+        self._first_limit = self._limit = 0.0
         self._looks_at_all = True
 
     def __call__(self, phase: str, info: dict[str, int]) -> None:
@@ -31,21 +46,55 @@ class Aside:
         if phase != "stop" or info["generation"] != 2:
             return
         resident = memory_bytes()[1]
+        # The most, because a process keeps its memory when its state shrinks.
+        self._most_items = max(self._most_items, self.items())
         if self._looks_at_all:
             self._limit = _GROWTH * resident + _GROWTH_BYTES
+            self._first_limit = self._first_limit or self._limit
             self._looks_at_all = False
-        elif resident > self._limit:
+        elif resident > max(self._limit, self._first_limit + _ITEM_BYTES * self._most_items):
             self._looks_at_all = True
             gc.unfreeze()
             return
         gc.freeze()
 
 
-def keep_short() -> None:
+def keep_short() -> Aside:
     """Set aside all objects of this process, and from now on those that survive a full collection."""
-    gc.callbacks.append(Aside())
+    aside = Aside()
+    gc.callbacks.append(aside)
     gc.set_threshold(*_THRESHOLDS)
     gc.freeze()
+    return aside
+
+
+@contextmanager
+def unchecked() -> Iterator[None]:
+    """Set aside what the block builds, without a check: a loaded state. Does nothing before `keep_short`."""
+    if not any(isinstance(callback, Aside) for callback in gc.callbacks):
+        yield
+        return
+    gc.disable()
+    try:
+        yield
+    finally:
+        gc.freeze()
+        gc.enable()
+
+
+class Rests:
+    """A thread that computes in the background calls this often, and so sleeps for three quarters of the time."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._due = clock.monotonic() + _WORK_SECONDS
+        self._never = threading.Event()
+
+    def __call__(self) -> None:
+        """Sleep if the thread has worked for long enough."""
+        if self._clock.monotonic() >= self._due:
+            self._never.wait(_REST_SECONDS)
+            self._due = self._clock.monotonic() + _WORK_SECONDS
 
 
 def forget_frames(error: BaseException) -> None:

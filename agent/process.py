@@ -250,10 +250,17 @@ class AgentProcess:
             self._http.append(http)
             self._collection.parts.append(http.emit)
 
+    def state_size(self) -> int:
+        """Return how many items the server's state has; from any thread."""
+        return 0 if self._server is None else self._server.replicated.state.size
+
     def _sample(self) -> list[Sampled]:
         roles = [name for name, on in (("server", self.is_server), ("client", self.is_client)) if on]
         labels = (self.version, "+".join(roles), self._config.name, self._config.datacenter)
-        return [Sampled(outrider.AGENT_INFO, 1.0, labels)]
+        return [
+            Sampled(outrider.AGENT_INFO, 1.0, labels),
+            Sampled(outrider.GC_LONGEST_PAUSE_SECONDS, self._process.longest_pause_seconds),
+        ]
 
     def reload(self, loaded: LoadedConfig, read: certificates.Read) -> Callable[[], object]:
         """Return what SIGHUP calls. It starts a reload that uses *read*, and returns at once."""
@@ -385,7 +392,7 @@ async def run(loaded: LoadedConfig, read: certificates.Read) -> int:
     ConfigError if the agent cannot start; then everything is stopped again.
     """
     sys.setswitchinterval(SWITCH_INTERVAL_SECONDS)
-    pauses.keep_short()
+    aside = pauses.keep_short()
     config = loaded.config
     for line in banner.opening(loaded.files, loaded.warnings, exposed=banner.is_exposed(config)):
         print(line, flush=True)  # noqa: T201 - the banner is not a log
@@ -394,6 +401,7 @@ async def run(loaded: LoadedConfig, read: certificates.Read) -> int:
     # Before anything starts that a signal would leave running.
     first_signal = _first_signal()
     process = AgentProcess(loaded)
+    aside.items = process.state_size
     asyncio.get_running_loop().add_signal_handler(signal.SIGHUP, process.reload(loaded, read))
     await _start(process, first_signal)
     for line in [*banner.configuration(config, process.server_id, process.version), banner.STARTED, ""]:

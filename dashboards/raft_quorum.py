@@ -265,7 +265,10 @@ _OURS = Row(
                 "Longest recent delay of the Raft thread of each server. If it reaches 100 ms, give the host more "
                 "CPU, or the servers will elect a new leader."
             ),
-            series=(Series(f"outrider_raft_tick_lateness_seconds{{{_MINE}}}", "{{instance}}"),),
+            series=(
+                Series(f"outrider_raft_tick_lateness_seconds{{{_MINE}}}", "{{instance}}"),
+                Series(f"outrider_gc_longest_pause_seconds{{{_MINE}}}", "{{instance}} longest garbage collection"),
+            ),
             when_empty="needs Outrider's agent",
             width=12,
             height=8,

@@ -50,6 +50,7 @@ class Process:
         self._pause_began = 0.0
         self._pause_total_seconds = 0.0
         self._made = 0.0
+        self.longest_pause_seconds = 0.0
 
     def sample(self) -> Iterator[Sampled]:
         """Say the `process_*` series; a sampler for `Registry.register_sampler`."""
@@ -111,6 +112,7 @@ class Process:
             return
         pause = self._clock.monotonic() - self._pause_began
         self._pause_total_seconds += pause
+        self.longest_pause_seconds = max(self.longest_pause_seconds, pause)
         self._pauses.append(pause)
 
 

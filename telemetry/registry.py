@@ -36,6 +36,14 @@ EXPIRY_SECONDS = 60.0
 SERIES_MAX = 100_000
 """A real Nomad with 5,000 jobs exported that many, 10 MB a scrape; beyond, new series are refused and counted."""
 
+JOBS_SHARE = 0.95
+"""Series of single jobs are refused once the registry is this full. Alerts about the cluster need the rest."""
+
+JOB_SAMPLES_MAX = 500
+"""Series of one sample that name their job. Further jobs are observed together under an empty name, so sums stay right."""
+
+_JOB = "job"
+
 _LARGEST = 1.7976931348623157e308
 
 _READ_AT_ONCE = 32
@@ -302,7 +310,11 @@ class Registry:
         if metric.kind is Kind.HISTOGRAM:
             make = partial(Histogram, bounds=metric.buckets)
             return self._create(self._samples, make, Kind.HISTOGRAM, metric, labels, expansion)
-        return self._create(self._samples, Sample, Kind.SAMPLE, metric, labels, expansion)
+        known = self._samples.get(metric.name, {})
+        if len(known) >= JOB_SAMPLES_MAX and _JOB in metric.labels:
+            at = metric.labels.index(_JOB)
+            labels = (*labels[:at], "", *labels[at + 1 :])
+        return known.get(labels) or self._create(self._samples, Sample, Kind.SAMPLE, metric, labels, expansion)
 
     def _create(
         self,
@@ -326,7 +338,9 @@ class Registry:
             return blocked[labels]
         if family is not None and (existing := family.series.get(labels)) is not None:
             return cast("S", existing)  # another thread was first
-        if self._series_count >= self._series_max and not self._made_room(now):
+        is_of_job = bool(dict(zip(metric.labels, labels, strict=False)).get(_JOB))
+        limit = JOBS_SHARE * self._series_max if is_of_job else self._series_max
+        if self._series_count >= limit and not self._made_room(now, limit):
             self._refused += 1
             if name not in self._unseen:
                 self._unseen[name] = make(name, (), now, self._frame)
@@ -339,11 +353,11 @@ class Registry:
         self._series_count += 1
         return series
 
-    def _made_room(self, now: float) -> bool:
+    def _made_room(self, now: float, limit: float) -> bool:
         # Nobody may be scraping, so what has expired may still be there; looking for it costs, so once a second.
         if now - self._purged_at >= 1.0:
             self.purge()
-        return self._series_count < self._series_max
+        return self._series_count < limit
 
     def _series(self, family: _Family[Any]) -> list[Series]:
         with self._lock:

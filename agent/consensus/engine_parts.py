@@ -43,6 +43,8 @@ class Compaction:
 
     threshold: int = 8_192
     trailing: int = 1_024
+    rests: float = 2.0
+    """After a snapshot of t seconds, the next waits 2t: a larger state is written less often, at the same cost per write."""
 
     def __post_init__(self) -> None:
         if self.threshold < 1 or self.trailing < 1:

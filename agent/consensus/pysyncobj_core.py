@@ -549,7 +549,8 @@ class Core(SyncObj):  # type: ignore[misc] # pysyncobj has no types
             return
         if state is WriteState.DONE:
             self.totals["snapshots_written"] += 1
-            self._snapshot_at = self._clock.monotonic()
+            self._snapshot_at = now = self._clock.monotonic()
+            self._snapshot_paused_until = now + self._compaction.rests * (now - self._snapshot_begun_at)
             self._log.compact_to(max(self._log.entries[0][1], index - self._compaction.trailing))
             self._configurations.compact_to(self._log.entries[0][1])
         elif state is WriteState.FAILED:

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import TypeVar
 from weakref import WeakValueDictionary
 
+from agent import pauses
 from agent.endpoints.preparation import Preparation
 from agent.model.base import NodeID
 from agent.model.command import RestoreSnapshot, decode, encode_result
@@ -80,11 +81,12 @@ class ReplicatedState:
     def dump(self) -> Callable[[], bytes]:
         """Take a snapshot of the state and return a function that encodes it, on any thread."""
         state = self._state
-        return lambda: fsm.dump(state)
+        return lambda: fsm.dump(state, pauses.Rests(self._clock))
 
     def load(self, data: bytes) -> None:
         """Replace the state by a dumped one; raises ValueError on damaged data."""
-        self._state = fsm.load(data)
+        with pauses.unchecked():
+            self._state = fsm.load(data)
         self._announce(Changes(index=self._state.index, tables=frozenset(Table), replaced=True))
 
     async def wait_for_index(self, index: int, timeout_seconds: float) -> bool:

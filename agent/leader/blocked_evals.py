@@ -4,12 +4,15 @@ Every change that frees or adds capacity wakes all of them, whatever their node 
 nomad/blocked_evals.go.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass
-from itertools import product
+from itertools import islice, product
 
 from agent.model.base import JobKey
 from agent.model.evaluation import Evaluation
+
+JOBS_SHOWN = 1_000
+"""Blocked jobs that get series of their own: those that have waited longest."""
 
 Place = tuple[str, str, str]
 """Data center, node class and node pool."""
@@ -23,7 +26,7 @@ class BlockedStats:
     escaped: int
     quota_limit: int
     by_job: dict[JobKey, tuple[int, int]]
-    """The MHz and MB that the blocked evaluations of a job ask for."""
+    """The MHz and MB that the blocked evaluations of a job ask for; for `JOBS_SHOWN` jobs at most."""
     by_place: dict[Place, tuple[int, int]]
     """The same by place. An evaluation counts in full in each place that had no room: Nomad, blocked_evals_stats.go."""
 
@@ -35,6 +38,9 @@ class BlockedEvals:
         self._enabled = False
         self._by_job: dict[JobKey, Evaluation] = {}
         self._unblock_index = 0
+        self._escaped = self._quota_limit = 0
+        self._by_place: dict[Place, tuple[int, int, int]] = {}
+        """Evaluations, MHz and MB; kept up to date, because gauges ask every second."""
 
     def enable(self) -> None:
         """Start accepting evaluations."""
@@ -43,7 +49,7 @@ class BlockedEvals:
     def disable(self) -> None:
         """Forget everything."""
         self._enabled = False
-        self._by_job.clear()
+        self._clear()
         self._unblock_index = 0
 
     def block(self, evaluation: Evaluation) -> tuple[Evaluation | None, Evaluation | None]:
@@ -57,33 +63,48 @@ class BlockedEvals:
         older = self._by_job.get(evaluation.job_key)
         if older is not None and older.id == evaluation.id:
             older = None
+        self.untrack(evaluation.job_key)
         if evaluation.snapshot_index < self._unblock_index:
-            self._by_job.pop(evaluation.job_key, None)
             return older, evaluation
         self._by_job[evaluation.job_key] = evaluation
+        self._count(evaluation, 1)
         return older, None
 
     def untrack(self, key: JobKey) -> None:
         """Forget the blocked evaluation of a job that was placed or stopped."""
-        self._by_job.pop(key, None)
+        if key in self._by_job:
+            self._count(self._by_job.pop(key), -1)
 
     def unblock(self, index: int) -> list[Evaluation]:
         """Return all evaluations in the order of their creation, because capacity changed at *index*."""
         self._unblock_index = max(self._unblock_index, index)
         woken = sorted(self._by_job.values(), key=lambda evaluation: (evaluation.create_index, evaluation.id))
-        self._by_job.clear()
+        self._clear()
         return woken
 
     def stats(self) -> BlockedStats:
         """Return the counts."""
-        evaluations = self._by_job.values()
         return BlockedStats(
             blocked=len(self._by_job),
-            escaped=sum(evaluation.escaped_computed_class for evaluation in evaluations),
-            quota_limit=sum(bool(evaluation.quota_limit_reached) for evaluation in evaluations),
-            by_job={key: _asked(self._by_job[key]) for key in sorted(self._by_job)},
-            by_place=_asked_by_place(evaluations),
+            escaped=self._escaped,
+            quota_limit=self._quota_limit,
+            by_job={key: _asked(self._by_job[key]) for key in sorted(islice(self._by_job, JOBS_SHOWN))},
+            by_place={place: sums[1:] for place, sums in sorted(self._by_place.items())},
         )
+
+    def _count(self, evaluation: Evaluation, sign: int) -> None:
+        self._escaped += sign * evaluation.escaped_computed_class
+        self._quota_limit += sign * bool(evaluation.quota_limit_reached)
+        cpu_mhz, memory_mb = _asked(evaluation)
+        for place in _places(evaluation):
+            count, cpu_sum, memory_sum = self._by_place.pop(place, (0, 0, 0))
+            if count + sign:
+                self._by_place[place] = (count + sign, cpu_sum + sign * cpu_mhz, memory_sum + sign * memory_mb)
+
+    def _clear(self) -> None:
+        self._by_job.clear()
+        self._by_place.clear()
+        self._escaped = self._quota_limit = 0
 
 
 def _asked(evaluation: Evaluation) -> tuple[int, int]:
@@ -93,16 +114,6 @@ def _asked(evaluation: Evaluation) -> tuple[int, int]:
         for resources in (metric.resources_exhausted or {}).values()
     ]
     return sum(resources.cpu for resources in asked), sum(resources.memory_mb for resources in asked)
-
-
-def _asked_by_place(evaluations: Iterable[Evaluation]) -> dict[Place, tuple[int, int]]:
-    found: dict[Place, tuple[int, int]] = {}
-    for evaluation in evaluations:
-        cpu_mhz, memory_mb = _asked(evaluation)
-        for place in _places(evaluation):
-            before = found.get(place, (0, 0))
-            found[place] = (before[0] + cpu_mhz, before[1] + memory_mb)
-    return dict(sorted(found.items()))
 
 
 def _places(evaluation: Evaluation) -> Iterator[Place]:

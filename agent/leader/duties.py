@@ -164,7 +164,8 @@ class LeaderDuties:
             # The duties stopped during the request. A deadline kept now would belong to no leader.
             raise NotLeader
         ttl = self.heartbeats.renew(node_id, self._now())
-        self._due_changed.set()
+        if ttl < IDLE_SECONDS:  # otherwise the loop wakes before this deadline anyway
+            self._due_changed.set()
         return ttl
 
     def _track(self, evaluation: Evaluation) -> None:
@@ -194,9 +195,8 @@ class LeaderDuties:
             self.blocked.untrack(key)
 
     def _restore(self, state: State) -> None:
-        for evaluation in state.evals():
-            if not evaluation.terminal:
-                self._track(evaluation)
+        for evaluation in state.unfinished_evals():
+            self._track(evaluation)
 
     @staticmethod
     def _capacity_changed(changes: Changes, state: State) -> bool:

@@ -8,7 +8,6 @@ from agent.leader.eval_broker import DELIVERY_LIMIT
 from agent.model.alloc import Allocation
 from agent.model.base import EvalID, JobID, JobKey
 from agent.model.evaluation import EvalStatus, Evaluation, Trigger
-from agent.model.job import JobType
 from agent.model.node import Node
 from agent.state.store import State
 
@@ -23,9 +22,8 @@ def evals_for_node(state: State, node: Node, new_id: Callable[[], str], now_ns: 
         job = state.job(alloc.namespace, alloc.job_id) or alloc.job
         if job is not None and not alloc.client_terminal:
             jobs.setdefault(job.key, (job.type, job.priority))
-    for job in state.jobs():
-        if job.type in {JobType.SYSTEM, JobType.SYSBATCH} and not job.stop:
-            jobs.setdefault(job.key, (job.type, job.priority))
+    for job in state.system_jobs():
+        jobs.setdefault(job.key, (job.type, job.priority))
     made = _evals(jobs, Trigger.NODE_UPDATE, new_id, now_ns)
     return [msgspec.structs.replace(each, node_id=node.id, node_modify_index=node.modify_index) for each in made]
 

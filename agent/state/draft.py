@@ -4,6 +4,8 @@ A draft keeps all indexes, counters and summaries in step with the tables, so th
 lives for one command: `finish()` returns the new state and the changes, and a refused command drops it.
 """
 
+from collections import Counter
+from collections.abc import Collection
 from typing import Any, TypeVar
 
 import msgspec
@@ -29,6 +31,7 @@ _SUMMARY_FIELD: dict[str, str] = {
     ClientStatus.LOST: "lost",
     ClientStatus.UNKNOWN: "unknown",
 }
+_ON_EVERY_NODE = frozenset({JobType.SYSTEM, JobType.SYSBATCH})
 LIVE_FIELDS = frozenset({"starting", "running", "unknown"})
 """Counts that fall when an allocation is removed. The others also count collected allocations, as in Nomad."""
 
@@ -155,6 +158,7 @@ class Draft:
         indexes = state.table_indexes
         for table in sorted(self._tables):
             indexes = indexes.set(table, self.index)
+        statuses, system_keys = self._job_indexes()
         results, order, seen = remember(state, command.request_id, result)
         return State(
             index=self.index, table_indexes=indexes, nodes_by_id=self.nodes.finish(), jobs_by_key=self.jobs.finish(),
@@ -163,12 +167,25 @@ class Draft:
             job_allocs=self.job_allocs.finish(), eval_allocs=self.eval_allocs.finish(),
             job_evals=self.job_evals.finish(), live_allocs=self.live_allocs.finish(),
             open_evals=self.open_evals.finish(), node_usage=self.usage.finish(),
-            autopilot=self.autopilot, results=results,
+            job_statuses=statuses, system_keys=system_keys, autopilot=self.autopilot, results=results,
             request_order=order, requests_seen=seen, index_offset=state.index_offset,
             restored_at=state.restored_at, staged=state.staged,
         ), changes  # fmt: skip
 
     # --- below: what keeps indexes and counters in step
+
+    def _job_indexes(self) -> tuple[Map[str, int], Map[JobKey, int]]:
+        state = self.state
+        if not self._jobs:
+            return state.job_statuses, state.system_keys
+        statuses, system_keys = state.job_statuses.mutate(), state.system_keys.mutate()
+        for key in self._jobs:
+            for job, sign in ((state.jobs_by_key.get(key), -1), (self.jobs.get(key), 1)):
+                if job is not None:
+                    _add(statuses, job.status, sign)
+                    if _wants_every_node(job):
+                        _add(system_keys, key, sign)
+        return statuses.finish(), system_keys.finish()
 
     def _store_eval(self, old: Evaluation | None, new: Evaluation | None) -> None:
         either = new or old
@@ -368,6 +385,15 @@ def index_evals(evals: list[Evaluation]) -> tuple[Map[JobKey, Ids], Map[JobKey, 
     return _frozen(by_job), Map(waiting)
 
 
+def index_jobs(jobs: Collection[Job]) -> tuple[Map[str, int], Map[JobKey, int]]:
+    """Return how many of *jobs* have each status, and the keys of those that want to run on every node."""
+    return Map(Counter(job.status for job in jobs)), Map({job.key: 1 for job in jobs if _wants_every_node(job)})
+
+
+def _wants_every_node(job: Job) -> bool:
+    return job.type in _ON_EVERY_NODE and not job.stop
+
+
 def _frozen(index: dict[K, dict[str, bool]]) -> Map[K, Ids]:
     return Map({key: Map(ids) for key, ids in index.items()})
 
@@ -390,7 +416,7 @@ def _move(index: MapMutation[K, Ids], old: K | None, new: K | None, id_: str) ->
         index[new] = index.get(new, Map()).set(id_, True)
 
 
-def _add(counters: MapMutation[JobKey, int], key: JobKey, by: int) -> None:
+def _add(counters: MapMutation[K, int], key: K, by: int) -> None:
     value = counters.get(key, 0) + by
     if value:
         counters[key] = value

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Mapping
 from typing import TypeVar
 
 from agent.model.base import JobKey
-from agent.state.draft import LIVE_FIELDS, summary_field
+from agent.state.draft import LIVE_FIELDS, index_jobs, summary_field
 from agent.state.store import JOB_VERSIONS_MAX, REQUESTS_MAX, Ids, State
 from agent.state.usage import NOTHING, Usage, alloc_usage
 
@@ -52,6 +52,7 @@ def _check_usage(state: State) -> None:
 def _check_jobs(state: State) -> None:
     assert set(state.jobs_by_key) == set(state.versions_by_key), "jobs and their versions"
     assert set(state.jobs_by_key) == set(state.summaries_by_key), "jobs and their summaries"
+    assert (state.job_statuses, state.system_keys) == index_jobs(state.jobs()), "jobs by status, and system jobs"
     for key, versions in state.versions_by_key.items():
         assert 1 <= len(versions) <= JOB_VERSIONS_MAX, f"number of versions of {key}"
         assert versions[0] == state.jobs_by_key[key], f"the newest version of {key} is the job"

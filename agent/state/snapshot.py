@@ -5,9 +5,11 @@ bytes. Indexes and counters are rebuilt. A job that many allocations share is wr
 loading: for a batch of a thousand, their jobs would be nine tenths of the file.
 """
 
+import io
 import struct
 import zlib
-from operator import itemgetter
+from collections.abc import Callable, Iterable, Iterator
+from typing import TypeVar
 
 import msgspec
 from immutables import Map
@@ -18,12 +20,16 @@ from agent.model.base import Model
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job, JobSummary
 from agent.model.node import Node
-from agent.state.draft import index_allocs, index_evals
-from agent.state.store import Staged, State, Table
+from agent.state.draft import index_allocs, index_evals, index_jobs
+from agent.state.store import Staged, State, Table, in_order
 
 MAGIC = b"ORST"
 VERSION = 1
 _HEADER_BYTES = len(MAGIC) + 1 + 4
+_STEPS = 16
+"""Items between two calls of `rest`: about 0.1 ms."""
+
+T = TypeVar("T")
 
 
 class _Image(Model, frozen=True):
@@ -50,22 +56,46 @@ _ENCODER = msgspec.msgpack.Encoder(order="deterministic")
 _DECODER = msgspec.msgpack.Decoder(_Image)
 
 
-def dump(state: State) -> bytes:
-    """Return *state* as bytes."""
+def dump(state: State, rest: Callable[[], None] = lambda: None) -> bytes:
+    """Return *state* as bytes; *rest* is called after every few items, and may sleep.
+
+    Each item is encoded by itself: no other thread runs during a call of the encoder, or a copy of the whole.
+    """
+    image = _image(state, rest)
+    out = io.BytesIO()
+    out.write(MAGIC + bytes((VERSION, 0, 0, 0, 0)))
+    fields = msgspec.structs.fields(image)
+    out.write(_head(len(fields), 0x80, 0xDE))
+    for field in fields:
+        value = getattr(image, field.name)
+        out.write(_ENCODER.encode(field.encode_name))
+        if isinstance(value, list):
+            out.write(_head(len(value), 0x90, 0xDC))
+            out.writelines(map(_ENCODER.encode, _resting(value, rest)))
+        else:
+            out.write(_ENCODER.encode(value))
+    with out.getbuffer() as written:
+        written[_HEADER_BYTES - 4 : _HEADER_BYTES] = zlib.crc32(written[_HEADER_BYTES:]).to_bytes(4, "big")
+    return out.getvalue()
+
+
+def _image(state: State, rest: Callable[[], None]) -> _Image:
     pool = _Pool()
-    versions = [
-        [pool.place(job) for job in kept] for _, kept in sorted(state.versions_by_key.items(), key=itemgetter(0))
-    ]
-    allocs = state.allocs()
-    image = _Image(
+    keys = list(_resting(in_order(_resting(state.jobs_by_key, rest)), rest))
+
+    def by_id(table: Map[str, T]) -> list[T]:
+        return [table[id_] for id_ in _resting(in_order(_resting(table, rest)), rest)]
+
+    allocs = by_id(state.allocs_by_id)
+    return _Image(
         index=state.index,
         table_indexes={table.value: index for table, index in state.table_indexes.items()},
-        nodes=state.nodes(),
-        versions=versions,
-        summaries=[summary for _, summary in sorted(state.summaries_by_key.items(), key=itemgetter(0))],
-        evals=state.evals(),
-        allocs=[msgspec.structs.replace(alloc, job=None) for alloc in allocs],
-        alloc_jobs=[-1 if alloc.job is None else pool.place(alloc.job) for alloc in allocs],
+        nodes=by_id(state.nodes_by_id),
+        versions=[[pool.place(job) for job in state.versions_by_key[key]] for key in _resting(keys, rest)],
+        summaries=[state.summaries_by_key[key] for key in _resting(keys, rest)],
+        evals=by_id(state.evals_by_id),
+        allocs=[msgspec.structs.replace(alloc, job=None) for alloc in _resting(allocs, rest)],
+        alloc_jobs=[-1 if alloc.job is None else pool.place(alloc.job) for alloc in _resting(allocs, rest)],
         job_pool=pool.jobs,
         requests=[(id_, state.results[id_]) for _, id_ in sorted(state.request_order.items())],
         requests_seen=state.requests_seen,
@@ -74,32 +104,20 @@ def dump(state: State) -> bytes:
         restored_at=state.restored_at,
         staged=state.staged,
     )
-    payload = _ENCODER.encode(_in_pieces(image))
-    return MAGIC + bytes((VERSION,)) + zlib.crc32(payload).to_bytes(4, "big") + payload
 
 
-def _in_pieces(image: _Image) -> _Image:
-    """Return *image* with its lists encoded, so that encoding it gives the same bytes.
-
-    Encoded as a whole, a large state would keep all threads of a leader from running until it had lost its lease; here
-    they have their turn between two members of a list.
-    """
-    lists = {
-        name: encoded_list([_ENCODER.encode(member) for member in value])
-        for name in image.__struct_fields__
-        if isinstance(value := getattr(image, name), list)
-    }
-    return msgspec.structs.replace(image, **lists)
+def _resting(items: Iterable[T], rest: Callable[[], None]) -> Iterator[T]:
+    for number, item in enumerate(items, start=1):
+        if number % _STEPS == 0:
+            rest()
+        yield item
 
 
-def encoded_list(members: list[bytes]) -> msgspec.Raw:
-    """Return the MessagePack of a list of what is encoded already."""
-    count = len(members)
+def _head(count: int, short: int, long: int) -> bytes:
+    """Return how MessagePack begins a list or map of *count* items; *short* and *long* are its type's first two codes."""
     if count < 16:
-        head = bytes((0x90 | count,))
-    else:
-        head = struct.pack(">BH", 0xDC, count) if count < 1 << 16 else struct.pack(">BI", 0xDD, count)
-    return msgspec.Raw(head + b"".join(members))
+        return bytes((short | count,))
+    return struct.pack(">BH", long, count) if count < 1 << 16 else struct.pack(">BI", long + 1, count)
 
 
 def load(data: bytes) -> State:
@@ -125,6 +143,7 @@ def _rebuild(image: _Image) -> State:
     allocs = [msgspec.structs.replace(alloc, job=job) for alloc, job in zip(image.allocs, jobs, strict=True)]
     by_node, by_job, by_eval, live, usage = index_allocs(allocs)
     job_evals, open_evals = index_evals(image.evals)
+    statuses, system_keys = index_jobs([kept[0] for kept in versions.values()])
     first = image.requests_seen - len(image.requests)
     return State(
         index=image.index,
@@ -142,6 +161,8 @@ def _rebuild(image: _Image) -> State:
         live_allocs=live,
         open_evals=open_evals,
         node_usage=usage,
+        job_statuses=statuses,
+        system_keys=system_keys,
         results=Map(dict(image.requests)),
         request_order=Map({first + place: id_ for place, (id_, _) in enumerate(image.requests)}),
         requests_seen=image.requests_seen,
@@ -153,20 +174,19 @@ def _rebuild(image: _Image) -> State:
 
 
 class _Pool:
-    """Jobs by their first position. Objects are told apart by identity first: encoding each would cost far more."""
+    """Jobs by their first position."""
 
     def __init__(self) -> None:
         self.jobs: list[Job] = []
-        self._by_identity: dict[int, int] = {}
-        self._by_bytes: dict[bytes, int] = {}
+        self._places: dict[tuple[str, str, int], tuple[int, ...]] = {}
 
     def place(self, job: Job) -> int:
         """Return the position of *job*, adding it if an equal one is not there."""
-        known = self._by_identity.get(id(job))
-        if known is not None:
-            return known
-        place = self._by_bytes.setdefault(_ENCODER.encode(job), len(self.jobs))
-        if place == len(self.jobs):
-            self.jobs.append(job)
-        self._by_identity[id(job)] = place
-        return place
+        key = (job.namespace, job.id, job.modify_index)
+        alike = self._places.get(key, ())
+        for place in alike:
+            if self.jobs[place] is job or self.jobs[place] == job:
+                return place
+        self._places[key] = (*alike, len(self.jobs))
+        self.jobs.append(job)
+        return len(self.jobs) - 1

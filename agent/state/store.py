@@ -3,9 +3,10 @@
 A `State` never changes; `agent.state.fsm.apply` returns the next one. Lists are sorted by id unless they say otherwise.
 """
 
-from collections.abc import Iterable
+import heapq
+from collections.abc import Iterable, Iterator
 from enum import StrEnum
-from operator import itemgetter
+from itertools import islice
 from typing import TypeVar
 
 import msgspec
@@ -26,7 +27,11 @@ REQUESTS_MAX = 4096
 """The most results that are kept for repeated requests: minutes of writes at some hundred a second, well above any
 deadline."""
 
+_SORTED_AT_ONCE = 5_000
+"""No other thread runs during a sort; so many keys take about 3 ms."""
+
 T = TypeVar("T")
+K = TypeVar("K", str, JobKey)
 Ids = Map[str, bool]
 """A persistent set of ids."""
 
@@ -88,6 +93,10 @@ class State(msgspec.Struct, frozen=True, gc=False):
     """How many evaluations of a job are not terminal; absent for none."""
     node_usage: Map[str, Usage] = msgspec.field(default_factory=Map)
     """What the non-terminal allocations of a node take; absent for nothing. Keeps a fit O(1)."""
+    job_statuses: Map[str, int] = msgspec.field(default_factory=Map)
+    """How many jobs have each status; absent for none."""
+    system_keys: Map[JobKey, int] = msgspec.field(default_factory=Map)
+    """1 for each job that wants to run on every node."""
     autopilot: AutopilotConfig = msgspec.field(default_factory=AutopilotConfig)
     results: Map[str, bytes] = msgspec.field(default_factory=Map)
     """The encoded result of each of the last REQUESTS_MAX requests."""
@@ -102,6 +111,11 @@ class State(msgspec.Struct, frozen=True, gc=False):
     def table_index(self, *tables: Table) -> int:
         """Return the index of the last change of any of *tables*, 0 when there was none."""
         return max((self.table_indexes.get(table, 0) for table in tables), default=0)
+
+    @property
+    def size(self) -> int:
+        """How many nodes, jobs, evaluations and allocations there are."""
+        return len(self.nodes_by_id) + len(self.jobs_by_key) + len(self.evals_by_id) + len(self.allocs_by_id)
 
     def node(self, node_id: str) -> Node | None:
         """Return one node, or None."""
@@ -121,13 +135,16 @@ class State(msgspec.Struct, frozen=True, gc=False):
 
     def jobs(self, namespace: str | None = None) -> list[Job]:
         """Return the jobs of *namespace*, or of all with None, sorted by namespace and id."""
-        kept = self.jobs_by_key.items()
-        within = kept if namespace is None else [item for item in kept if item[0][0] == namespace]
-        return [job for _, job in sorted(within, key=itemgetter(0))]
+        jobs = self.jobs_by_key
+        return [jobs[key] for key in in_order(key for key in jobs if namespace in {None, key[0]})]
 
-    def job_statuses(self) -> list[str]:
-        """Return the status of every job, in no order."""
-        return [job.status for job in self.jobs_by_key.values()]
+    def system_jobs(self) -> list[Job]:
+        """Return the system and sysbatch jobs that are not stopped, in no order."""
+        return [self.jobs_by_key[key] for key in self.system_keys]
+
+    def count_jobs(self, status: str) -> int:
+        """Return how many jobs have *status*."""
+        return self.job_statuses.get(status, 0)
 
     def job_versions(self, namespace: str, job_id: str) -> tuple[Job, ...]:
         """Return the kept versions of a job as they were registered, newest first."""
@@ -178,6 +195,11 @@ class State(msgspec.Struct, frozen=True, gc=False):
         """Return the evaluations whose id begins with *prefix*."""
         return _sorted(self.evals_by_id, prefix)
 
+    def unfinished_evals(self) -> list[Evaluation]:
+        """Return the evaluations that are not terminal, oldest first."""
+        found = [each for key in self.open_evals for each in self.evals_by_job(*key) if not each.terminal]
+        return sorted(found, key=lambda each: (each.create_index, each.id))
+
     def evals_by_job(self, namespace: str, job_id: str) -> list[Evaluation]:
         """Return all evaluations of a job."""
         return [self.evals_by_id[id_] for id_ in sorted(self.job_evals.get((namespace, job_id), NO_IDS))]
@@ -214,6 +236,15 @@ class Changes(msgspec.Struct, frozen=True, gc=False):
     """It is an older one, which an operator chose."""
 
 
+def in_order(keys: Iterable[K]) -> Iterator[K]:
+    """Yield *keys* sorted. One call of `sorted` on a large table would hold up the Raft thread."""
+    left = iter(keys)
+    runs = []
+    while run := sorted(islice(left, _SORTED_AT_ONCE)):
+        runs.append(run)
+    return iter(runs[0] if len(runs) == 1 else heapq.merge(*runs))
+
+
 def _sorted(table: Map[str, T], prefix: str) -> list[T]:
     ids: Iterable[str] = table if not prefix else (id_ for id_ in table if id_.startswith(prefix))
-    return [table[id_] for id_ in sorted(ids)]
+    return [table[id_] for id_ in in_order(ids)]

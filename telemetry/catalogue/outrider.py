@@ -156,6 +156,12 @@ TASK_FAILURES_TOTAL = _total(
     exporter=Role.AGENT | Role.EXPORTER,
     labels=("task",),
 )
+GC_LONGEST_PAUSE_SECONDS = _gauge(
+    "outrider_gc_longest_pause_seconds",
+    "The longest garbage collection since the agent started. No thread runs during one; half a second costs an election.",
+    Unit.SECONDS,
+    exporter=Role.AGENT,
+)
 METRICS_SERIES = _gauge(
     "outrider_metrics_series", "Series that the agent's registry holds.", Unit.COUNT, exporter=Role.AGENT
 )

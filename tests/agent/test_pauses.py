@@ -70,6 +70,15 @@ def test_what_was_set_aside_is_looked_at_again_when_the_process_has_grown():
     assert ["False", "True"] == said
 
 
+def test_growth_that_the_state_explains_causes_no_check_of_everything():
+    """Such a check would cost the leader of a large cluster its lease."""
+    script = FORGETTING.replace("keep_short()", "keep_short().items = lambda: 10_000")
+
+    said = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True).stdout.split()
+
+    assert ["False", "False"] == said
+
+
 def test_errors_that_caused_each_other_are_forgotten_once():
     """A write's unknown outcome is raised again from the error that came later, which came while it was handled."""
     first, later = ValueError("first"), ValueError("later")

@@ -10,7 +10,7 @@ import pytest
 from telemetry.catalogue import Kind, autopilot, broker, external, job, outrider, raft, rpc
 from telemetry.clock import ManualClock
 from telemetry.filters import Filters
-from telemetry.registry import EXPIRY_SECONDS, Registry, Sampled
+from telemetry.registry import EXPIRY_SECONDS, JOB_SAMPLES_MAX, Registry, Sampled
 from telemetry.series import Gauge
 
 LAST_CONTACT = "nomad_raft_leader_lastContact"
@@ -224,6 +224,29 @@ def test_memory_is_bounded(clock, scrape):
     registry.add(raft.APPLY)
     assert {("nomad_raft_apply",): 1.0} == scrape(registry)
     assert b"\noutrider_metrics_series_refused_total 2\n" in registry.exposition()
+
+
+def test_series_of_jobs_leave_room_for_those_of_the_cluster(clock, scrape):
+    """A new leader with many jobs still exports what the alerts about the quorum read."""
+    registry = Registry(clock, series_max=100)
+    for number in range(200):
+        registry.set(broker.BLOCKED_JOB_CPU, 1.0, (f"job-{number}", "default"))
+
+    registry.set(autopilot.FAILURE_TOLERANCE, 1.0)
+
+    assert 96 == registry.series_count
+    assert 1.0 == scrape(registry)["nomad_nomad_autopilot_failure_tolerance",]
+
+
+def test_samples_of_many_jobs_share_a_series(clock, scrape):
+    """Beyond the limit the job's name is dropped, and no observation is."""
+    registry = Registry(clock)
+    for number in range(JOB_SAMPLES_MAX + 70):
+        registry.observe(broker.WAIT_TIME, 1.0, ("service", f"job-{number}", "default", "job-register"))
+
+    counts = [value for (name, *_), value in scrape(registry).items() if name.endswith("_count")]
+
+    assert [1.0] * JOB_SAMPLES_MAX + [70.0] == sorted(counts)
 
 
 @pytest.fixture

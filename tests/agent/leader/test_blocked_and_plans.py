@@ -59,6 +59,20 @@ def test_what_is_asked_for_counts_in_each_place_without_room(blocked):
     } == stats.by_place
 
 
+def test_sums_follow_replaced_and_forgotten_evaluations(blocked):
+    """A job counts with its newest evaluation, and a place disappears with its last one."""
+    for id_, job, cpu in (("a", "one", 100), ("b", "two", 10), ("c", "one", 1)):
+        asked = AllocMetric(nodes_available={"dc1": 2}, resources_exhausted={"web": Resources(cpu=cpu, memory_mb=5)})
+        blocked.block(replace(evaluation(id_, job), failed_tg_allocs={"web": asked}))
+    assert [(11, 10)] == list(blocked.stats().by_place.values())
+
+    blocked.untrack(("default", "one"))
+    assert [(10, 5)] == list(blocked.stats().by_place.values())
+
+    blocked.untrack(("default", "two"))
+    assert {} == blocked.stats().by_place
+
+
 def test_a_change_that_came_between_is_not_missed(blocked):
     """An evaluation that looked at an older state than the last change runs again at once."""
     blocked.unblock(20)

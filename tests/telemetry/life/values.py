@@ -316,6 +316,7 @@ CHECKS: dict[Metric, Check] = {
     outrider.CLIENT_SERVERS_CONNECTED: Equals(o.on_clients(o.connected_servers)),
     outrider.METRICS_SERIES: Equals(o.series_shown, share=0.1),
     outrider.METRICS_SERIES_REFUSED_TOTAL: Always(0.0, 0.0),
+    outrider.GC_LONGEST_PAUSE_SECONDS: Always(0.0, 0.5),
     outrider.JOBS_WITHOUT_SERIES: Always(0.0, 0.0),
     outrider.SINK_DROPPED_TOTAL: Always(0.0, 0.0),
     outrider.TASK_FAILURES_TOTAL: Always(0.0, 0.0),
