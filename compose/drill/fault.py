@@ -147,6 +147,7 @@ class Setup(Enum):
     DISKS = "disks that can be slowed and filled"
     EXPORTER = "an exporter beside the servers"
     LIMITS = "an exporter, the exec driver, and a client with a small disk"
+    FLEET = "a thousand simulated clients"
     TLS = "agents that speak mutual TLS"
     BOTH_ROLES = "agents in both roles"
     OLDER = "agents of an older version"

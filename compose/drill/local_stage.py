@@ -15,6 +15,7 @@ from compose.drill.autopilot import Autopilot
 from compose.drill.certificates import Certificates
 from compose.drill.disks import Disks
 from compose.drill.fault import Setup, Stage, Unable
+from compose.drill.fleet import PROCESSES, Fleet
 from compose.drill.host import SmallDisk, chroot_files
 from compose.drill.jobs import DATACENTERS, TIMEOUT_SECONDS, Jobs, job
 from compose.drill.network import Network
@@ -47,6 +48,7 @@ _END_SECONDS = 20.0
 _MACHINE_SECONDS = 8.0
 """Until a new machine has started."""
 _FAR_SERVERS = 3
+_FLEET = 1_000
 _WORK = 3
 """Tasks of the one job that always runs."""
 
@@ -96,6 +98,11 @@ class LocalStage(Watched):
         routes = self.network.routes
         complete = replace(plain, rpc_routes=routes.rpc, scrape_routes=routes.scrapes, launchers=self._launchers(plain))
         self.cluster = LocalCluster(complete, clock, pause)
+        self.fleet = Fleet(
+            _FLEET if settings.setup is Setup.FLEET else 0,
+            [f"{LOOPBACK}:{port}" for port in routes.rpc.values()],
+            range(self.network.ports_end, self.network.ports_end + PROCESSES),
+        )
         self.watching = Watching(self.cluster)
         apis = [api_of(self.cluster.settings, server, TIMEOUT_SECONDS) for server in complete.server_agents]
         self.jobs = Jobs(apis)
@@ -113,6 +120,8 @@ class LocalStage(Watched):
         """
         if self.settings.setup is Setup.OLDER and None in {self.settings.nomad, self.settings.older_nomad}:
             raise Unable("this fault takes two versions of a real Nomad: --nomad PATH --upgrade-from PATH")
+        if self.settings.setup is Setup.FLEET and self.settings.nomad is not None:
+            raise Unable("simulated clients speak only the RPC of Outrider's agent")
         if self.settings.setup is Setup.DISKS:
             self._disks.prepare()
         try:
@@ -122,6 +131,10 @@ class LocalStage(Watched):
                 self.small_disk.mount()
             self.cluster.wait_ready(READY_SECONDS)
             self._register_work()
+            if self.settings.setup is Setup.FLEET:
+                self.fleet.start()
+                self.wait_for_fleet()
+                self.watching.with_clients(self.fleet.ports)
             self.observer.start()
         except BaseException:
             self.close()
@@ -147,6 +160,7 @@ class LocalStage(Watched):
     def close(self) -> None:
         """End everything; idempotent."""
         self.observer.stop()
+        self.fleet.kill()
         with suppress(LocalError):
             self.cluster.stop()
         self.network.stop()
@@ -158,6 +172,19 @@ class LocalStage(Watched):
     def wait_well(self) -> None:
         """Return once there is a leader, every client is ready, every agent is scraped and alerts find Alertmanager."""
         self.cluster.wait_ready(READY_SECONDS)
+        if self.setup is Setup.FLEET:
+            self.wait_for_fleet()
+
+    def wait_for_fleet(self) -> None:
+        """Return once the servers call exactly the living clients ready; raises LocalError when that takes too long."""
+        alive = self.fleet.alive | set(self.clients)
+
+        def is_known() -> bool:
+            self.wait(1.0)  # the list is long
+            return self.cluster.probes.ready_clients() == alive
+
+        if not self.until(is_known, READY_SECONDS):
+            raise LocalError(f"after {READY_SECONDS:.0f} s the ready clients are not the {len(alive)} that run")
 
     def renew_watchers(self) -> None:
         """Start Prometheus and Alertmanager anew, without any data."""

@@ -1,6 +1,6 @@
 """Changes to what watches a cluster under drill: its targets, its expected size, and files that Prometheus refuses."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +13,7 @@ from compose.drill.fault import Unable
 from compose.local.cluster import LocalCluster
 from compose.local.settings import LOOPBACK
 from compose.settings.file import load_settings
+from telemetry.scrape.configuration import JOB_CLIENTS
 
 _RELOAD_TIMEOUT_SECONDS = 10.0
 
@@ -33,6 +34,17 @@ class Watching:
         """Take the agents *names* out of Prometheus' targets."""
         document = yaml.safe_load(self._prometheus_yml.read_text("utf-8"))
         document["scrape_configs"] = [_without(config, names) for config in document["scrape_configs"]]
+        self._prometheus_yml.write_text(to_yaml(document), "utf-8")
+        self.reload()
+
+    def with_clients(self, ports: Mapping[str, int]) -> None:
+        """Add clients to Prometheus' targets, each by its name and port."""
+        document = yaml.safe_load(self._prometheus_yml.read_text("utf-8"))
+        (targets,) = (job["static_configs"] for job in document["scrape_configs"] if job["job_name"] == JOB_CLIENTS)
+        labels = targets[0]["labels"]
+        targets += [
+            {"targets": [f"{LOOPBACK}:{port}"], "labels": labels | {"instance": name}} for name, port in ports.items()
+        ]
         self._prometheus_yml.write_text(to_yaml(document), "utf-8")
         self.reload()
 

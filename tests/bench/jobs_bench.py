@@ -1,111 +1,111 @@
-"""What following jobs costs the exporter: 5,000 jobs and 20,000 allocations of a faked server, whose stream is idle.
+"""Three servers on the way to 50,000 jobs, scraped every 5 s: rate, latency and cost of a registration at each size.
 
-Baselines are what is promised: 5 % of a core with a scrape every 5 s, and 200 ms for a scrape.
-Run: `python -m tests.bench.jobs_bench`.
+Each job has one group of count 0, and its evaluation is scheduled. The last registrations before each size are measured,
+until their evaluations are done. Then jobs are registered again, 100 a second, until ten minutes are over.
+Baselines are what is promised for 50,000 jobs; that of the cost is the cost at the first size.
 """
 
-import contextlib
-import json
-import multiprocessing
-import subprocess
+import argparse
+import asyncio
+import itertools
+import statistics
+import threading
 import time
 
-import psutil
 import requests
 
-from compose.local.settings import default_agent_command
 from tests.bench.figures import figure
-from tests.integration.watch import free_ports
-from tests.telemetry.exporting.fake_nomad import LISTS, FakeNomad
+from tests.bench.register_bench import LOOP_SECONDS, processor, register
+from tests.bench.servers import cpu_seconds, show_health, term, three_servers
+from tests.integration.watch import wait_until
 
-JOBS, ALLOCATIONS_EACH = 5_000, 4
-AIM_PERCENT, AIM_SCRAPE_MS = 5.0, 200.0
+MEASURED_JOBS = 8_000
+"""Enough for a snapshot of each server."""
 SCRAPE_SECONDS = 5.0
-MEASURED_SECONDS = 30.0
+STEADY_RATE = 100
+PROMISED_RATE, PROMISED_P99_MS, PROMISED_SCRAPE_MS, PROMISED_RESTART_SECONDS = 250.0, 100.0, 300.0, 5.0
 
 
-def serve(addresses) -> None:
-    """Be the server, until the process is ended."""
-    server = FakeNomad("s1", leads=True)
-    [job] = [item for item in LISTS["/v1/jobs"] if item["Type"] == "service"][:1]
-    task = {"State": "running", "StartedAt": "2026-01-02T03:04:05Z", "Events": []}
-    names = [f"job-{number}" for number in range(JOBS)]
-    server.jobs = {
-        name: job
-        | {"ID": name, "Stop": False, "Periodic": None, "TaskGroups": [{"Name": "web", "Count": ALLOCATIONS_EACH}]}
-        for name in names
-    }
-    server.lists["/v1/jobs"] = [job | {"ID": name, "Name": name, "Stop": False} for name in names]
-    server.lists["/v1/deployments"] = []
-    server.lists["/v1/allocations"] = [
-        {
-            "ID": f"{name}-{slot}",
-            "Namespace": job.get("Namespace", "default"),
-            "JobID": name,
-            "TaskGroup": "web",
-            "Name": f"{name}.web[{slot}]",
-            "ClientStatus": "running",
-            "DesiredStatus": "run",
-            "TaskStates": {"web": task},
-        }
-        for name in names
-        for slot in range(ALLOCATIONS_EACH)
-    ]
-    server.events = []
-    addresses.put(f"{server.name}={server.target.address}")
-    while True:
-        time.sleep(1.0)
-        server.seen.clear()
+class Scraper(threading.Thread):
+    """Scrapes as Prometheus does, and keeps the milliseconds of each scrape."""
+
+    def __init__(self, agent):
+        super().__init__(daemon=True)
+        self.url = agent.url("/v1/metrics?format=prometheus")
+        self.times = []
+        self.stop = threading.Event()
+
+    def run(self):
+        with requests.Session() as session:
+            session.trust_env = False
+            while True:
+                began = time.perf_counter()
+                session.get(self.url, timeout=30, stream=True).raw.read()
+                self.times.append(1000 * (time.perf_counter() - began))
+                if self.stop.wait(SCRAPE_SECONDS):
+                    return
 
 
-def measure(server: str) -> None:
-    """Start the exporter, let it read everything, and look at its process."""
-    [port] = free_ports(1)
-    command = [*default_agent_command(), "exporter", "-server", server, "-listen", f"127.0.0.1:{port}"]
-    began = time.monotonic()
-    process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    try:
-        body = ""
-        while "outrider_job_running" not in body:
-            time.sleep(0.5)
-            with contextlib.suppress(requests.ConnectionError):
-                body = _scraped(port)[0]
-        print(figure("jobs.start", time.monotonic() - began, "s"))
-        watched, scrapes = psutil.Process(process.pid), []
-        used, since = sum(watched.cpu_times()[:2]), time.monotonic()
-        while time.monotonic() - since < MEASURED_SECONDS:
-            body, seconds = _scraped(port)
-            scrapes.append(seconds)
-            time.sleep(SCRAPE_SECONDS)
-        percent = 100 * (sum(watched.cpu_times()[:2]) - used) / (time.monotonic() - since)
-        resident = watched.memory_info().rss / 1e6
-    finally:
-        process.terminate()
-        process.wait(10)
-    assert 'job="job-4999",task_group="web"} 4\n' in body, json.dumps(body[-300:])
-    print(figure("jobs.cpu", percent, "%", AIM_PERCENT))
-    print(figure("jobs.scrape_worst", max(scrapes) * 1e3, "ms", AIM_SCRAPE_MS))
-    print(figure("jobs.resident", resident, "MB"))
-    print(figure("jobs.series", sum(line.startswith("outrider_job") for line in body.splitlines()), "series"))
-
-
-def _scraped(port: int) -> tuple[str, float]:
-    began = time.perf_counter()
-    body = requests.get(f"http://127.0.0.1:{port}/metrics", timeout=10).text
-    return body, time.perf_counter() - began
-
-
-def main() -> None:
+def main():
     """Print the figures."""
-    context = multiprocessing.get_context("spawn")
-    addresses = context.Queue()
-    cluster = context.Process(target=serve, args=(addresses,), daemon=True)
-    cluster.start()
-    try:
-        measure(addresses.get(timeout=60))
-    finally:
-        cluster.terminate()
-        cluster.join(10)
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("sizes", type=int, nargs="*", default=(1_000, 10_000, 50_000))
+    parser.add_argument("--seconds", type=float, default=600.0, help="how long jobs are written, at least")
+    options = parser.parse_args()
+    with three_servers() as agents:
+        first_term, scraper, first_cost = term(agents), Scraper(agents[0]), None
+        scraper.start()
+        end = time.monotonic() + options.seconds
+        for known, size in itertools.pairwise((0, *options.sizes)):
+            measured = min(MEASURED_JOBS, size - known)
+            write(agents[0], "filling", size, size - known - measured)
+            cost = measure(agents, scraper, size, measured, first_cost)
+            first_cost = first_cost or cost
+            show_health(f"jobs.{size}", agents, first_term)
+        print(figure(f"jobs.{size}.follower_restart", restart(*agents[:2]), "s", PROMISED_RESTART_SECONDS), flush=True)
+        while time.monotonic() < end:
+            seconds, _ = asyncio.run(register(agents[0].ports.http, "measured", size, STEADY_RATE))
+            time.sleep(max(0.0, 1.0 - seconds))
+        scraper.stop.set()
+        scraper.join()
+        print(figure("jobs.end.slowest_scrape", max(scraper.times), "ms", PROMISED_SCRAPE_MS))
+        show_health("jobs.end", agents, first_term)
+
+
+def write(leader, name, size, jobs):
+    """Register *jobs*, wait for the last one's evaluation, and return what `register` returned."""
+    found = asyncio.run(register(leader.ports.http, name, size, jobs))
+    if jobs:
+        last = f"/v1/job/{name}-{size}-0"
+        wait_until(lambda: leader.get(last).json()["Status"] == "running", 300, "the evaluations are done")
+    return found
+
+
+def measure(agents, scraper, size, jobs, first_cost):
+    """Print the figures of the last *jobs* before *size*; return the processor time of all servers for one, in ms."""
+    name = f"jobs.{size}"
+    print(figure(f"{name}.processor", processor(), "s", LOOP_SECONDS))
+    scraped, before, began = len(scraper.times), cpu_seconds(*agents), time.monotonic()
+    seconds, latencies = write(agents[0], "measured", size, jobs)
+    cost = 1000 * (cpu_seconds(*agents) - before) / jobs
+    print(figure(f"{name}.registered", jobs / seconds, "jobs/s", PROMISED_RATE))
+    print(figure(f"{name}.evaluated", jobs / (time.monotonic() - began), "jobs/s", PROMISED_RATE))
+    print(figure(f"{name}.p99", 1000 * sorted(latencies)[99 * jobs // 100], "ms", PROMISED_P99_MS))
+    print(figure(f"{name}.slowest", 1000 * max(latencies), "ms"))
+    print(figure(f"{name}.cost", cost, "ms", first_cost))
+    if scrapes := scraper.times[scraped:]:
+        print(figure(f"{name}.scrape", statistics.median(scrapes), "ms", PROMISED_SCRAPE_MS))
+    return cost
+
+
+def restart(leader, follower):
+    """Kill *follower*; return the seconds from its start until it has applied what the leader had."""
+    index = leader.metric("outrider_raft_applied_index")
+    follower.close()
+    began = time.monotonic()
+    follower.start().ready()
+    wait_until(lambda: follower.metric("outrider_raft_applied_index") >= index, 60, "the follower catches up")
+    return time.monotonic() - began
 
 
 if __name__ == "__main__":

@@ -12,13 +12,11 @@ import argparse
 import asyncio
 import json
 import statistics
-import tempfile
 import time
-from pathlib import Path
 
 from tests.bench.figures import figure
-from tests.integration.agents import batch_job, leader_of, server_agents
-from tests.integration.watch import wait_until
+from tests.bench.servers import three_servers
+from tests.integration.agents import batch_job
 
 CONNECTIONS = 8
 NOMAD: dict[str, tuple[float, float | None]] = {"leader": (315, 73.0), "follower": (231, None)}
@@ -53,21 +51,9 @@ def processor() -> float:
 
 def measure(role: str, schedulers: int, runs: int, jobs: int) -> list[tuple[float, list[float]]]:
     """Return what `register` gave in each run, on a new cluster."""
-    with tempfile.TemporaryDirectory() as folder:
-        agents = server_agents(Path(folder), 3)
-        try:
-            for agent in agents:
-                config = agent.file.read_text()
-                agent.file.write_text(config.replace("server {", f"server {{ num_schedulers = {schedulers}"))
-                agent.start()
-            for agent in agents:
-                agent.ready().leads()
-            _, leader = wait_until(lambda: leader_of(agents), 20, "a leader")
-            asked = leader if role == "leader" else next(agent for agent in agents if agent is not leader)
-            return [asyncio.run(register(asked.ports.http, role, run, jobs)) for run in range(runs)]
-        finally:
-            for agent in agents:
-                agent.close()
+    with three_servers(schedulers) as agents:
+        asked = agents[0 if role == "leader" else 1]
+        return [asyncio.run(register(asked.ports.http, role, run, jobs)) for run in range(runs)]
 
 
 def show(name: str, runs: list[tuple[float, list[float]]], jobs: int, rate: float, p99: float | None) -> None:
@@ -75,6 +61,7 @@ def show(name: str, runs: list[tuple[float, list[float]]], jobs: int, rate: floa
     for percent, baseline in ((50, None), (99, p99)):
         found = statistics.median(sorted(latencies)[percent * jobs // 100] for _, latencies in runs)
         print(figure(f"{name}_p{percent}", 1000 * found, "ms", baseline))
+    print(figure(f"{name}_slowest", 1000 * max(max(latencies) for _, latencies in runs), "ms"))
     print(figure(name, statistics.median(jobs / seconds for seconds, _ in runs), "jobs/s", rate))
 
 

@@ -18,9 +18,11 @@ BENCHES = {
     "rules": "tests.bench.rules_bench",
     "dashboards": "tests.bench.dashboards_bench",
     "exporter": "tests.bench.exporter_bench",
+    "workload": "tests.bench.workload_bench",
+    "clients": "tests.bench.clients_bench",
     "jobs": "tests.bench.jobs_bench",
 }
-TIMEOUT_SECONDS = 900
+TIMEOUT_SECONDS = 1_800
 _FIGURE = re.compile(r"\S+ [-+0-9.einfa]+ \S+( [-+0-9.einfa]+ [-+0-9.einfa]+)?\Z")
 
 
