@@ -8,8 +8,9 @@ from alert_rules import budget
 from alert_rules.alerts import SPECS, causes_first
 from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH
 from alert_rules.incidents import incident_number
-from alert_rules.recording.rules import SLOW_SECONDS, recording_rules
+from alert_rules.recording.rules import recording_rules
 from alert_rules.recording.series import INCIDENT_NUMBER
+from alert_rules.recording.slow import SLOW_SECONDS
 from alert_rules.rule_types import AlertRule, RecordingRule, RuleError
 from alert_rules.settings import Choice, RuleSettings, Times
 from alert_rules.spec import AlertSpec, yielding

@@ -114,7 +114,7 @@ class AlertRule:
 class RecordingRule:
     """One recording rule, which writes the series of a catalogue entry.
 
-    One that *is_slow* reads every allocation, for what changes over hours: it is evaluated once a minute.
+    One that *is_slow* reads every allocation or client, for what changes slowly: it is evaluated once a minute.
     Raises RuleError when the expression does not resolve, or yields other labels or another unit than the entry has.
     """
 

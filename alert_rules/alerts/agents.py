@@ -64,13 +64,13 @@ FROZEN = AlertSpec(
     outrider:server_up == 1
     and on (cluster, region, instance) (
         (
-          changes(nomad_runtime_malloc_count[$window]) == 0
-          and on (cluster, region, instance) changes(nomad_runtime_heap_objects[$window]) == 0
+          changes(nomad_runtime_malloc_count{role="server"}[$window]) == 0
+          and on (cluster, region, instance) changes(nomad_runtime_heap_objects{role="server"}[$window]) == 0
         )
       or
         (
-          present_over_time(nomad_runtime_malloc_count[$memory])
-          unless on (cluster, region, instance) nomad_runtime_malloc_count
+          present_over_time(nomad_runtime_malloc_count{role="server"}[$memory])
+          unless on (cluster, region, instance) nomad_runtime_malloc_count{role="server"}
         )
     )
     """,

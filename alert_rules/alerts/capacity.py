@@ -2,36 +2,18 @@
 
 from alert_rules import budget
 from alert_rules.alerts.jobs import OF_A_GROUP, group_summary
-from alert_rules.recording.rules import SLOW_SECONDS
+from alert_rules.recording.slow import SLOW_SECONDS
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, AlertSpec, Number
 from alert_rules.views import CLIENTS, JOB
 from telemetry.catalogue.metric import Unit
 
-_CLIENT = "cluster, region, instance"
-_POOL = "cluster, region, node_pool"
-"""Work never leaves its node pool. Before Nomad 1.6 there is no such label, and a region is one pool."""
-
-
-def _largest(what: str) -> str:
-    """Return PromQL for node pools in which the rest has less free than the client with the most work needs."""
-    free = f'nomad_client_unallocated_{what}{{node_scheduling_eligibility="eligible"}}'
-    used = f"nomad_client_allocated_{what}"
-    return f"""
-      max by ({_POOL}) (max by ({_POOL}, instance) ({used}) + max by ({_POOL}, instance) ({free}))
-      / sum by ({_POOL}) (max by ({_POOL}, instance) ({free}))
-      > 1"""
-
+_RECORDED = budget.SCRAPE.plus(seconds=SLOW_SECONDS)
 
 NO_SPARE_CLIENT = AlertSpec(
     alert="NomadNoRoomForLostClient",
-    expr=f"""
-    ({_largest("memory")}
-      or{_largest("cpu")}
-    )
-    and count by ({_POOL}) (nomad_client_allocated_memory) > 1
-    """,
-    onset=budget.SCRAPE,
+    expr="outrider:pool_shortage_ratio",
+    onset=_RECORDED,
     hold_seconds=900.0,
     hold_why="An autoscaler brings clients by then, and a deployment needs more for a while.",
     hold_is_stated=True,
@@ -51,18 +33,10 @@ NO_SPARE_CLIENT = AlertSpec(
     fault="no-spare-client",
 )
 
-_FREE = "nomad_client_host_disk_available"
-
 DISK_FILLING = AlertSpec(
     alert="NomadClientDiskFilling",
-    # Two samples tell as much as a regression over half an hour of them, for every disk of a thousand clients.
-    expr=f"""
-    max by ({_CLIENT}, disk) (
-      nomad_client_host_disk_used_percent > $used
-      and {_FREE} + 8 * ({_FREE} - {_FREE} offset 30m) < 0
-    )
-    """,
-    onset=budget.SCRAPE,
+    expr="outrider:disk_filling_percent > $used",
+    onset=_RECORDED,
     hold_seconds=120.0,
     hold_why="An image that is being unpacked is soon done.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -90,15 +64,8 @@ DISK_FILLING = AlertSpec(
 
 NODE_PRESSURE = AlertSpec(
     alert="NomadClientExhausted",
-    # An image that is mounted to be read only, such as a snap's, has no inode left and no room either.
-    expr=f"""
-    max by ({_CLIENT}) (
-      100 * (1 - nomad_client_host_memory_available / nomad_client_host_memory_total)
-      or
-      nomad_client_host_disk_inodes_percent and {_FREE} > 0
-    ) > $used
-    """,
-    onset=budget.SCRAPE,
+    expr="outrider:client_pressure_percent > $used",
+    onset=_RECORDED,
     hold_seconds=120.0,
     hold_why="A task that starts may need much for a moment.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -127,7 +94,6 @@ NODE_PRESSURE = AlertSpec(
     fault="client-out-of-inodes",
 )
 
-_TASKS_LOOKED_AT = budget.SCRAPE.plus(seconds=SLOW_SECONDS)
 _HELD = "outrider:task_memory_ratio"
 
 
@@ -150,7 +116,7 @@ MEMORY_FILLING = AlertSpec(
     ) > $used
     unless on (cluster, region, namespace, exported_job, task_group) outrider_job_oom_kills
     """,
-    onset=_TASKS_LOOKED_AT,
+    onset=_RECORDED,
     hold_seconds=1_800.0,
     hold_why="As far back as the rule looks: what has stopped growing by then, such as a heap or a cache, may stay as it is.",
     hold_is_stated=True,
@@ -180,7 +146,7 @@ MEMORY_FILLING = AlertSpec(
 THROTTLED = AlertSpec(
     alert="NomadTaskThrottled",
     expr="100 * outrider:task_throttled_periods / 3000 > $share",
-    onset=_TASKS_LOOKED_AT,
+    onset=_RECORDED,
     hold_seconds=600.0,
     hold_why="A task that starts may need much CPU for a while.",
     hold_is_stated=True,

@@ -6,13 +6,11 @@ true, and an alert that rests on one is silent when everything is gone.
 """
 
 from alert_rules.recording import series as recorded
+from alert_rules.recording.slow import OF_A_GROUP, SLOW_RULES
 from alert_rules.rule_types import RecordingRule
 from alert_rules.settings import RuleSettings
 from alert_rules.spec import filled, standard
 from telemetry.catalogue.metric import Metric
-
-SLOW_SECONDS = 60.0
-"""How often the slow rules are evaluated."""
 
 
 def recording_rules(settings: RuleSettings) -> list[RecordingRule]:
@@ -21,7 +19,7 @@ def recording_rules(settings: RuleSettings) -> list[RecordingRule]:
     return [
         *_sizes(settings),
         *(RecordingRule(record=record, expr=filled(expr, words, record.name)) for record, expr in _RULES),
-        *(RecordingRule(record=record, expr=expr, is_slow=True) for record, expr in (*_JOBS, *_TASKS)),
+        *(RecordingRule(record=record, expr=expr, is_slow=True) for record, expr in SLOW_RULES),
     ]
 
 
@@ -490,8 +488,6 @@ def _run_milliseconds(scheduler: str) -> str:
         )"""
 
 
-_OF_A_GROUP = "cluster, region, namespace, exported_job, task_group"
-
 # Every server exports the gauges; all but the leader say 0. Workers run on every server.
 _SCHEDULER: list[tuple[Metric, str]] = [
     (recorded.EVALUATIONS_READY, "max by (cluster, region) (nomad_nomad_broker_total_ready)"),
@@ -516,9 +512,9 @@ _SCHEDULER: list[tuple[Metric, str]] = [
         recorded.JOB_MISSING,
         f"""
         sum by (cluster, region, namespace, exported_job) (
-          max by ({_OF_A_GROUP}) (outrider_job_missing)
+          max by ({OF_A_GROUP}) (outrider_job_missing)
           or
-          max by ({_OF_A_GROUP}) (nomad_nomad_job_summary_queued > 0)
+          max by ({OF_A_GROUP}) (nomad_nomad_job_summary_queued > 0)
         )
         """,
     ),
@@ -528,51 +524,5 @@ _SCHEDULER: list[tuple[Metric, str]] = [
     ),
 ]
 
-
-def _used(usage: str, reserved: str) -> str:
-    by_job = "sum by (cluster, region, namespace, exported_job)"
-    return f"{by_job} (nomad_client_allocs_{usage}) / {by_job} (nomad_client_allocs_{reserved})"
-
-
-_JOBS: list[tuple[Metric, str]] = [
-    (
-        recorded.JOB_WANTED,
-        f"""
-        sum by (cluster, region, namespace, exported_job) (
-          max by ({_OF_A_GROUP}) (outrider_job_wanted)
-          or
-          max by ({_OF_A_GROUP}) (
-            nomad_nomad_job_summary_running + nomad_nomad_job_summary_starting + nomad_nomad_job_summary_queued
-          )
-        ) > 0
-        """,
-    ),
-    (recorded.JOB_CPU, _used("cpu_total_ticks", "cpu_allocated")),
-    (recorded.JOB_MEMORY, _used("memory_rss", "memory_allocated")),
-]
-
-_OF_A_TASK = "max by (cluster, region, namespace, exported_job, task_group, task)"
-
-# Once for each task of a group: its allocations are joined before anything is compared, which takes a third of the time.
-_TASKS: list[tuple[Metric, str]] = [
-    # Without cgroups there is no limit, and no `usage`. Drivers that know nothing more say the same of both, the cache of
-    # files included.
-    (
-        recorded.TASK_MEMORY_RATIO,
-        f"""
-        ({_OF_A_TASK} (nomad_client_allocs_memory_rss) < {_OF_A_TASK} (nomad_client_allocs_memory_usage))
-        / (
-          {_OF_A_TASK} (nomad_client_allocs_memory_max_allocated)
-          or
-          {_OF_A_TASK} (nomad_client_allocs_memory_allocated)
-        )
-        > 0.5
-        """,
-    ),
-    (
-        recorded.TASK_THROTTLED_PERIODS,
-        f"{_OF_A_TASK} (delta(nomad_client_allocs_cpu_throttled_periods[5m])) > 0",
-    ),
-]
 
 _RULES = [*_SIZES, *_OWN, *_LEADERSHIP, *_VOTERS, *_RAFT, *_GOSSIP, *_CLIENTS, *_SCHEDULER]

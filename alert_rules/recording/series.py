@@ -252,6 +252,28 @@ TASK_THROTTLED_PERIODS = _recorded(
     labels=_TASK,
     present=Presence.WHEN_CONFIGURED,
 )
+POOL_SHORTAGE = _recorded(
+    "outrider:pool_shortage_ratio",
+    "Memory or CPU of a node pool's largest client, divided by what is free in the pool; once a minute, and absent while"
+    " the work of any client would fit elsewhere.",
+    unit=Unit.RATIO,
+    labels=(*_REGION, "node_pool"),
+    present=Presence.WHEN_CONFIGURED,
+)
+DISK_FILLING = _recorded(
+    "outrider:disk_filling_percent",
+    "Usage of each client's disk that fills within four hours at the rate of the last half hour; once a minute.",
+    unit=Unit.PERCENT,
+    labels=(*_INSTANCE, "disk"),
+    present=Presence.WHEN_CONFIGURED,
+)
+CLIENT_PRESSURE = _recorded(
+    "outrider:client_pressure_percent",
+    "The highest usage of a client's memory and of its disks' inodes; once a minute.",
+    unit=Unit.PERCENT,
+    labels=_INSTANCE,
+    present=Presence.WHEN_CONFIGURED,
+)
 
 # The scheduler, as the live leader counts: what is 0 elsewhere.
 

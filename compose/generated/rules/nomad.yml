@@ -1387,13 +1387,13 @@ groups:
         outrider:server_up{cluster="demo"} == 1
         and on (cluster, region, instance) (
             (
-              changes(nomad_runtime_malloc_count{cluster="demo"}[22s]) == 0
-              and on (cluster, region, instance) changes(nomad_runtime_heap_objects{cluster="demo"}[22s]) == 0
+              changes(nomad_runtime_malloc_count{cluster="demo", role="server"}[22s]) == 0
+              and on (cluster, region, instance) changes(nomad_runtime_heap_objects{cluster="demo", role="server"}[22s]) == 0
             )
           or
             (
-              present_over_time(nomad_runtime_malloc_count{cluster="demo"}[1h])
-              unless on (cluster, region, instance) nomad_runtime_malloc_count{cluster="demo"}
+              present_over_time(nomad_runtime_malloc_count{cluster="demo", role="server"}[1h])
+              unless on (cluster, region, instance) nomad_runtime_malloc_count{cluster="demo", role="server"}
             )
         )
       )
@@ -1818,17 +1818,7 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '587692'
   - alert: NomadNoRoomForLostClient
-    expr: |-
-      (
-        max by (cluster, region, node_pool) (max by (cluster, region, node_pool, instance) (nomad_client_allocated_memory{cluster="demo"}) + max by (cluster, region, node_pool, instance) (nomad_client_unallocated_memory{cluster="demo", node_scheduling_eligibility="eligible"}))
-        / sum by (cluster, region, node_pool) (max by (cluster, region, node_pool, instance) (nomad_client_unallocated_memory{cluster="demo", node_scheduling_eligibility="eligible"}))
-        > 1
-        or
-        max by (cluster, region, node_pool) (max by (cluster, region, node_pool, instance) (nomad_client_allocated_cpu{cluster="demo"}) + max by (cluster, region, node_pool, instance) (nomad_client_unallocated_cpu{cluster="demo", node_scheduling_eligibility="eligible"}))
-        / sum by (cluster, region, node_pool) (max by (cluster, region, node_pool, instance) (nomad_client_unallocated_cpu{cluster="demo", node_scheduling_eligibility="eligible"}))
-        > 1
-      )
-      and count by (cluster, region, node_pool) (nomad_client_allocated_memory{cluster="demo"}) > 1
+    expr: outrider:pool_shortage_ratio{cluster="demo"}
     for: 15m
     labels:
       severity: warning
@@ -1844,11 +1834,7 @@ groups:
       __dashboardUid__: outrider-clients
       __panelId__: '667112'
   - alert: NomadClientDiskFilling
-    expr: |-
-      max by (cluster, region, instance, disk) (
-        nomad_client_host_disk_used_percent{cluster="demo"} > 60
-        and nomad_client_host_disk_available{cluster="demo"} + 8 * (nomad_client_host_disk_available{cluster="demo"} - nomad_client_host_disk_available{cluster="demo"} offset 30m) < 0
-      )
+    expr: outrider:disk_filling_percent{cluster="demo"} > 60
     for: 2m
     keep_firing_for: 10s
     labels:
@@ -1866,12 +1852,7 @@ groups:
       __dashboardUid__: outrider-clients
       __panelId__: '230639'
   - alert: NomadClientExhausted
-    expr: |-
-      max by (cluster, region, instance) (
-        100 * (1 - nomad_client_host_memory_available{cluster="demo"} / nomad_client_host_memory_total{cluster="demo"})
-        or
-        nomad_client_host_disk_inodes_percent{cluster="demo"} and nomad_client_host_disk_available{cluster="demo"} > 0
-      ) > 95
+    expr: outrider:client_pressure_percent{cluster="demo"} > 95
     for: 2m
     keep_firing_for: 10s
     labels:
@@ -2113,3 +2094,28 @@ groups:
   - record: outrider:task_throttled_periods
     expr: max by (cluster, region, namespace, exported_job, task_group, task) (delta(nomad_client_allocs_cpu_throttled_periods{cluster="demo"}[5m]))
       > 0
+  - record: outrider:pool_shortage_ratio
+    expr: |-
+      (
+        max by (cluster, region, node_pool) (max by (cluster, region, node_pool, instance) (nomad_client_allocated_memory{cluster="demo"}) + max by (cluster, region, node_pool, instance) (nomad_client_unallocated_memory{cluster="demo", node_scheduling_eligibility="eligible"}))
+        / sum by (cluster, region, node_pool) (max by (cluster, region, node_pool, instance) (nomad_client_unallocated_memory{cluster="demo", node_scheduling_eligibility="eligible"}))
+        > 1
+        or
+        max by (cluster, region, node_pool) (max by (cluster, region, node_pool, instance) (nomad_client_allocated_cpu{cluster="demo"}) + max by (cluster, region, node_pool, instance) (nomad_client_unallocated_cpu{cluster="demo", node_scheduling_eligibility="eligible"}))
+        / sum by (cluster, region, node_pool) (max by (cluster, region, node_pool, instance) (nomad_client_unallocated_cpu{cluster="demo", node_scheduling_eligibility="eligible"}))
+        > 1
+      )
+      and count by (cluster, region, node_pool) (nomad_client_allocated_memory{cluster="demo"}) > 1
+  - record: outrider:disk_filling_percent
+    expr: |-
+      max by (cluster, region, instance, disk) (
+        nomad_client_host_disk_used_percent{cluster="demo"}
+        and nomad_client_host_disk_available{cluster="demo"} + 8 * (nomad_client_host_disk_available{cluster="demo"} - nomad_client_host_disk_available{cluster="demo"} offset 30m) < 0
+      )
+  - record: outrider:client_pressure_percent
+    expr: |-
+      max by (cluster, region, instance) (
+        100 * (1 - nomad_client_host_memory_available{cluster="demo"} / nomad_client_host_memory_total{cluster="demo"})
+        or
+        nomad_client_host_disk_inodes_percent{cluster="demo"} and nomad_client_host_disk_available{cluster="demo"} > 0
+      )

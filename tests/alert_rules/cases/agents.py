@@ -121,11 +121,11 @@ CASES = (
         name="a server answers with what it said before, then without it",
         series={
             **led(_LONG),
-            'nomad_runtime_malloc_count{instance="s1"}': growing(1_000, _LONG),
+            'nomad_runtime_malloc_count{role="server",instance="s1"}': growing(1_000, _LONG),
             # Frozen from 100 s on, gone at 160 s.
-            'nomad_runtime_malloc_count{instance="s2"}': "0+1000x20 20000x11 stale _x100",
-            'nomad_runtime_heap_objects{instance="s1"}': flat(700, _LONG),
-            'nomad_runtime_heap_objects{instance="s2"}': "500+1x20 520x11 stale _x100",
+            'nomad_runtime_malloc_count{role="server",instance="s2"}': "0+1000x20 20000x11 stale _x100",
+            'nomad_runtime_heap_objects{role="server",instance="s1"}': flat(700, _LONG),
+            'nomad_runtime_heap_objects{role="server",instance="s2"}': "500+1x20 520x11 stale _x100",
         },
         fires=(fires(230.0, instance="s2", value=1), fires(600.0, instance="s2", value=1)),
         silent=(110.0, 180.0),
@@ -135,11 +135,11 @@ CASES = (
         name="a collection that is late once",
         series={
             **led(_LONG),
-            'nomad_runtime_malloc_count{instance="s1"}': "0+1000x20 20000x8 21000+1000x150",
-            'nomad_runtime_heap_objects{instance="s1"}': flat(700, _LONG),
+            'nomad_runtime_malloc_count{role="server",instance="s1"}': "0+1000x20 20000x8 21000+1000x150",
+            'nomad_runtime_heap_objects{role="server",instance="s1"}': flat(700, _LONG),
             # A count that moves in steps of its 32 bits, beside one that moves.
-            'nomad_runtime_malloc_count{instance="s2"}': flat(2_000_000_000, _LONG),
-            'nomad_runtime_heap_objects{instance="s2"}': "500+1x180",
+            'nomad_runtime_malloc_count{role="server",instance="s2"}': flat(2_000_000_000, _LONG),
+            'nomad_runtime_heap_objects{role="server",instance="s2"}': "500+1x180",
         },
         silent=(120.0, 150.0, 230.0, 600.0),
     ),
@@ -149,7 +149,7 @@ CASES = (
         series={
             'up{role="server",instance="s1"}': then((1, 20), (0, 161)),
             'up{role="server",instance="s2"}': flat(1, _LONG),
-            'nomad_runtime_malloc_count{instance="s1"}': "0+1000x19 stale _x100",
+            'nomad_runtime_malloc_count{role="server",instance="s1"}': "0+1000x19 stale _x100",
         },
         silent=(230.0, 600.0),
     ),

@@ -457,8 +457,8 @@ def _frozen(name: str, malloc: str, objects: str, **said: object) -> Case:
     """Return a case of a server whose counts of the heap move so; the other's always do."""
     series = {
         **led(400),
-        'nomad_runtime_malloc_count{instance="s2"}': malloc,
-        'nomad_runtime_heap_objects{instance="s2"}': objects,
+        'nomad_runtime_malloc_count{role="server",instance="s2"}': malloc,
+        'nomad_runtime_heap_objects{role="server",instance="s2"}': objects,
         **unexplained("NomadMetricsFrozen"),
     }
     return Case(alert="NomadMetricsFrozen", name=name, series=series, **said)  # type: ignore[arg-type]
@@ -487,8 +487,8 @@ FROZEN = (
         series={
             **up(400, "s1"),
             'up{role="server",instance="s2"}': flat(0, 400),
-            'nomad_runtime_malloc_count{instance="s2"}': flat(7, 400),
-            'nomad_runtime_heap_objects{instance="s2"}': flat(7, 400),
+            'nomad_runtime_malloc_count{role="server",instance="s2"}': flat(7, 400),
+            'nomad_runtime_heap_objects{role="server",instance="s2"}': flat(7, 400),
             **unexplained("NomadMetricsFrozen"),
         },
         silent=(205.0, 350.0),

@@ -1,0 +1,105 @@
+"""Rules that read every job, allocation or client, for what changes over minutes or hours. They run once a minute."""
+
+from alert_rules.recording import series as recorded
+from telemetry.catalogue.metric import Metric
+
+SLOW_SECONDS = 60.0
+"""How often they are evaluated."""
+
+OF_A_GROUP = "cluster, region, namespace, exported_job, task_group"
+
+
+def _used(usage: str, reserved: str) -> str:
+    by_job = "sum by (cluster, region, namespace, exported_job)"
+    return f"{by_job} (nomad_client_allocs_{usage}) / {by_job} (nomad_client_allocs_{reserved})"
+
+
+_JOBS: list[tuple[Metric, str]] = [
+    (
+        recorded.JOB_WANTED,
+        f"""
+        sum by (cluster, region, namespace, exported_job) (
+          max by ({OF_A_GROUP}) (outrider_job_wanted)
+          or
+          max by ({OF_A_GROUP}) (
+            nomad_nomad_job_summary_running + nomad_nomad_job_summary_starting + nomad_nomad_job_summary_queued
+          )
+        ) > 0
+        """,
+    ),
+    (recorded.JOB_CPU, _used("cpu_total_ticks", "cpu_allocated")),
+    (recorded.JOB_MEMORY, _used("memory_rss", "memory_allocated")),
+]
+
+_OF_A_TASK = "max by (cluster, region, namespace, exported_job, task_group, task)"
+
+# Once for each task of a group: its allocations are joined before anything is compared, which takes a third of the time.
+_TASKS: list[tuple[Metric, str]] = [
+    # Without cgroups there is no limit, and no `usage`. Drivers that know nothing more say the same of both, the cache of
+    # files included.
+    (
+        recorded.TASK_MEMORY_RATIO,
+        f"""
+        ({_OF_A_TASK} (nomad_client_allocs_memory_rss) < {_OF_A_TASK} (nomad_client_allocs_memory_usage))
+        / (
+          {_OF_A_TASK} (nomad_client_allocs_memory_max_allocated)
+          or
+          {_OF_A_TASK} (nomad_client_allocs_memory_allocated)
+        )
+        > 0.5
+        """,
+    ),
+    (
+        recorded.TASK_THROTTLED_PERIODS,
+        f"{_OF_A_TASK} (delta(nomad_client_allocs_cpu_throttled_periods[5m])) > 0",
+    ),
+]
+
+_POOL = "cluster, region, node_pool"
+"""Work never leaves its node pool. Before Nomad 1.6 there is no such label, and a region is one pool."""
+_FREE = "nomad_client_host_disk_available"
+
+
+def _largest(what: str) -> str:
+    """Return PromQL for node pools in which the work of one client is more than the others have free."""
+    free = f'max by ({_POOL}, instance) (nomad_client_unallocated_{what}{{node_scheduling_eligibility="eligible"}})'
+    return f"""
+          max by ({_POOL}) (max by ({_POOL}, instance) (nomad_client_allocated_{what}) + {free})
+          / sum by ({_POOL}) ({free})
+          > 1"""
+
+
+_HOSTS: list[tuple[Metric, str]] = [
+    (
+        recorded.POOL_SHORTAGE,
+        f"""
+        ({_largest("memory")}
+          or{_largest("cpu")}
+        )
+        and count by ({_POOL}) (nomad_client_allocated_memory) > 1
+        """,
+    ),
+    # Two samples say as much as a regression over half an hour of them, at a fraction of the cost.
+    (
+        recorded.DISK_FILLING,
+        f"""
+        max by (cluster, region, instance, disk) (
+          nomad_client_host_disk_used_percent
+          and {_FREE} + 8 * ({_FREE} - {_FREE} offset 30m) < 0
+        )
+        """,
+    ),
+    # A read-only image, such as a snap, has no free inode and no free space.
+    (
+        recorded.CLIENT_PRESSURE,
+        f"""
+        max by (cluster, region, instance) (
+          100 * (1 - nomad_client_host_memory_available / nomad_client_host_memory_total)
+          or
+          nomad_client_host_disk_inodes_percent and {_FREE} > 0
+        )
+        """,
+    ),
+]
+
+SLOW_RULES = [*_JOBS, *_TASKS, *_HOSTS]
