@@ -1,0 +1,121 @@
+"""The README's steps on a real Nomad, with and without ACL and TLS: configure, build, check, and a page."""
+
+import json
+import os
+import shutil
+import subprocess
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+
+from compose.drill.observe import RecordTail
+from compose.local.cluster import LocalCluster
+from compose.local.settings import LocalRole, LocalSettings, default_agent_command
+from compose.local.tls import api_of, credential_flags
+from telemetry.nomad_api import NomadApi
+from tests.compose.free_ports import free_base
+from tests.integration.test_check import OF_THE_MACHINE
+from tests.integration.test_real_nomad import newest_nomad
+from tests.integration.watch import wait_until
+
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
+
+POLICY = "\n".join(f'{what} {{ policy = "read" }}' for what in ("agent", "node", "operator"))
+"""What the README asks for."""
+
+
+@pytest.fixture(params=["open", "secured"])
+def cluster(request, tmp_path, prometheus_tools):
+    """Three servers and a client, beside a Prometheus and an Alertmanager that know nothing of Nomad."""
+    nomad = newest_nomad()
+    if nomad is None:
+        pytest.skip("there is no real Nomad here: `make nomad` fetches one")
+    base, is_secured = free_base(), request.param == "secured"
+    with_acl = ("sh", "-c", 'exec "$@" -acl-enabled', "sh")
+    settings = LocalSettings(
+        directory=tmp_path / "cluster",
+        tools=prometheus_tools,
+        clients=1,
+        port_base=base,
+        prometheus_port=base + 90,
+        alertmanager_port=base + 93,
+        receiver_port=base + 95,
+        tls=is_secured,
+        nomad=Path(nomad),
+    )
+    running = LocalCluster(replace(settings, launchers={each.name: with_acl for each in settings.agents if is_secured}))
+    try:
+        running.start()
+        config = settings.directory / "config"
+        (config / "prometheus.yml").write_text("global: {scrape_interval: 5s}\n")
+        (config / "alertmanager.yml").write_text(
+            f"route: {{receiver: ops}}\nreceivers: [{{name: ops, webhook_configs: [{{url: 'http://127.0.0.1:{base + 95}/'}}]}}]\n"
+        )
+        restart_watchers(running)
+        wait_until(lambda: "node registration complete" in running.log("client-1").read_text(), 120, "a client")
+        yield running
+    finally:
+        running.stop()
+
+
+def restart_watchers(cluster):
+    """Let Prometheus and Alertmanager read their files."""
+    for role in (LocalRole.ALERTMANAGER, LocalRole.PROMETHEUS):
+        cluster.restart(role.value)
+        wait_until(lambda role=role: cluster.probes.is_alive(role), 60, f"{role.value} answers")
+
+
+def reading_token(settings):
+    """Bootstrap the ACLs, and return a token with `POLICY`."""
+    server = api_of(settings, settings.server_agents[0], 30.0)
+    with NomadApi(server) as api:
+        management = api.put("/v1/acl/bootstrap", {}).value["SecretID"]
+    with NomadApi(replace(server, token=management)) as api:
+        api.put("/v1/acl/policy/read", {"Name": "read", "Rules": POLICY})
+        return api.put("/v1/acl/token", {"Type": "client", "Policies": ["read"]}).value["SecretID"]
+
+
+def test_a_running_nomad_gets_working_alerts_without_an_edit(cluster, tmp_path):
+    """`check` finds nothing, and a lost quorum pages the receiver that the Alertmanager already had."""
+    settings, config = cluster.settings, cluster.settings.directory / "config"
+    place = {"cwd": tmp_path, "env": os.environ | ({"NOMAD_TOKEN": reading_token(settings)} if settings.tls else {})}
+
+    def outrider(*words):
+        return subprocess.run([*default_agent_command(), *words], capture_output=True, text=True, check=False, **place)
+
+    def is_clean():
+        found = json.loads(outrider("check", "--json").stdout)["findings"]
+        print(found)
+        return all(each["check"] in OF_THE_MACHINE for each in found)
+
+    configured = outrider(
+        "configure",
+        f"--nomad={settings.url(settings.server_agents[0])}",
+        f"--prometheus=http://127.0.0.1:{settings.prometheus_port}",
+        f"--alertmanager=http://127.0.0.1:{settings.alertmanager_port}",
+        *(f"-{flag}" for flag in credential_flags(settings)),
+    )
+    built = outrider("build", "--merge-alertmanager", str(config / "alertmanager.yml"))
+    assert (0, 0) == (configured.returncode, built.returncode), configured.stderr + built.stderr
+
+    for folder in ("generated", "generated/merged"):
+        shutil.copytree(tmp_path / folder, config, dirs_exist_ok=True)
+    # Tests run beside each other, so the discovery cannot have its usual port.
+    listen, scraping = f"127.0.0.1:{settings.port_base + 96}", config / "prometheus.yml"
+    scraping.write_text(scraping.read_text().replace("127.0.0.1:4651", listen))
+    with subprocess.Popen([*default_agent_command(), "discovery", "serve", "--listen", listen], **place) as discovery:
+        try:
+            restart_watchers(cluster)
+            wait_until(is_clean, 120, "nothing is found of a healthy cluster")
+            records = RecordTail(cluster.record)
+            cluster.kill("server-1")
+            cluster.kill("server-2")
+
+            def is_paged():
+                alerts = (alert for record in records() for alert in record.notification.alerts)
+                return any(alert.labels["alertname"] == "NomadQuorumLost" for alert in alerts)
+
+            wait_until(is_paged, 180, "the lost quorum pages")
+        finally:
+            discovery.kill()
