@@ -492,12 +492,15 @@ def _run_milliseconds(scheduler: str) -> str:
 _SCHEDULER: list[tuple[Metric, str]] = [
     (recorded.EVALUATIONS_READY, "max by (cluster, region) (nomad_nomad_broker_total_ready)"),
     (recorded.EVALUATIONS_UNACKED, "max by (cluster, region) (nomad_nomad_broker_total_unacked)"),
-    # Nomad's gauge of blocked evaluations drifts, also below zero, until the next election: it stands in for those who
-    # drop the series of each job.
+    # Nomad's gauge of blocked evaluations drifts, also below zero (Nomad issue 17722). It is read only where series of
+    # single jobs are dropped, or left out by our agent, whose gauge is exact.
     (
         recorded.EVALUATIONS_BLOCKED,
         """
           max by (cluster, region) (outrider_evaluations{status="blocked"})
+        or
+          max by (cluster, region) (nomad_nomad_blocked_evals_total_blocked)
+          and on (cluster, region) outrider_jobs_without_series > 0
         or
           count by (cluster, region) (nomad_nomad_job_summary_queued > 0)
         or

@@ -356,6 +356,9 @@ groups:
     expr: |-
       max by (cluster, region) (outrider_evaluations{cluster="demo", status="blocked"})
       or
+        max by (cluster, region) (nomad_nomad_blocked_evals_total_blocked{cluster="demo"})
+        and on (cluster, region) outrider_jobs_without_series{cluster="demo"} > 0
+      or
         count by (cluster, region) (nomad_nomad_job_summary_queued{cluster="demo"} > 0)
       or
         0 * count by (cluster, region) (nomad_nomad_job_summary_queued{cluster="demo"})

@@ -121,6 +121,26 @@ CASES = (
         series={'nomad_nomad_blocked_evals_total_blocked{instance="s1"}': then((0, 5), (1, 40), (0, 60))},
         silent=(60.0, 650.0, 1_020.0),
     ),
+    *(
+        Case(
+            alert="NomadEvaluationsBlocked",
+            name=name,
+            interval=15.0,
+            series={
+                'nomad_nomad_blocked_evals_total_blocked{instance="s1"}': f"{blocked}x80",
+                'nomad_nomad_blocked_evals_total_blocked{instance="s2"}': "0x80",
+                'nomad_nomad_job_summary_queued{instance="s1",namespace="n",exported_job="a"}': f"{queued}x80",
+                'outrider_jobs_without_series{instance="s1"}': f"{left_out}x80",
+            },
+            fires=(fires(1_020.0, value=value),) if value else (),
+            silent=() if value else (1_020.0,),
+        )
+        for name, blocked, queued, left_out, value in (
+            ("a job waits while Nomad's gauge has drifted below zero", -2, 3, 0, 1),
+            ("no job waits while Nomad's gauge has drifted upwards", 2, 0, 0, 0),
+            ("the jobs that wait are beyond the agent's cap on series", 2, 0, 1, 2),
+        )
+    ),
     Case(
         alert="NomadPlanRejections",
         name="fifteen rejections of one client within ten minutes",
