@@ -1,8 +1,7 @@
-"""The scoreboard as a page of Markdown, to be checked in: date, versions, figures. Pure."""
+"""The scoreboard as a page of Markdown, to be checked in: versions and figures. Pure."""
 
 from collections import Counter
 from collections.abc import Sequence
-from datetime import UTC, datetime
 
 from compose.drill.beside import beside
 from compose.drill.judge import Line, Verdict
@@ -18,7 +17,6 @@ def board_markdown(board: Scoreboard) -> str:
 
 
 def _head(board: Scoreboard) -> list[str]:
-    began = datetime.fromtimestamp(board.began, UTC).strftime("%Y-%m-%d %H:%M UTC")
     versions, intervals = board.versions, board.intervals
     counts = Counter(run.verdict for run in board.runs)
     told = ", ".join(f"{counts[verdict]} {verdict.value}" for verdict in Verdict if counts[verdict])
@@ -27,9 +25,8 @@ def _head(board: Scoreboard) -> list[str]:
         "# Scoreboard",
         "",
         (
-            f"{began}: {told or 'nothing was run'}, in {format_duration(round(board.took_seconds))} on "
-            f"{board.processors} processors, {board.lanes} clusters at a time, as {board.via}; seed {board.seed}."
-            + (f" Of {board.drills} drills: some faults were made again." if board.drills > 1 else "")
+            f"Results: {told or 'nothing was run'}, as {board.via} on {board.processors} processors. "
+            "`make drill` measures them on Outrider's agent, and `make drill-nomad VERSION=1.11.3` on a real Nomad."
         ),
         "",
         (

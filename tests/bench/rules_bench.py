@@ -1,10 +1,9 @@
-"""What the whole rule pack costs Prometheus on 5 servers and 1,000 clients with 20,000 allocations, evaluated every 5 s.
+"""What all rules cost Prometheus, in seconds of evaluation for each interval of 5 s.
 
-The targets serve the scrapes of a real Nomad (leader, follower, client), the servers' counters growing, and what rules ask
-of more allocations. Rules that look back do so by seconds here, so that they find as much as after a day. Two runs on the
-machine's Prometheus: with the shipped rules and without any; the difference in CPU is what the rules cost, and the time
-that Prometheus itself measures for the group is printed beside it. The baseline is the promise: a tenth of one core.
-Run: `python -m tests.bench.rules_bench [CLIENTS]`; prints `name value unit [baseline ratio]` lines.
+The targets serve the scrapes of a real Nomad: five servers whose counters grow, and clients with 20 allocations each, up
+to 20,000 in 5,000 jobs. Clients serve only the series that rules read, so that scraping thousands leaves the machine time.
+Rules that look back for half an hour or a day do so by seconds here. The slow group runs once a minute, and counts with a
+twelfth. Baselines are the promises. Run: `python -m tests.bench.rules_bench [CLIENTS...]`.
 """
 
 import asyncio
@@ -25,17 +24,19 @@ from tests.integration.watch import free_ports
 from tests.tools import find
 
 GOLDEN = Path(__file__).parent.parent / "golden" / "nomad-2.0.5"
-SERVERS, CLIENTS = 5, 1_000
-ALLOCATIONS_EACH, ALLOCATIONS_A_GROUP = 20, 4
+SERVERS = 5
+PROMISED_SECONDS = {500: 0.15, 1_000: 0.5, 5_000: 1.0}
+ALLOCATIONS_EACH, ALLOCATIONS_MAX, ALLOCATIONS_A_GROUP = 20, 20_000, 4
 _OF_A_TASK = {
     b"memory_rss": b"70",
     b"memory_usage": b"80",
     b"memory_allocated": b"100",
+    b"cpu_total_ticks": b"30",
+    b"cpu_allocated": b"100",
     b"cpu_throttled_periods": b"7",
 }
 WARM_UP_SECONDS, MEASURED_SECONDS = 45.0, 60.0
 INTERVAL_SECONDS = 5.0
-PROMISED_SHARE = 0.1
 _LOOKS_BACK = re.compile(r"\boffset (30m|1d)\b")
 _COUNTED = re.compile(rb"^(nomad_\w+_count|nomad_raft_state_\w+)(\{[^}]*\})? (\d+)$", re.MULTILINE)
 
@@ -46,10 +47,24 @@ class Targets:
     def __init__(self) -> None:
         self._leader = (GOLDEN / "leader.prom").read_bytes()
         self._follower = (GOLDEN / "follower.prom").read_bytes()
-        self._client = (GOLDEN / "client.prom").read_bytes()
+        self._clients: list[bytes] = []
+        self._jobs = b""
         self._scrapes = 0
         self._loop = asyncio.new_event_loop()
         self.port = 0
+
+    def serve(self, clients: int, rules: str) -> None:
+        """Be so many *clients*, with the series that the text of *rules* names."""
+        read = set(re.findall(rb"\w+", rules.encode()))
+        lines = (GOLDEN / "client.prom").read_bytes().splitlines(keepends=True)
+        host = b"".join(line for line in lines if re.match(rb"\w*", line)[0] in read and b"alloc_id" not in line)
+        each = min(ALLOCATIONS_EACH, ALLOCATIONS_MAX // clients)
+        self._clients = [host + _allocations(number, each) for number in range(clients)]
+        self._jobs = b"".join(
+            b'nomad_nomad_job_summary_%s{job="job-%d",namespace="default",task_group="g"} %d\n' % (name, job, count)
+            for name, count in ((b"queued", 0), (b"starting", 0), (b"running", ALLOCATIONS_A_GROUP))
+            for job in range(clients * each // ALLOCATIONS_A_GROUP)
+        )
 
     def start(self) -> None:
         ready = threading.Event()
@@ -85,18 +100,18 @@ class Targets:
 
     def _body(self, path: bytes) -> bytes:
         if not path.startswith(b"/server"):
-            return self._client + _allocations(int(path.rpartition(b"/")[2] or 0))
+            return self._clients[int(path.rpartition(b"/")[2])]
         self._scrapes += 1
         grown = self._scrapes * 7
-        text = self._leader if path.startswith(b"/server/0") else self._follower
+        text = self._leader + self._jobs if path.startswith(b"/server/0") else self._follower
         return _COUNTED.sub(lambda match: b"%s%s %d" % (match[1], match[2] or b"", int(match[3]) + grown), text)
 
 
-def _allocations(client: int) -> bytes:
+def _allocations(client: int, each: int) -> bytes:
     """Return what a client says of its tasks; neighbouring clients share groups."""
     lines = []
-    for number in range(ALLOCATIONS_EACH):
-        group = (client // ALLOCATIONS_A_GROUP) * ALLOCATIONS_EACH + number
+    for number in range(each):
+        group = (client // ALLOCATIONS_A_GROUP) * each + number
         labels = b'alloc_id="%d-%d",job="job-%d",namespace="default",task="t",task_group="g"' % (client, number, group)
         lines += [b"nomad_client_allocs_%s{%s} %s\n" % (name, labels, value) for name, value in _OF_A_TASK.items()]
     return b"".join(lines)
@@ -108,6 +123,7 @@ def configuration(folder: Path, targets: Targets, clients: int) -> None:
     generate.build(parse_settings(f"cluster: bench\nservers: [{servers}]\n"), folder)
     for rules in (folder / "rules").glob("*.yml"):
         rules.write_text(_LOOKS_BACK.sub("offset 30s", rules.read_text()))
+        targets.serve(clients, rules.read_text())
     jobs = ""
     for role, count in (("server", SERVERS), ("client", clients)):
         groups = []
@@ -117,10 +133,9 @@ def configuration(folder: Path, targets: Targets, clients: int) -> None:
             groups.append({"targets": [f"127.0.0.1:{targets.port}"], "labels": labels})
         (folder / f"{role}.json").write_text(json.dumps(groups))
         jobs += f"- {{job_name: nomad-{role}, file_sd_configs: [{{files: [{role}.json]}}]}}\n"
-    for name, rules in (("with.yml", "rule_files: [rules/*.yml]\n"), ("without.yml", "")):
-        (folder / name).write_text(
-            f"global: {{scrape_interval: 5s, evaluation_interval: 5s}}\n{rules}scrape_configs:\n{jobs}"
-        )
+    (folder / "bench.yml").write_text(
+        f"global: {{scrape_interval: 5s}}\nrule_files: [rules/*.yml]\nscrape_configs:\n{jobs}"
+    )
 
 
 def ask(port: int, query: str) -> float:
@@ -139,49 +154,45 @@ def metrics(port: int) -> dict[str, float]:
     return {name.partition("{")[0]: float(value) for name, _, value in pairs}
 
 
-def cpu_share(prometheus: str, folder: Path, name: str) -> tuple[float, float, float]:
-    """Return the share of a core used, seconds that rules take in each interval, and series in memory."""
+def measure(prometheus: str, folder: Path, name: str, clients: int) -> None:
+    """Run a Prometheus, and print what its rules take."""
     [port] = free_ports(1)
     command = [
         prometheus,
-        f"--config.file={folder}/{name}",
-        f"--storage.tsdb.path={folder}/db-{name}",
+        f"--config.file={folder}/bench.yml",
+        f"--storage.tsdb.path={folder}/data",
         f"--web.listen-address=127.0.0.1:{port}",
     ]
-    with (folder / f"{name}.log").open("w") as log:
-        process = subprocess.Popen(command, stdout=log, stderr=log)
+    process = subprocess.Popen(command, stderr=subprocess.DEVNULL)
     try:
         time.sleep(WARM_UP_SECONDS)
         before, began = metrics(port), time.monotonic()
         time.sleep(MEASURED_SECONDS)
         after, took = metrics(port), time.monotonic() - began
-        cpu = (after["process_cpu_seconds_total"] - before["process_cpu_seconds_total"]) / took
-        names = [f"prometheus_rule_group_duration_seconds_{part}" for part in ("count", "sum")]
-        evaluations, spent = (after.get(name, 0.0) - before.get(name, 0.0) for name in names)
-        up = ask(port, "count(up == 1)")
-        print(f"{name}: {up:g} targets up, {evaluations:g} evaluations")
-        return cpu, spent / took * INTERVAL_SECONDS, after["prometheus_tsdb_head_series"]
+        total = "prometheus_rule_group_duration_seconds_sum"
+        spent = (after[total] - before[total]) / took * INTERVAL_SECONDS
+        print(figure(f"{name}.targets_up", ask(port, "count(up == 1)"), "count"))
+        print(figure(f"{name}.series", after["prometheus_tsdb_head_series"], "count"))
+        print(figure(f"{name}.evaluation", spent, "s", PROMISED_SECONDS.get(clients)))
+        with urllib.request.urlopen(f"http://127.0.0.1:{port}/api/v1/rules", timeout=20) as answer:
+            for group in json.load(answer)["data"]["groups"]:
+                print(figure(f"{name}.{group['name']}", group["evaluationTime"], "s"))
+                slowest = sorted(group["rules"], key=lambda rule: -rule["evaluationTime"])[:6]
+                print("slowest:", ", ".join(f"{rule['name']} {rule['evaluationTime']:.3f}" for rule in slowest))
     finally:
-        process.terminate()
-        process.wait(timeout=60)
+        process.kill()
+        process.wait()
 
 
 def main() -> int:
     """Print the figures for every Prometheus that is found."""
-    clients = int(sys.argv[1]) if len(sys.argv) > 1 else CLIENTS
     targets = Targets()
     targets.start()
     for prometheus in find("prometheus"):
-        with tempfile.TemporaryDirectory() as name:
-            folder = Path(name)
-            configuration(folder, targets, clients)
-            idle, _, _ = cpu_share(prometheus.path, folder, "without.yml")
-            busy, evaluation, series = cpu_share(prometheus.path, folder, "with.yml")
-        version = f"rules.{prometheus.version}.{clients}_clients"
-        print(figure(f"{version}.series", series, "count"))
-        print(figure(f"{version}.scraping_alone", idle, "cores"))
-        print(figure(f"{version}.pack", busy - idle, "cores", PROMISED_SHARE))
-        print(figure(f"{version}.evaluation", evaluation, "s", PROMISED_SHARE * INTERVAL_SECONDS))
+        for clients in map(int, sys.argv[1:] or PROMISED_SECONDS):
+            with tempfile.TemporaryDirectory() as folder:
+                configuration(Path(folder), targets, clients)
+                measure(prometheus.path, Path(folder), f"rules.{prometheus.version}.{clients}_clients", clients)
     return 0
 
 

@@ -119,8 +119,6 @@ def test_what_is_made_again_takes_the_place_of_what_it_was():
     assert [("a", 3), ("a", 3), ("a", 5), ("b", 3), ("c", 3)] == [(run.fault, run.servers) for run in both.runs]
     assert ["ok", "late", "ok", "ok", "ok"] == [run.verdict.value for run in both.runs]
     assert (Verdict.LATE, 2, 2 * 754.0) == (both.verdict, both.drills, both.took_seconds)
-    assert "Of 2 drills" in markdown.board_markdown(both)
-    assert "drills" not in markdown.board_markdown(earlier)
 
 
 def test_runs_are_added_to_those_there_are():
@@ -216,13 +214,13 @@ def test_a_time_line_is_in_proportion():
 
 
 def test_markdown_has_a_row_for_each_notification():
-    """Every run has its row, every row as many cells as the head, and date and versions stand above."""
+    """Every run has its row, every row as many cells as the head, and the command and versions stand above."""
     page = markdown.board_markdown(examples.board())
     table = [row for row in page.splitlines() if row.startswith("|")]
 
     assert {table[0].count("|")} == {row.count("|") for row in table}
     assert 2 + 8 == len(table)
-    assert "2026-11-25 12:00 UTC" in page
+    assert "`make drill`" in page
     assert "Prometheus 2.42.0" in page
     assert "- unable: it takes a C compiler & <gcc>" in page
     assert "- member-failed: needs gossip" in page
