@@ -2,6 +2,8 @@
 
 import psutil
 
+from alert_rules.alerts.capacity import MEMORY_FILLING, NO_SPARE_CLIENT
+from alert_rules.alerts.storage import CSI_UNHEALTHY
 from compose.drill.fault import Fault, Setup, on, one
 from compose.drill.host import DISK_INODES, DISK_MB
 from compose.drill.job_actions import Register, WriteToDisk
@@ -61,7 +63,10 @@ CAPACITY_FAULTS = (
         name="memory-leak",
         what="A task near its memory limit keeps growing.",
         action=Register(leaking_job),
-        arrives=on(_SMALL, one("NomadTaskMemoryFilling", needs_seconds=_TREND_SECONDS + _START_SECONDS)),
+        arrives=on(
+            _SMALL,
+            one("NomadTaskMemoryFilling", needs_seconds=_TREND_SECONDS + MEMORY_FILLING.hold_seconds + _START_SECONDS),
+        ),
         setup=Setup.LIMITS,
         lacks="exec driver",
     ),
@@ -87,7 +92,7 @@ CAPACITY_FAULTS = (
         name="no-spare-client",
         what="A service reserves nine tenths of the memory of every client.",
         action=Register(filling_job),
-        arrives=on(_SMALL, one("NomadNoRoomForLostClient", needs_seconds=5.0)),
+        arrives=on(_SMALL, one("NomadNoRoomForLostClient", needs_seconds=NO_SPARE_CLIENT.hold_seconds)),
     ),
     Fault(
         name="scaled-to-maximum",
@@ -101,7 +106,7 @@ CAPACITY_FAULTS = (
         name="csi-plugin-silent",
         what="The controller of a CSI plugin runs and never answers.",
         action=Register(silent_plugin),
-        arrives=on(_SMALL, one("NomadCsiUnhealthy", needs_seconds=_START_SECONDS)),
+        arrives=on(_SMALL, one("NomadCsiUnhealthy", needs_seconds=CSI_UNHEALTHY.hold_seconds + _START_SECONDS)),
         setup=Setup.LIMITS,
         lacks="CSI plugins",
     ),

@@ -70,7 +70,7 @@ def measure(server: str) -> None:
             time.sleep(0.5)
             with contextlib.suppress(requests.ConnectionError):
                 body = _scraped(port)[0]
-        print(figure("jobs.start", time.monotonic() - began, "s"))
+        print(figure("workload.start", time.monotonic() - began, "s"))
         watched, scrapes = psutil.Process(process.pid), []
         used, since = sum(watched.cpu_times()[:2]), time.monotonic()
         while time.monotonic() - since < MEASURED_SECONDS:
@@ -83,10 +83,10 @@ def measure(server: str) -> None:
         process.terminate()
         process.wait(10)
     assert 'job="job-4999",task_group="web"} 4\n' in body, json.dumps(body[-300:])
-    print(figure("jobs.cpu", percent, "%", AIM_PERCENT))
-    print(figure("jobs.scrape_worst", max(scrapes) * 1e3, "ms", AIM_SCRAPE_MS))
-    print(figure("jobs.resident", resident, "MB"))
-    print(figure("jobs.series", sum(line.startswith("outrider_job") for line in body.splitlines()), "series"))
+    print(figure("workload.cpu", percent, "%", AIM_PERCENT))
+    print(figure("workload.scrape_worst", max(scrapes) * 1e3, "ms", AIM_SCRAPE_MS))
+    print(figure("workload.resident", resident, "MB"))
+    print(figure("workload.series", sum(line.startswith("outrider_job") for line in body.splitlines()), "series"))
 
 
 def _scraped(port: int) -> tuple[str, float]:

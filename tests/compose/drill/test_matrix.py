@@ -4,6 +4,7 @@ from pathlib import Path
 
 import pytest
 
+from alert_rules.alerts import BY_NAME
 from compose.commands.drill import listing
 from compose.drill.fault import (
     ALL_SERVERS,
@@ -42,6 +43,14 @@ def test_a_silent_fault_is_left_alone_for_a_while():
 
     assert len(silent) >= 10
     assert all(fault.lasts_seconds >= 20 for fault in silent)
+
+
+def test_a_fault_waits_for_a_hold_that_the_promise_leaves_out():
+    """An alert that says "for longer than an hour" does not count that hour as a delay."""
+    for fault in FAULTS:
+        for arrival in (each for arrivals in fault.arrives.values() for each in arrivals):
+            spec = BY_NAME[arrival.alerts[0]]
+            assert not spec.hold_is_stated or arrival.needs_seconds >= spec.hold_seconds, fault.name
 
 
 def test_the_table_of_what_arrives_is_kept():
