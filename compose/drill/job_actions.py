@@ -10,8 +10,8 @@ from compose.local.cluster import LocalError
 from telemetry.exporting.runs import USUAL_MIN
 
 _DEPLOYED_SECONDS = 60.0
-RUN_SECONDS = 25.0
-"""Until a run of three seconds has ended, and the exporter counts it as over."""
+RUN_SECONDS = 50.0
+"""Until a short run has ended on a busy machine, and the exporter counts it as over; closer runs count as one."""
 
 
 @dataclass(frozen=True, slots=True)
