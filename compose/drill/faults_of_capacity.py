@@ -105,7 +105,8 @@ CAPACITY_FAULTS = (
     Fault(
         name="csi-plugin-silent",
         what="The controller of a CSI plugin runs and never answers.",
-        action=Register(silent_plugin),
+        # Nomad still expects the plugin of a job that is only stopped.
+        action=Register(silent_plugin, purge=True),
         arrives=on(_SMALL, one("NomadCsiUnhealthy", needs_seconds=CSI_UNHEALTHY.hold_seconds + _START_SECONDS)),
         setup=Setup.LIMITS,
         lacks="CSI plugins",

@@ -19,6 +19,7 @@ class Register(Action):
     """A job of a bad kind is registered; *body* makes it for a cluster with these clients."""
 
     body: Callable[[tuple[str, ...]], Body]
+    purge: bool = False
 
     def inject(self, stage: Stage) -> None:
         """Register it."""
@@ -26,7 +27,7 @@ class Register(Action):
 
     def heal(self, stage: Stage) -> None:
         """Stop it."""
-        local(stage).jobs.stop(self.body(stage.clients)["Job"]["ID"])
+        local(stage).jobs.stop(self.body(stage.clients)["Job"]["ID"], purge=self.purge)
 
 
 @dataclass(frozen=True, slots=True)

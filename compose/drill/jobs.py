@@ -95,10 +95,10 @@ class Jobs:
         self._names.add(body["Job"]["ID"])
         anywhere(self._servers, lambda api: api.put("/v1/jobs", body))
 
-    def stop(self, name: str) -> None:
+    def stop(self, name: str, *, purge: bool = False) -> None:
         """Stop a job, and the runs that it started; raises ApiFailure when no server takes it."""
         self._names.discard(name)
-        anywhere(self._servers, lambda api: api.delete(f"/v1/job/{name}"))
+        anywhere(self._servers, lambda api: api.delete(f"/v1/job/{name}", {"purge": str(purge).lower()}))
         for stub in anywhere(self._servers, lambda api: api.get("/v1/jobs")).value:
             if stub.get("ParentID") == name and stub["Status"] != "dead":
                 self.stop(stub["ID"])
