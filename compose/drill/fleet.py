@@ -43,7 +43,7 @@ class Fleet:
                 self._processes[port] = subprocess.Popen(
                     [sys.executable, "-m", "compose.drill.simulated_clients", *words],
                     stdin=subprocess.PIPE,
-                    start_new_session=True,
+                    process_group=0,
                 )
 
     def kill(self, percent: int = 100) -> None:

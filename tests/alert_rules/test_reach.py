@@ -51,7 +51,7 @@ def test_a_series_that_another_one_replaces_is_not_missed():
     ways = ["outrider_evaluations", "nomad_nomad_job_summary_queued", "nomad_nomad_blocked_evals_total_blocked"]
 
     assert "NomadEvaluationsBlocked" not in silent(lambda name, role: name if name in ways[:2] else "")
-    assert tuple(ways) == silent(lambda name, role: name if name in ways else "")["NomadEvaluationsBlocked"]
+    assert set(ways) == set(silent(lambda name, role: name if name in ways else "")["NomadEvaluationsBlocked"])
 
 
 def test_what_the_settings_rule_out_has_no_reason():

@@ -5,7 +5,7 @@ import logging
 import random
 
 from agent.client.sync import NodeSync
-from agent.errors import Unreachable
+from agent.errors import NotFound, UnknownOutcome, Unreachable
 from agent.model.base import NodeID
 from agent.model.node import Node
 from agent.node import ClientAgent
@@ -86,3 +86,24 @@ def test_a_client_learns_its_eligibility_by_heartbeat():
     ]
 
     assert ["ineligible", "eligible"] == [registered(answer, then) for answer in answers]
+
+
+async def test_a_client_registers_again_only_if_the_servers_do_not_know_it(monkeypatch):
+    """A lost answer to "ready" is repeated alone."""
+    monkeypatch.setattr("agent.client.heartbeat.before_register", lambda *_: 0.0)
+    fine, asked = NodeUpdateResponse(heartbeat_ttl_seconds=9.0), []
+    answers = iter([fine, UnknownOutcome("late"), NotFound("node not found"), fine, fine])
+
+    class Busy(Servers):
+        async def call(self, method, request, timeout_seconds):
+            asked.append(method.name.removeprefix("Node."))
+            self.answer = next(answers)
+            return await super().call(method, request, timeout_seconds)
+
+    clock = ManualClock()
+    sync = NodeSync(lambda: Node(id=NodeID("n")), "global", Busy(clock, fine), clock, random.Random(1), LOGGER, len)
+    task = asyncio.create_task(sync.run())
+    await asyncio.wait_for(sync.registered.wait(), 10)
+    task.cancel()
+
+    assert ["Register", "UpdateStatus", "UpdateStatus", "Register", "UpdateStatus"] == asked
