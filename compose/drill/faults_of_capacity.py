@@ -74,7 +74,8 @@ CAPACITY_FAULTS = (
         name="client-disk-filling",
         what="A task fills 70 % of a client's disk, and goes on writing.",
         action=WriteToDisk(
-            f"head -c {DISK_MB * 7 // 10}M /dev/zero > log; while sleep 10; do head -c 16K /dev/zero >> log; done"
+            f"test -e log || head -c {DISK_MB * 7 // 10}M /dev/zero > log;"
+            " while sleep 10; do head -c 16K /dev/zero >> log; done"
         ),
         arrives=on(_SMALL, one("NomadClientDiskFilling", needs_seconds=_TREND_SECONDS)),
         setup=Setup.LIMITS,

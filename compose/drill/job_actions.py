@@ -4,6 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from compose.drill.fault import Action, Stage
+from compose.drill.host import DISK_MB
 from compose.drill.jobs import SLEEP, Body, batch_job, job
 from compose.drill.local_stage import local
 from compose.local.cluster import LocalError
@@ -88,7 +89,8 @@ class WriteToDisk(Action):
         """Register its job."""
         here = local(stage)
         command = ("/bin/sh", "-c", f'cd "$1" || exit; {self.script}', "sh", str(here.small_disk.path))
-        here.jobs.register(job("writer", command=command))
+        # Files on a tmpfs count as the memory of the task that wrote them.
+        here.jobs.register(job("writer", command=command, memory_mb=4 * DISK_MB))
 
     def heal(self, stage: Stage) -> None:
         """Stop the job, and delete what it wrote."""
