@@ -29,6 +29,9 @@ APPLY_DEPLOYMENT_STATUS_UPDATE = _apply(
 APPLY_SCHEDULER_CONFIG = _apply(
     "nomad_nomad_fsm_apply_scheduler_config", "changes the configuration of the schedulers", Absent.CALL
 )
+APPLY_ROOT_KEY_META_UPSERT = _apply(
+    "nomad_nomad_fsm_apply_root_key_meta_upsert", "announces an encryption key, before Nomad 1.9", Absent.OUTSIDE
+)
 APPLY_WRAPPED_ROOT_KEY_UPSERT = _apply(
     "nomad_nomad_fsm_apply_wrapped_root_key_upsert", "writes an encryption key", Absent.OUTSIDE
 )

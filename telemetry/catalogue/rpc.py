@@ -100,6 +100,7 @@ CLIENT_STATS_STATS = _latency(
 FILE_SYSTEM_LIST = _latency(
     "nomad_nomad_file_system_list", "FileSystem.List", Absent.CALL, key="nomad.nomad.file_system.list"
 )
+KEYRING_GET = _latency("nomad_nomad_keyring_get", "Keyring.Get", Absent.OUTSIDE)
 KEYRING_LIST = _latency("nomad_nomad_keyring_list", "Keyring.List", Absent.OUTSIDE)
 NAMESPACE_LIST_NAMESPACE = _latency("nomad_nomad_namespace_list_namespace", "Namespace.ListNamespaces")
 NODE_POOL_LIST = _latency("nomad_nomad_node_pool_list", "NodePool.List", key="nomad.nomad.node_pool.list")
@@ -141,6 +142,7 @@ RPC_JOB_LIST = _asked("nomad_nomad_rpc_job_list")
 RPC_JOB_READ = _asked("nomad_nomad_rpc_job_read")
 RPC_JOB_WRITE = _asked("nomad_nomad_rpc_job_write")
 RPC_KEYRING_LIST = _asked("nomad_nomad_rpc_keyring_list", Absent.OUTSIDE)
+RPC_KEYRING_READ = _asked("nomad_nomad_rpc_keyring_read", Absent.OUTSIDE)
 RPC_NAMESPACE_LIST = _asked("nomad_nomad_rpc_namespace_list")
 RPC_NODE_LIST = _asked("nomad_nomad_rpc_node_list")
 RPC_NODE_READ = _asked("nomad_nomad_rpc_node_read")

@@ -161,3 +161,9 @@ def test_every_constant_is_in_the_catalogue():
     assert all((find(name) or find(f"{name}_bucket")).metric is metric for metric in CATALOGUE for name in metric.names)
     assert [] == [m.name for m in CATALOGUE if not m.meaning.endswith(".") or m.meaning[0].islower()]
     assert ("x_a",) == a_metric("x_{}", expansions=("a", "b"), unused=("b",)).exported_names
+
+
+@pytest.mark.parametrize("name", ["keyring_get", "rpc_keyring_read", "fsm_apply_root_key_meta_upsert"])
+def test_what_an_older_nomad_exports_about_its_first_key_is_known(name):
+    """Nomad 1.4 to 1.7 export these in a cluster's first minute; `check catalogue` must not report them."""
+    assert CATALOGUE.find(f"nomad_nomad_{name}") is not None
