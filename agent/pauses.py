@@ -23,10 +23,10 @@ _GROWTH, _GROWTH_BYTES = 1.25, 64 * 1024 * 1024
 """How much the process must grow, as a share and at least in bytes, before everything is checked again."""
 
 _ITEM_BYTES = 32 * 1024
-"""Memory that one item of the state explains. A small job needs 10 kB with its share of a snapshot, a client 30 kB."""
+"""Memory allowed for each item of the state. A small job needs about 10 kB, and a simulated client 13 kB."""
 
 _WORK_SECONDS, _REST_SECONDS = 0.0003, 0.001
-"""A write passes the interpreter between threads dozens of times. With these, it mostly finds it free."""
+"""Background work runs in short turns, because every write waits for the interpreter many times."""
 
 
 class Aside:
@@ -83,7 +83,7 @@ def unchecked() -> Iterator[None]:
 
 
 class Rests:
-    """A thread that computes in the background calls this often, and so sleeps for three quarters of the time."""
+    """Makes a background thread sleep for three quarters of the time. Call it between small steps."""
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
