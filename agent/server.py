@@ -524,7 +524,7 @@ def _outside(config: AgentConfig, recorder: Recorder, tls: TlsKeeper | None) -> 
     def listen(dispatcher: Dispatcher) -> Listener:
         return RpcServer(config.addresses.rpc, config.ports.rpc, dispatcher, recorder, logger, tls)
 
-    return Outside(RpcClient(recorder, logger, tls), listen, random.Random(os.urandom(16)))
+    return Outside(RpcClient(recorder, logger, tls, trunks=True), listen, random.Random(os.urandom(16)))
 
 
 def _heartbeat_settings(config: AgentConfig) -> HeartbeatSettings:

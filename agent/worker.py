@@ -79,7 +79,7 @@ class Worker:
         """Process evaluations until cancelled. The leader assigns an evaluation again if this worker loses it."""
         while True:
             try:
-                await self._one()
+                await self._work()
             except NoClusterLeader:
                 await asyncio.sleep(BACKOFF_SECONDS * self._rng.uniform(0.5, 1.0))
             except OutriderError as error:
@@ -88,22 +88,34 @@ class Worker:
             finally:
                 self.busy = False
 
-    async def _one(self) -> None:
+    async def _work(self) -> None:
+        """Process evaluations until none is waiting."""
+        answer = await self._dequeue()
+        while answer.eval is not None:
+            self.busy = True
+            try:
+                await self._process(answer.eval, answer.token, answer.wait_index)
+            except OutriderError:
+                await self._give_back(answer.eval, answer.token)
+                raise
+            # Both calls travel to the leader in one message.
+            _, answer = await asyncio.gather(self._acknowledge(answer.eval, answer.token), self._dequeue())
+
+    async def _dequeue(self) -> m.EvalDequeueResponse:
         request = m.EvalDequeueRequest(
             region=self._around.region, schedulers=list(self._around.schedulers), timeout_seconds=DEQUEUE_SECONDS
         )
         started = self._now()
         answer = await self._around.caller.call(m.EVAL_DEQUEUE, request, DEQUEUE_SECONDS + RPC_SECONDS)
         self._took(metrics.DEQUEUE_EVAL, started)
-        if answer.eval is None:
-            return
-        self.busy = True
+        return answer
+
+    async def _acknowledge(self, evaluation: Evaluation, token: str) -> None:
         try:
-            await self._process(answer.eval, answer.token, answer.wait_index)
-        except OutriderError:
-            await self._give_back(answer.eval, answer.token)
-            raise
-        await self._finish(m.EVAL_ACK, answer.eval, answer.token)
+            await self._finish(m.EVAL_ACK, evaluation, token)
+        except OutriderError as error:
+            self._around.logger.warning("evaluation not acknowledged: eval=%s reason=%s", evaluation.id, error)
+        self.busy = False
 
     async def _give_back(self, evaluation: Evaluation, token: str) -> None:
         try:

@@ -14,7 +14,7 @@ import grpc
 import grpc.aio
 
 from agent.errors import Overloaded, RequestRefused, UnknownOutcome, Unreachable
-from agent.rpc import wire
+from agent.rpc import trunk, wire
 from agent.rpc.credentials import NAME_OPTION, channel_credentials
 from agent.rpc.look import TlsRefused, look
 from agent.rpc.methods import Access, EvalDequeueRequest, Method, Request, Response
@@ -41,6 +41,9 @@ LOOK_SECONDS = 3.0
 EXPLAIN_SECONDS = 10.0
 """How often to check, at most, why there is no connection to a server."""
 
+TRUNK_RETRY_SECONDS = 60.0
+"""How long a server that refused a trunk gets single calls. It may have been upgraded by then."""
+
 WAIT_JITTER = 1 / 16
 """The share of a blocking query's wait that a server may add. Source: Nomad, nomad/rpc.go, JitterFraction."""
 
@@ -52,7 +55,7 @@ PING_TIMEOUT_SECONDS = 3.0
 notices it no later, and alerts compare the two."""
 
 _OPTIONS = (
-    ("grpc.max_receive_message_length", wire.MESSAGE_SIZE_MAX),
+    ("grpc.max_receive_message_length", wire.MESSAGE_SIZE_MAX + 2 * trunk.BATCH_BYTES),
     ("grpc.max_send_message_length", wire.MESSAGE_SIZE_MAX),
     # A fail-over takes tenths of a second. gRPC's default back-off, from 1 s up to 120 s, would hide a server that is
     # back.
@@ -82,8 +85,16 @@ _CHANGES = frozenset({Access.WRITE, Access.LEADER_LOCAL})
 class RpcClient:
     """Connections to servers by address (host:port); belongs to one event loop."""
 
-    def __init__(self, recorder: Recorder, logger: logging.Logger, tls: TlsKeeper | None = None) -> None:
-        """Connects to nobody yet. With *tls*, only to servers that prove to be one; without it, in plain text."""
+    def __init__(
+        self, recorder: Recorder, logger: logging.Logger, tls: TlsKeeper | None = None, *, trunks: bool = False
+    ) -> None:
+        """Connects to nobody yet. With *tls*, only to servers that prove to be one; without it, in plain text.
+
+        With *trunks*, the calls to each server share one stream.
+        """
+        self._uses_trunks = trunks
+        self._trunks: dict[grpc.aio.Channel, trunk.Trunk] = {}
+        self._no_trunk_until: dict[grpc.aio.Channel, float] = {}
         self._recorder = recorder
         self._logger = logger
         self._tls = tls
@@ -119,10 +130,11 @@ class RpcClient:
         except Unreachable:
             self._explain(address)
             raise
-        invoke = channel.unary_unary(wire.path_of(method.name))
         left = max(deadline - loop.time(), 0.001) + waiting_seconds(request)
         try:
-            answer = await invoke(data, timeout=left)
+            answer = await self._exchange(channel, address, method, data, left)
+        except (TimeoutError, trunk.BrokenError) as error:
+            raise _unanswered(method, f"{address}: {method.name}: {str(error) or 'Deadline Exceeded'}") from error
         except grpc.aio.AioRpcError as error:
             raise _translated(error, address, method) from error
         try:
@@ -130,13 +142,34 @@ class RpcClient:
         except RequestRefused as error:
             raise _lost(method, f"{address}: {method.name}: {error}") from error
 
+    async def _exchange(
+        self, channel: "grpc.aio.Channel", address: str, method: Method[Q, R], data: bytes, seconds: float
+    ) -> bytes:
+        now = asyncio.get_running_loop().time()
+        if self._uses_trunks and len(data) < trunk.BATCH_BYTES and now >= self._no_trunk_until.get(channel, 0.0):
+            if channel not in self._trunks or self._trunks[channel].ended:
+                self._trunks[channel] = trunk.Trunk(channel)
+            try:
+                async with asyncio.timeout(seconds):
+                    return _body_of(await self._trunks[channel].call(method.name, data), address, method)
+            except trunk.UnsupportedError:
+                self._no_trunk_until[channel] = now + TRUNK_RETRY_SECONDS
+        answer: bytes = await channel.unary_unary(wire.path_of(method.name))(data, timeout=seconds)
+        return answer
+
+    async def _close(self, channel: "grpc.aio.Channel", grace_seconds: float) -> None:
+        self._no_trunk_until.pop(channel, None)
+        if (stream := self._trunks.pop(channel, None)) is not None:
+            await stream.close(grace_seconds)
+        await channel.close(grace=grace_seconds or None)
+
     async def close(self) -> None:
         """Close all connections; running calls fail."""
         for task in self._background:
             task.cancel()
         channels, self._channels = self._channels, OrderedDict()
         for channel in channels.values():
-            await channel.close(grace=None)
+            await self._close(channel, 0.0)
 
     def renew(self) -> None:
         """Use new certificates. Running calls end on their old connections, and later ones get new connections."""
@@ -210,7 +243,7 @@ class RpcClient:
             return  # certificates are not the reason; the caller got the error
 
     def _retire(self, address: str, channel: "grpc.aio.Channel", grace_seconds: float) -> None:
-        self._spawn(channel.close(grace=grace_seconds), f"rpc-close-{address}")
+        self._spawn(self._close(channel, grace_seconds), f"rpc-close-{address}")
 
     def _spawn(self, work: Coroutine[Any, Any, None], name: str) -> None:
         task = asyncio.create_task(work, name=name)
@@ -248,7 +281,19 @@ def _translated(error: "grpc.aio.AioRpcError", address: str, method: Method[Any,
         case grpc.StatusCode.INTERNAL:
             return _lost(method, text)
         case _:
-            return UnknownOutcome(text) if method.access in _CHANGES else Unreachable(text)
+            return _unanswered(method, text)
+
+
+def _body_of(answer: trunk.Frame, address: str, method: Method[Any, Any]) -> bytes:
+    if answer.what == wire.REFUSAL:
+        raise wire.decode_error(answer.body)
+    if answer.what:
+        raise _lost(method, f"{address}: {answer.body.decode(errors='replace')}")
+    return answer.body
+
+
+def _unanswered(method: Method[Any, Any], text: str) -> Exception:
+    return UnknownOutcome(text) if method.access in _CHANGES else Unreachable(text)
 
 
 def _lost(method: Method[Any, Any], text: str) -> Exception:

@@ -13,8 +13,8 @@ from typing import Any, NoReturn
 import grpc
 import grpc.aio
 
-from agent.errors import ConfigError, OutriderError, RequestRefused
-from agent.rpc import events, job_changes, wire
+from agent.errors import ConfigError, OutriderError, Overloaded, RequestRefused
+from agent.rpc import events, job_changes, trunk, wire
 from agent.rpc.caller import Dispatcher
 from agent.rpc.credentials import names_of_peer, refusal, server_credentials
 from agent.rpc.methods import METHODS, Access, Method
@@ -35,7 +35,7 @@ PING_INTERVAL_MIN_MS = 1_000
 
 _OPTIONS = (
     ("grpc.max_receive_message_length", wire.MESSAGE_SIZE_MAX),
-    ("grpc.max_send_message_length", wire.MESSAGE_SIZE_MAX),
+    ("grpc.max_send_message_length", wire.MESSAGE_SIZE_MAX + 2 * trunk.BATCH_BYTES),
     # Two agents on one port must be an error. With SO_REUSEPORT, each would get half of the calls.
     ("grpc.so_reuseport", 0),
     ("grpc.http2.min_ping_interval_without_data_ms", PING_INTERVAL_MIN_MS),
@@ -69,6 +69,19 @@ def rate_of(method: Method[Any, Any]) -> Metric:
     return catalogue.RATES[endpoint, "list" if method.name in _LISTS else "read"]
 
 
+_RATES = {name: rate_of(method) for name, method in EVERY_METHOD.items()}
+
+
+def _named(name: str) -> Method[Any, Any]:
+    if name not in EVERY_METHOD:
+        raise RequestRefused(f"unknown method {name}", 501)
+    return EVERY_METHOD[name]
+
+
+class _BugError(Exception):
+    """A handler failed, and the log has the details."""
+
+
 class RpcServer:
     """Listens for calls on one port; start() and stop() belong to one event loop."""
 
@@ -91,6 +104,7 @@ class RpcServer:
         self._refusals = Refusals("rpc: refused a call from", logger)
         self._server: grpc.aio.Server | None = None
         self._errors = 0
+        self._running = 0
 
     @property
     def port(self) -> int:
@@ -104,7 +118,7 @@ class RpcServer:
     async def start(self) -> None:
         """Listen; raises ConfigError when the address cannot be had."""
         server = grpc.aio.server(options=_OPTIONS, maximum_concurrent_rpcs=CALLS_MAX)
-        server.add_generic_rpc_handlers((_Methods(self._handler),))
+        server.add_generic_rpc_handlers((_Methods(self._handler, self._serve_trunk),))
         address = join_host_port(self._bind_host, self._port)
         try:
             if self._tls is None:
@@ -125,31 +139,55 @@ class RpcServer:
             self._server = None
 
     def _handler(self, method: Method[Any, Any]) -> _Handler:
-        rate = rate_of(method)
-
         async def handle(data: bytes, context: "grpc.aio.ServicerContext[bytes, bytes]") -> bytes:
-            self._recorder.add(catalogue.RPC_REQUEST)
-            if method.access is Access.READ:
-                self._recorder.add(catalogue.RPC_QUERY)
-            self._recorder.add(rate)
             try:
-                names = names_of_peer(context.auth_context()) if self._tls is not None else ()
-                self._admit(method, names, context.peer())
-                request = wire.decode(method.request, data)
-                if request.forwarded:
-                    self._admit_forwarded(names, context.peer())
-                response = await self._dispatcher.dispatch(method, request, peer_of(context.peer()))
-                return wire.encode(response)
+                return await self._answer(method, data, self._names(context), context.peer())
             except OutriderError as error:
                 code, body = wire.encode_error(error)
                 await _abort(context, code, str(error), ((wire.ERROR_KEY, body),))
-            except Exception:  # a bug must not stop the server, or look like an answer
-                self._errors += 1
-                self._logger.exception("rpc failed: method=%s peer=%s", method.name, context.peer())
-                message = f"{method.name}: internal error, see the server's log"
-                await _abort(context, grpc.StatusCode.INTERNAL, message, ())
+            except _BugError as error:
+                await _abort(context, grpc.StatusCode.INTERNAL, str(error), ())
 
         return handle
+
+    async def _serve_trunk(self, _calls: object, context: "grpc.aio.ServicerContext[bytes, bytes]") -> None:
+        names, peer = self._names(context), context.peer()
+
+        async def answer(call: trunk.Frame) -> trunk.Frame:
+            try:
+                return trunk.Frame(call.number, "", await self._answer(_named(call.what), call.body, names, peer))
+            except OutriderError as error:
+                return trunk.Frame(call.number, wire.REFUSAL, wire.encode_error(error)[1])
+            except _BugError as error:
+                return trunk.Frame(call.number, wire.BUG, str(error).encode())
+
+        await trunk.serve(context, answer, CALLS_MAX)
+
+    async def _answer(self, method: Method[Any, Any], data: bytes, names: tuple[str, ...], peer: str) -> bytes:
+        self._recorder.add(catalogue.RPC_REQUEST)
+        if method.access is Access.READ:
+            self._recorder.add(catalogue.RPC_QUERY)
+        self._recorder.add(_RATES[method.name])
+        if self._running >= CALLS_MAX:
+            raise Overloaded(f"the server is busy with {CALLS_MAX} calls")
+        self._running += 1
+        try:
+            self._admit(method, names, peer)
+            request = wire.decode(method.request, data)
+            if request.forwarded:
+                self._admit_forwarded(names, peer)
+            return wire.encode(await self._dispatcher.dispatch(method, request, peer_of(peer)))
+        except OutriderError:
+            raise
+        except Exception as error:  # a bug must not stop the server, or look like an answer
+            self._errors += 1
+            self._logger.exception("rpc failed: method=%s peer=%s", method.name, peer)
+            raise _BugError(f"{method.name}: internal error, see the server's log") from error
+        finally:
+            self._running -= 1
+
+    def _names(self, context: "grpc.aio.ServicerContext[bytes, bytes]") -> tuple[str, ...]:
+        return names_of_peer(context.auth_context()) if self._tls is not None else ()
 
     def _admit(self, method: Method[Any, Any], names: tuple[str, ...], peer: str) -> None:
         """Raise RequestRefused (403) when a caller with a certificate for *names* may not call *method*."""
@@ -172,11 +210,13 @@ class RpcServer:
 class _Methods(grpc.GenericRpcHandler):  # type: ignore[misc] # grpc ships no types
     """Finds the handler of a path among `EVERY_METHOD`; anything else is UNIMPLEMENTED."""
 
-    def __init__(self, make: Callable[[Method[Any, Any]], _Handler]) -> None:
+    def __init__(
+        self, make: Callable[[Method[Any, Any]], _Handler], serve_trunk: Callable[[Any, Any], Awaitable[None]]
+    ) -> None:
         self._handlers = {
             wire.path_of(name): grpc.unary_unary_rpc_method_handler(make(method))
             for name, method in EVERY_METHOD.items()
-        }
+        } | {trunk.PATH: grpc.stream_stream_rpc_method_handler(serve_trunk)}
 
     def service(self, handler_call_details: grpc.HandlerCallDetails) -> grpc.RpcMethodHandler | None:
         return self._handlers.get(handler_call_details.method)

@@ -25,6 +25,9 @@ ERROR_TEXT_MAX = 2048
 
 ERROR_KEY = "outrider-error-bin"
 
+REFUSAL, BUG = "refusal", "bug"
+"""Marks of an answer on a trunk whose body is an `ErrorBody`, or a text."""
+
 T = TypeVar("T", bound=msgspec.Struct)
 
 

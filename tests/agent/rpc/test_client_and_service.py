@@ -6,10 +6,12 @@ import logging
 import re
 import socket
 
+import grpc
 import msgspec
 import pytest
 
 from agent import errors
+from agent.rpc import service, trunk
 from agent.rpc.client import RpcClient, waiting_seconds
 from agent.rpc.methods import (
     EVAL_DEQUEUE,
@@ -30,6 +32,9 @@ from telemetry.recorder import NullRecorder
 LOGGER = logging.getLogger("test.rpc")
 HEARTBEAT = NodeUpdateStatusRequest(node_id="n", status="ready")
 QUESTION = NodeSpecificRequest(node_id="n")
+
+
+BOTH_WAYS = pytest.mark.parametrize("trunks", [False, True])
 
 
 class Counting:
@@ -69,12 +74,12 @@ def raising(error):
 
 
 @contextlib.asynccontextmanager
-async def wired(answer, recorder=None):
+async def wired(answer, recorder=None, *, trunks=False):
     """Yield (client, address, dispatcher) of a server that answers with *answer*."""
     dispatcher = Scripted(answer)
     server = RpcServer("127.0.0.1", 0, dispatcher, recorder or NullRecorder(), LOGGER)
     await server.start()
-    client = RpcClient(NullRecorder(), LOGGER)
+    client = RpcClient(NullRecorder(), LOGGER, trunks=trunks)
     try:
         yield client, f"127.0.0.1:{server.port}", dispatcher
     finally:
@@ -105,14 +110,19 @@ def _sample_of(kind):
     return {int: 1, float: 1.0, bool: True, bytes: b""}.get(kind, [])
 
 
-async def test_every_method_carries_its_request_and_its_response():
+@BOTH_WAYS
+async def test_every_method_carries_its_request_and_its_response(trunks):
     """
     Each arrives as it was, and counts as a request, as a query if it is one, and as a read or write of its endpoint.
 
     Two that only read are writes to a Nomad, too.
     """
     recorder, queries = Counting(), set()
-    async with wired(lambda method, request: sample(method.response), recorder) as (client, address, dispatcher):
+    async with wired(lambda method, request: sample(method.response), recorder, trunks=trunks) as (
+        client,
+        address,
+        dispatcher,
+    ):
         for name, method in EVERY_METHOD.items():
             recorder.counts.clear()
             request = sample(method.request)
@@ -129,9 +139,10 @@ async def test_every_method_carries_its_request_and_its_response():
     assert (True, False) == ("Node.GetNode" in queries, "Node.UpdateStatus" in queries)
 
 
-async def test_a_bug_at_the_server_is_logged_with_the_method(caplog):
+@BOTH_WAYS
+async def test_a_bug_at_the_server_is_logged_with_the_method(caplog, trunks):
     """An unexpected exception is logged there, and leaves a write unknown and a read refused with 500."""
-    async with wired(raising(KeyError("secret-detail"))) as (client, address, _):
+    async with wired(raising(KeyError("secret-detail")), trunks=trunks) as (client, address, _):
         with pytest.raises(errors.UnknownOutcome, match=r"Node\.UpdateStatus: internal error") as write:
             await client.call(address, NODE_UPDATE_STATUS, HEARTBEAT, 5)
         with pytest.raises(errors.RequestRefused, match="internal error") as read:
@@ -157,13 +168,14 @@ async def test_a_call_that_nobody_takes_is_unreachable(listens, seconds):
     await client.close()
 
 
-async def test_a_write_without_an_answer_is_unknown_and_a_read_is_unreachable():
+@BOTH_WAYS
+async def test_a_write_without_an_answer_is_unknown_and_a_read_is_unreachable(trunks):
     """After the deadline of a call that was sent, a write may have happened; closing the client ends its calls."""
 
     async def never():
         await asyncio.Event().wait()
 
-    async with wired(lambda method, request: never()) as (client, address, _):
+    async with wired(lambda method, request: never(), trunks=trunks) as (client, address, _):
         with pytest.raises(errors.UnknownOutcome):
             await client.call(address, NODE_UPDATE_STATUS, HEARTBEAT, 0.2)
         with pytest.raises(errors.Unreachable):
@@ -222,3 +234,60 @@ def test_addresses_are_written_as_people_do():
     assert "127.0.0.1:4647" == join_host_port("127.0.0.1", 4647)
     assert "127.0.0.1:5000" == peer_of("ipv4:127.0.0.1:5000")
     assert "[::1]:5000" == peer_of("ipv6:%5B::1%5D:5000")
+
+
+async def test_calls_on_a_trunk_do_not_wait_for_each_other():
+    """Each of a thousand gets its answer or its error, while an earlier one blocks; giving that up ends it at the server."""
+    given_up = asyncio.Event()
+
+    async def answer(method, request):
+        if request.prefix == "blocks":
+            try:
+                await asyncio.Event().wait()
+            finally:
+                given_up.set()
+        if request.prefix == "7":
+            raise errors.NotLeader("there:1")
+        return Response(index=int(request.prefix))
+
+    async with wired(answer, trunks=True) as (client, address, _):
+        blocked = asyncio.create_task(client.call(address, STATUS_PING, Request(prefix="blocks"), 60))
+        calls = [client.call(address, STATUS_PING, Request(prefix=str(number)), 30) for number in range(1_000)]
+        answers = await asyncio.gather(*calls, return_exceptions=True)
+        assert "there:1" == answers.pop(7).leader
+        assert [number for number in range(1_000) if number != 7] == [answer.index for answer in answers]
+        assert not given_up.is_set()
+        blocked.cancel()
+        await asyncio.wait_for(given_up.wait(), 5)
+
+
+async def test_a_server_without_trunks_gets_each_write_once(monkeypatch):
+    """Release 0.1.0 knows only single calls."""
+    known = service._Methods.service
+    monkeypatch.setattr(
+        service._Methods, "service", lambda self, call: None if call.method == trunk.PATH else known(self, call)
+    )
+    async with wired(lambda method, request: sample(method.response), trunks=True) as (client, address, dispatcher):
+        await asyncio.gather(*(client.call(address, NODE_UPDATE_STATUS, HEARTBEAT, 5) for _ in range(3)))
+    assert 3 == len(dispatcher.seen)
+
+
+@pytest.mark.parametrize(
+    ("data", "status"),
+    [
+        (b"\xc1", "INVALID_ARGUMENT"),
+        (b"\x91\x92\x01\xa1\xff", "INVALID_ARGUMENT"),
+        (msgspec.msgpack.encode([[1, "x"]] * 20_000), "RESOURCE_EXHAUSTED"),
+    ],
+    ids=["no MessagePack", "no UTF-8", "a flood"],
+)
+async def test_a_trunk_ends_at_input_that_no_server_sends(data, status):
+    """Nothing is dispatched."""
+    async with (
+        wired(lambda method, request: Response()) as (_, address, dispatcher),
+        grpc.aio.insecure_channel(address, options=[("grpc.enable_http_proxy", 0)]) as channel,
+    ):
+        stream = channel.stream_stream(trunk.PATH)()
+        await stream.read()
+        await stream.write(data)
+        assert (status, []) == ((await stream.code()).name, dispatcher.seen)
