@@ -36,7 +36,7 @@ class HeartbeatStatus:
 
 
 class NodeSync:
-    """One loop: register, become ready, send heartbeats; register again if the servers no longer know the node."""
+    """One loop: register, send heartbeats; register again if the servers no longer know the node."""
 
     def __init__(
         self,
@@ -60,8 +60,6 @@ class NodeSync:
         self._logger = logger
         self._on_servers = on_servers
         self._status = NodeStatus.INITIALIZING
-        self._is_half_way = False
-        """Registered, and not yet ready. Registering again would undo a late "ready", and add to the servers' load."""
         self._eligibility: str = Eligibility.ELIGIBLE
         self._last: float | None = None
         self._ttl = 0.0
@@ -99,21 +97,20 @@ class NodeSync:
         self._status = NodeStatus.INITIALIZING
 
     async def _begin(self) -> float:
-        """Register and become ready; return the seconds until the next step."""
+        """Register as ready; return the seconds until the next step.
+
+        Nomad's client needs a second write to become ready. Here the drivers are known before the first.
+        """
         try:
-            node = msgspec.structs.replace(self._node(), status=NodeStatus.INITIALIZING)
-            if not self._is_half_way:
-                request = m.NodeRegisterRequest(region=self._region, node=node)
-                self._accepted(await self._caller.call(m.NODE_REGISTER, request, CALL_SECONDS))
-                self._is_half_way = True
-            self._accepted(await self._update(NodeStatus.READY, CALL_SECONDS))
+            node = msgspec.structs.replace(self._node(), status=NodeStatus.READY)
+            request = m.NodeRegisterRequest(region=self._region, node=node)
+            self._accepted(await self._caller.call(m.NODE_REGISTER, request, CALL_SECONDS))
         except OutriderError as error:
-            self._is_half_way &= not isinstance(error, NotFound)
             self._status = NodeStatus.INITIALIZING
             self._failed("node not registered", error)
             return heartbeat.before_register(self._failures, self._rng)
         self._logger.info("node registered: node=%s ttl=%.1fs", node.id, self._ttl)
-        self._status, self._is_half_way = NodeStatus.READY, False
+        self._status = NodeStatus.READY
         self._on_registered()
         self.registered.set()
         return heartbeat.after_success(self._ttl, self._rng)

@@ -53,13 +53,13 @@ class NodeEndpoint:
         _require_status(node.status)
         # The value becomes a label of a series, so it must come from a closed set and not from the client.
         _require_eligibility(node.scheduling_eligibility)
-        before = self._context.state.node(node.id)
         result = await self._context.propose(
             RegisterNode(request_id=self._context.new_id(), at=self._context.now_ns(), node=node)
         )
         after = self._context.state.node(node.id)
         evals: list[Evaluation] = []
-        if after is not None and _became_useful(before, after):
+        # Also if it was ready before: a restarted client may have other attributes, which a system job asks for.
+        if after is not None and after.status == NodeStatus.READY:
             evals = await self._evaluate(after)
         return self._answer(node.id, after, result.index, evals)
 
@@ -246,10 +246,6 @@ def _require_eligibility(eligibility: str) -> Eligibility:
         return Eligibility(eligibility)
     except ValueError:
         raise RequestRefused(f'invalid scheduling eligibility "{eligibility}"') from None
-
-
-def _became_useful(before: Node | None, after: Node) -> bool:
-    return after.status == NodeStatus.READY and (before is None or before.status != NodeStatus.READY)
 
 
 def _leaves_a_gap(known: Allocation, update: Allocation, state: State) -> bool:

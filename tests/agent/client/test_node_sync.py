@@ -89,8 +89,9 @@ def test_a_client_learns_its_eligibility_by_heartbeat():
 
 
 async def test_a_client_registers_again_only_if_the_servers_do_not_know_it(monkeypatch):
-    """A lost answer to "ready" is repeated alone."""
-    monkeypatch.setattr("agent.client.heartbeat.before_register", lambda *_: 0.0)
+    """A heartbeat whose answer is lost is repeated alone."""
+    for pause in ("after_success", "after_failure"):
+        monkeypatch.setattr(f"agent.client.heartbeat.{pause}", lambda *_: 0.0)
     fine, asked = NodeUpdateResponse(heartbeat_ttl_seconds=9.0), []
     answers = iter([fine, UnknownOutcome("late"), NotFound("node not found"), fine, fine])
 
@@ -103,7 +104,8 @@ async def test_a_client_registers_again_only_if_the_servers_do_not_know_it(monke
     clock = ManualClock()
     sync = NodeSync(lambda: Node(id=NodeID("n")), "global", Busy(clock, fine), clock, random.Random(1), LOGGER, len)
     task = asyncio.create_task(sync.run())
-    await asyncio.wait_for(sync.registered.wait(), 10)
+    while len(asked) < 5 and not task.done():
+        await asyncio.sleep(0)
     task.cancel()
 
     assert ["Register", "UpdateStatus", "UpdateStatus", "Register", "UpdateStatus"] == asked
