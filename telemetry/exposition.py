@@ -39,9 +39,9 @@ def prefix(name: str, labels: Iterable[tuple[str, str]]) -> str:
     return name + _braces(tuple(labels))
 
 
-@lru_cache(maxsize=64)
+@lru_cache(maxsize=4096)
 def _braces(labels: tuple[tuple[str, str], ...]) -> str:
-    """Remembered for a moment, as the labels themselves are."""
+    """Remembered: a scrape prints the labels of each new job in seven families."""
     pairs = ",".join([f'{label}="{_escaped(value)}"' for label, value in labels])
     return f"{{{pairs}}} " if pairs else " "
 

@@ -18,6 +18,7 @@ import math
 import threading
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
+from operator import attrgetter
 from typing import Any, Generic, NamedTuple, TypeVar, cast
 
 from telemetry import exposition
@@ -49,6 +50,8 @@ _LARGEST = 1.7976931348623157e308
 _READ_AT_ONCE = 32
 """Series a scrape reads before it lets go of the lock: about 0.1 ms."""
 
+_ORDER, _UPDATED, _VALUE = attrgetter("order"), attrgetter("updated"), attrgetter("value")
+
 log = logging.getLogger(__name__)
 
 S = TypeVar("S", Counter, Gauge, Sample | Histogram)
@@ -69,7 +72,7 @@ Sampler = Callable[[], Iterable[Sampled]]
 class _Family(Generic[S]):
     """The series of one printed name."""
 
-    __slots__ = ("_ordered", "dotted", "header", "name", "never_expires", "series")
+    __slots__ = ("_oldest", "_ordered", "_shown", "_unordered", "dotted", "header", "name", "never_expires", "series")
 
     def __init__(self, metric: Metric, expansion: str) -> None:
         self.name = metric.name.format(expansion)
@@ -77,32 +80,46 @@ class _Family(Generic[S]):
         self.header = exposition.header(metric, self.name)
         self.never_expires = not self.name.startswith("nomad_")
         self.series: dict[tuple[str, ...], S] = {}
-        self._ordered: list[S] | None = None
+        self._ordered: list[S] = []
+        self._unordered: list[S] = []
+        self._oldest = math.inf
+        """No series was last updated before this."""
+        self._shown: tuple[list[Gauge], list[float], list[Row]] = ([], [], [])
 
     def put(self, labels: tuple[str, ...], series: S) -> None:
         self.series[labels] = series
-        self._ordered = None
+        self._unordered.append(series)
+        self._oldest = min(self._oldest, series.updated)
 
     def drop_idle_since(self, limit: float) -> int:
         """Drop every series that was last updated before *limit*; return how many those were."""
-        if self.never_expires:
+        if self.never_expires or limit <= self._oldest:
             return 0
         idle = [labels for labels, series in self.series.items() if series.updated < limit]
         for labels in idle:
             del self.series[labels]
         if idle:
-            self._ordered = None
+            kept = set(self.series.values())
+            self._ordered = [series for series in self._ordered if series in kept]
+            self._unordered = [series for series in self._unordered if series in kept]
+        self._oldest = min(map(_UPDATED, self.series.values()), default=math.inf)
         return len(idle)
 
     def ordered(self) -> list[S]:
         """Return the series in the order a Nomad prints them: by number of labels, then by their values."""
-        if self._ordered is None:
-            self._ordered = sorted(self.series.values(), key=_label_order)
+        if self._unordered:
+            new, self._unordered = self._unordered, []
+            self._ordered = sorted(self._ordered + new, key=_ORDER)
         return self._ordered
 
-
-def _label_order(series: Series) -> tuple[int, list[str]]:
-    return len(series.labels), [value for _, value in series.labels]
+    def gauge_rows(self, ordered: list[Gauge]) -> list[Row]:
+        """Return the lines of its gauges. Most families of jobs have not changed since the last scrape."""
+        values = list(map(_VALUE, ordered))
+        series, shown, rows = self._shown
+        if ordered is not series or values != shown:
+            rows = list(map(Gauge.row_of, ordered, values))
+            self._shown = ordered, values, rows
+        return rows
 
 
 class _Blocked(dict[tuple[str, ...], S], Generic[S]):
@@ -338,7 +355,7 @@ class Registry:
             return blocked[labels]
         if family is not None and (existing := family.series.get(labels)) is not None:
             return cast("S", existing)  # another thread was first
-        is_of_job = bool(dict(zip(metric.labels, labels, strict=False)).get(_JOB))
+        is_of_job = _JOB in metric.labels[: len(labels)] and labels[metric.labels.index(_JOB)]
         limit = JOBS_SHARE * self._series_max if is_of_job else self._series_max
         if self._series_count >= limit and not self._made_room(now, limit):
             self._refused += 1
@@ -366,6 +383,8 @@ class Registry:
     def _rows(self, family: _Family[Any], window: int) -> list[Row]:
         rows: list[Row] = []
         ordered = self._series(family)
+        if ordered and isinstance(ordered[0], Gauge):
+            return family.gauge_rows(cast("list[Gauge]", ordered))
         for start in range(0, len(ordered), _READ_AT_ONCE):
             with self._lock:
                 rows += [series.row(window) for series in ordered[start : start + _READ_AT_ONCE]]

@@ -25,29 +25,38 @@ Labels = tuple[tuple[str, str], ...]
 class Gauge:
     """The last value that was set."""
 
-    __slots__ = ("_name", "_prefix", "_row", "_shown", "labels", "updated", "value")
+    __slots__ = ("_name", "_prefix", "_shown", "labels", "order", "updated", "value")
 
     def __init__(self, name: str, labels: Labels, now: float, _frame: Frame = NOMADS_FRAME) -> None:
         self.labels = labels
+        self.order = _order(labels)
         self.updated = now
         self.value = 0.0
         self._name = name
         self._prefix = ""
         """Made when it is first shown, which is not where it was first set."""
-        self._shown: float | None = None
-        self._row: Row = ""
+        self._shown: tuple[float | None, Row] = (None, "")
 
     def row(self, _window: int) -> Row:
-        """Return the one line; a gauge with Nomad's name is rounded to float32, as a Nomad does."""
-        value = self.value
-        if value != self._shown:
-            self._shown = value
+        """Return the one line."""
+        return self.row_of(self.value)
+
+    def row_of(self, value: float) -> Row:
+        """Return the line for *value*, in any thread; a gauge with Nomad's name is rounded to float32, as a Nomad does."""
+        shown, row = self._shown
+        if value != shown:
             if not self._prefix:
                 self._prefix = exposition.prefix(self._name, self.labels)
             # The common ones are whole, and nothing to be rounded.
             text = COMMON.get(value) or format_value(float32(value) if self._name.startswith("nomad_") else value)
-            self._row = self._prefix + text
-        return self._row
+            row = self._prefix + text
+            self._shown = value, row
+        return row
+
+
+@lru_cache(maxsize=64)
+def _order(labels: Labels) -> tuple[int | str, ...]:
+    return len(labels), *(value for _, value in labels)
 
 
 class _Windowed(ABC, Generic[T]):
@@ -60,7 +69,7 @@ class _Windowed(ABC, Generic[T]):
 
     __slots__ = (
         "_open", "_pattern", "_quiet", "_rests_since", "_row", "_shown",
-        "count", "labels", "tallies", "tally", "total", "updated",
+        "count", "labels", "order", "tallies", "tally", "total", "updated",
     )  # fmt: skip
 
     def __init__(self, make: type[T], prefixes: tuple[str, ...], labels: Labels, now: float, frame: Frame) -> None:
@@ -71,6 +80,7 @@ class _Windowed(ABC, Generic[T]):
         self._rests_since = math.nan
         """The last update, once it is so old that nothing can change what is printed but another one."""
         self.labels = labels
+        self.order = _order(labels)
         self.updated = now
         self.total = 0.0
         self.count = 0
