@@ -94,8 +94,6 @@ NODE_PRESSURE = AlertSpec(
     fault="client-out-of-inodes",
 )
 
-_HELD = "outrider:task_memory_ratio"
-
 
 def _task_summary(title: str) -> str:
     """Return a summary that names the task."""
@@ -107,13 +105,8 @@ def _task_summary(title: str) -> str:
 
 MEMORY_FILLING = AlertSpec(
     alert="NomadTaskMemoryFilling",
-    # What a task held at this time yesterday, it may hold again: a daily peak, or a cache that fills after each deployment.
-    expr=f"""
-    100 * (
-      {_HELD} < 1
-      and {_HELD} + 8 * ({_HELD} - {_HELD} offset 30m) > 1
-      unless {_HELD} offset 1d > 0.95 * {_HELD}
-    ) > $used
+    expr="""
+    100 * outrider:task_memory_filling_ratio > $used
     unless on (cluster, region, namespace, exported_job, task_group) outrider_job_oom_kills
     """,
     onset=_RECORDED,

@@ -502,9 +502,7 @@ _SCHEDULER: list[tuple[Metric, str]] = [
           max by (cluster, region) (nomad_nomad_blocked_evals_total_blocked)
           and on (cluster, region) outrider_jobs_without_series > 0
         or
-          count by (cluster, region) (nomad_nomad_job_summary_queued > 0)
-        or
-          0 * count by (cluster, region) (nomad_nomad_job_summary_queued)
+          sum by (cluster, region) (nomad_nomad_job_summary_queued > bool 0)
         or
           clamp_min(max by (cluster, region) (nomad_nomad_blocked_evals_total_blocked), 0)
         """,

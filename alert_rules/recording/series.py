@@ -245,6 +245,13 @@ TASK_MEMORY_RATIO = _recorded(
     labels=_TASK,
     present=Presence.WHEN_CONFIGURED,
 )
+TASK_MEMORY_FILLING = _recorded(
+    "outrider:task_memory_filling_ratio",
+    "`outrider:task_memory_ratio` of tasks that reach their limit within four hours, and held less a day ago; once a minute.",
+    unit=Unit.RATIO,
+    labels=_TASK,
+    present=Presence.WHEN_CONFIGURED,
+)
 TASK_THROTTLED_PERIODS = _recorded(
     "outrider:task_throttled_periods",
     "Periods in which the kernel held a task back for its CPU quota, of the 3,000 in five minutes; once a minute, and absent"

@@ -31,6 +31,7 @@ _JOBS: list[tuple[Metric, str]] = [
     (recorded.JOB_MEMORY, _used("memory_rss", "memory_allocated")),
 ]
 
+_HELD = recorded.TASK_MEMORY_RATIO.name
 _OF_A_TASK = "max by (cluster, region, namespace, exported_job, task_group, task)"
 
 # Once for each task of a group: its allocations are joined before anything is compared, which takes a third of the time.
@@ -47,6 +48,15 @@ _TASKS: list[tuple[Metric, str]] = [
           {_OF_A_TASK} (nomad_client_allocs_memory_allocated)
         )
         > 0.5
+        """,
+    ),
+    # Four hours are eight half hours: now + 8 * (now - before) > 1, solved for now to read it once.
+    # What a task held at this time yesterday, it may hold again: a daily peak, or a cache that fills after each deployment.
+    (
+        recorded.TASK_MEMORY_FILLING,
+        f"""
+        ({_HELD} < 1) > (1 + 8 * {_HELD} offset 30m) / 9
+        unless {_HELD} offset 1d > 0.95 * {_HELD}
         """,
     ),
     (

@@ -177,7 +177,7 @@ def measure(prometheus: str, folder: Path, name: str, clients: int) -> None:
         with urllib.request.urlopen(f"http://127.0.0.1:{port}/api/v1/rules", timeout=20) as answer:
             for group in json.load(answer)["data"]["groups"]:
                 print(figure(f"{name}.{group['name']}", group["evaluationTime"], "s"))
-                slowest = sorted(group["rules"], key=lambda rule: -rule["evaluationTime"])[:6]
+                slowest = sorted(group["rules"], key=lambda rule: -rule["evaluationTime"])[:12]
                 print("slowest:", ", ".join(f"{rule['name']} {rule['evaluationTime']:.3f}" for rule in slowest))
     finally:
         process.kill()

@@ -359,9 +359,7 @@ groups:
         max by (cluster, region) (nomad_nomad_blocked_evals_total_blocked{cluster="demo"})
         and on (cluster, region) outrider_jobs_without_series{cluster="demo"} > 0
       or
-        count by (cluster, region) (nomad_nomad_job_summary_queued{cluster="demo"} > 0)
-      or
-        0 * count by (cluster, region) (nomad_nomad_job_summary_queued{cluster="demo"})
+        sum by (cluster, region) (nomad_nomad_job_summary_queued{cluster="demo"} > bool 0)
       or
         clamp_min(max by (cluster, region) (nomad_nomad_blocked_evals_total_blocked{cluster="demo"}), 0)
   - record: outrider:plan_queue
@@ -1874,11 +1872,7 @@ groups:
       __panelId__: '210323'
   - alert: NomadTaskMemoryFilling
     expr: |-
-      100 * (
-        outrider:task_memory_ratio{cluster="demo"} < 1
-        and outrider:task_memory_ratio{cluster="demo"} + 8 * (outrider:task_memory_ratio{cluster="demo"} - outrider:task_memory_ratio{cluster="demo"} offset 30m) > 1
-        unless outrider:task_memory_ratio{cluster="demo"} offset 1d > 0.95 * outrider:task_memory_ratio{cluster="demo"}
-      ) > 90
+      100 * outrider:task_memory_filling_ratio{cluster="demo"} > 90
       unless on (cluster, region, namespace, exported_job, task_group) outrider_job_oom_kills{cluster="demo"}
     for: 30m
     labels:
@@ -2094,6 +2088,10 @@ groups:
         max by (cluster, region, namespace, exported_job, task_group, task) (nomad_client_allocs_memory_allocated{cluster="demo"})
       )
       > 0.5
+  - record: outrider:task_memory_filling_ratio
+    expr: |-
+      (outrider:task_memory_ratio{cluster="demo"} < 1) > (1 + 8 * outrider:task_memory_ratio{cluster="demo"} offset 30m) / 9
+      unless outrider:task_memory_ratio{cluster="demo"} offset 1d > 0.95 * outrider:task_memory_ratio{cluster="demo"}
   - record: outrider:task_throttled_periods
     expr: max by (cluster, region, namespace, exported_job, task_group, task) (delta(nomad_client_allocs_cpu_throttled_periods{cluster="demo"}[5m]))
       > 0
