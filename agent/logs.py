@@ -52,6 +52,11 @@ class _JsonFormatter(logging.Formatter):
         return json.dumps(entry)
 
 
+def formatter(*, as_json: bool) -> logging.Formatter:
+    """Return what makes a line of a record."""
+    return _JsonFormatter() if as_json else _TextFormatter()
+
+
 class GatedLog:
     """The process's log. It is held back until `release`, so that the banner comes first, as in Nomad.
 
@@ -60,7 +65,7 @@ class GatedLog:
 
     def __init__(self, level: str, *, as_json: bool, stream: TextIO | None = None) -> None:
         self._sink = logging.StreamHandler(stream or sys.stdout)
-        self._sink.setFormatter(_JsonFormatter() if as_json else _TextFormatter())
+        self._sink.setFormatter(formatter(as_json=as_json))
         self._gate = logging.handlers.MemoryHandler(_HELD_LINES, flushLevel=logging.CRITICAL + 1, target=self._sink)
         root = logging.getLogger()
         root.handlers[:] = [self._gate]

@@ -12,6 +12,9 @@ from agent.consensus.replicator import Peer
 from agent.gossip.bootstrap import RAFT_TAG
 from agent.gossip.members import MemberView, Status
 
+STATE_TAG = "state_vsn"
+"""Servers of release 0.1.0 lack this tag."""
+
 
 @dataclass(frozen=True, slots=True)
 class Member:
@@ -41,6 +44,7 @@ def server_tags(peer: Peer, region: str, datacenter: str, version: str, expect: 
         "build": version,
         # Not in Nomad, where Raft uses the RPC port.
         RAFT_TAG: peer.raft_address,
+        STATE_TAG: "2",
     }
     if expect:
         tags["expect"] = str(expect)

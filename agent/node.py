@@ -11,19 +11,23 @@ import msgspec
 from agent.client import identity, task_logs
 from agent.client.alloc_dir import AllocDir
 from agent.client.alloc_files import AllocFiles
-from agent.client.alloc_stats import alloc_stats
+from agent.client.alloc_stats import alloc_stats, host_stats
 from agent.client.allocs import AllocSync
+from agent.client.context import RunnerContext
 from agent.client.drivers.base import Driver
+from agent.client.drivers.docker import Docker
+from agent.client.drivers.exec import Exec
 from agent.client.drivers.mock import MockDriver
 from agent.client.drivers.raw_exec import RawExec
 from agent.client.fingerprint import build
 from agent.client.fingerprint.base import HostFiles
-from agent.client.runner import AllocRunner, RunnerContext
+from agent.client.runner import AllocRunner
 from agent.client.servers import ServerPool
 from agent.client.settings import ClientSettings
 from agent.client.state import StateStore
 from agent.client.sync import NodeSync
 from agent.client.telemetry import ClientTelemetry
+from agent.client.volumes import Volumes
 from agent.config.units import format_duration
 from agent.errors import ConfigError, OutriderError
 from agent.model.alloc import Allocation
@@ -67,6 +71,11 @@ class ClientAgent:
         self._rng = rng or random.Random()
         self._background = Tasks(logger, recorder)
         self._drivers: dict[str, Driver] = {"raw_exec": RawExec(logger, enabled=settings.raw_exec_enabled)}
+        isolating = Exec(logger, enabled=True)
+        isolating.chroot = tuple(settings.chroot_env.items()) or isolating.chroot
+        self._drivers |= {
+            each.name: each for each in (isolating, Docker(logger, settings.docker)) if each.name in settings.drivers
+        }
         if settings.mock_enabled:
             self._drivers["mock_driver"] = MockDriver()
         self._telemetry = ClientTelemetry(settings, self._drivers, recorder, clock)
@@ -99,7 +108,7 @@ class ClientAgent:
         """
         if os.geteuid() != 0:
             self._logger.warning(
-                "client is not root: drivers other than raw_exec will not work, users cannot be changed"
+                "client is not root: the exec driver and bridge networks will not work, users cannot be changed"
             )
         who = await asyncio.to_thread(self._prepare)
         self._node = await asyncio.to_thread(self._fingerprint, who)
@@ -173,6 +182,12 @@ class ClientAgent:
         with timed(self._recorder, catalogue.ALLOCATIONS_STATS, self._clock):
             return await alloc_stats(runner.handles(), self._drivers, self.node(), self._clock)
 
+    async def host_stats(self, node_id: str) -> dict[str, Any] | None:
+        """Return the current resource use of the host, or None if *node_id* names another node."""
+        if self._node is None or node_id not in {"", self._node.id}:
+            return None
+        return await host_stats(self._node, str(self._settings.alloc_dir), self._clock)
+
     def stats(self) -> dict[str, str]:
         """Return what `GET /v1/agent/self` shows under stats.client, under Nomad's words."""
         if self._sync is None or self._allocs is None or self._node is None:
@@ -201,6 +216,11 @@ class ClientAgent:
             raise ConfigError(
                 f"client.alloc_dir: cannot use {self._settings.alloc_dir}: {error.strerror}; make it writable for the agent's user"
             ) from error
+        for name, volume in self._settings.host_volumes.items():
+            if volume.path is None or not volume.path.is_absolute() or not volume.path.exists():
+                raise ConfigError(
+                    f'client.host_volume "{name}": path is {volume.path}; name an absolute path that exists'
+                )
         return who
 
     def _fingerprint(self, who: identity.Identity) -> Node:
@@ -231,6 +251,8 @@ class ClientAgent:
             rng=self._rng,
             logger=self._logger,
             background=self._background,
+            caller=self._caller,
+            volumes=Volumes(self._settings, self._caller, self._logger),
             on_change=self._changed,
             on_tally=self._telemetry.tally,
             on_hook=lambda alloc, hook, seconds: self._telemetry.hook(self.node(), alloc, hook, seconds),

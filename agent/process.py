@@ -304,6 +304,15 @@ class AgentProcess:
         """Return the current resource use of an allocation that this agent's client runs, or None."""
         return await self._client.alloc_stats(alloc_id) if self._client is not None else None
 
+    async def host_stats(self, node_id: str) -> dict[str, Any] | None:
+        """Return the current resource use of the host, if this agent's client is the node or none is named."""
+        return await self._client.host_stats(node_id) if self._client is not None else None
+
+    @property
+    def allows_exec(self) -> bool:
+        """Whether operators may run commands in this client's tasks."""
+        return not self._config.client.disable_remote_exec
+
     @property
     def region(self) -> str:
         """The region of the agent."""

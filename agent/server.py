@@ -17,8 +17,11 @@ from typing import Any, Protocol
 from agent.config.schema import AgentConfig
 from agent.consensus.engine_parts import Timing
 from agent.consensus.replicator import Fsm, Observer, Peer, RaftState, Replicator, ReplicatorStatus, Standing
+from agent.endpoints import search, services
 from agent.endpoints.alloc import AllocEndpoint
+from agent.endpoints.children import ChildrenEndpoint
 from agent.endpoints.context import Context
+from agent.endpoints.deployments import DeploymentEndpoint
 from agent.endpoints.dispatch import Dispatch, Remote
 from agent.endpoints.evaluation import EvalEndpoint
 from agent.endpoints.events import EventsEndpoint
@@ -31,12 +34,14 @@ from agent.endpoints.operator import Group, OperatorEndpoint
 from agent.endpoints.replicated import ReplicatedState
 from agent.endpoints.snapshots import SnapshotEndpoint
 from agent.endpoints.system import SystemEndpoint
+from agent.endpoints.variables import VariablesEndpoint
+from agent.endpoints.volumes import VolumesEndpoint
 from agent.errors import OutriderError, RequestRefused
 from agent.gossip.service import Gossip
 from agent.leader.duties import LeaderDuties
 from agent.leader.heartbeats import HeartbeatSettings
 from agent.leader.surroundings import Surroundings
-from agent.members import Member, gossip_body, member_body, regions_of
+from agent.members import STATE_TAG, Member, gossip_body, member_body, regions_of
 from agent.membership import Membership
 from agent.model.autopilot import initial_config
 from agent.model.command import AnyCommand, Result, decode_result, encode
@@ -327,7 +332,14 @@ class ServerAgent:
             recorder=self._recorder,
             logger=self._logger,
             rng=self._rng,
+            all_current=self._all_current,
         )
+
+    def _all_current(self) -> bool:
+        if self.gossip is None:
+            return True
+        current = {view.tags.get("id") for view in self.gossip.members() if STATE_TAG in view.tags}
+        return all(entry.peer.server_id in current for entry in others(self.status(), self.peer))
 
     def _context(self) -> Context:
         return Context(
@@ -359,6 +371,12 @@ class ServerAgent:
             **EvalEndpoint(context).handlers(),
             **EventsEndpoint(context).handlers(),
             **NamesEndpoint(context).handlers(),
+            **ChildrenEndpoint(context).handlers(),
+            **DeploymentEndpoint(context).handlers(),
+            **VariablesEndpoint(context).handlers(),
+            **VolumesEndpoint(context).handlers(),
+            **services.handlers(context),
+            **search.handlers(context),
             **SystemEndpoint(context).handlers(),
             **self._operator(context).handlers(),
             **SnapshotEndpoint(context, lambda command: self.propose(command, RESTORE_SECONDS)).handlers(),

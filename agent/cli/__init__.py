@@ -6,14 +6,19 @@ Nothing is imported here, so that the root command can list these without loadin
 COMMANDS: dict[str, str] = {
     "agent-info": "agent.cli.agent_info:agent_info",
     "alloc": "agent.cli.alloc_commands:alloc",
+    "deployment": "agent.cli.deployment_commands:deployment",
     "eval": "agent.cli.eval_commands:evaluation",
     "job": "agent.cli.job_commands:job",
+    "monitor": "agent.cli.agent_log:monitor",
+    "namespace": "agent.cli.name_commands:namespace",
     "node": "agent.cli.node_commands:node",
     "operator": "agent.cli.operator_commands:operator",
     "server": "agent.cli.server_commands:server",
+    "service": "agent.cli.name_commands:service",
     "status": "agent.cli.job_status:status",
     "system": "agent.cli.system_commands:system",
     "tls": "agent.cli.tls_commands:tls",
+    "var": "agent.cli.var_commands:var",
     "version": "agent.cli.version:version",
 }
 """The place of each command: "module:attribute"."""
@@ -21,14 +26,19 @@ COMMANDS: dict[str, str] = {
 SUMMARIES: dict[str, str] = {
     "agent-info": "Show an agent's configuration and statistics.",
     "alloc": "Show allocations, their files and logs; restart or stop them.",
+    "deployment": "Show, promote, pause and fail deployments.",
     "eval": "Show evaluations.",
     "job": "Run, stop and show jobs.",
+    "monitor": "Follow an agent's log.",
+    "namespace": "List, create and remove namespaces.",
     "node": "Show and drain clients, or make them ineligible for new work.",
     "operator": "Manage Raft, autopilot, gossip keys and snapshots.",
     "server": "Show servers; join or remove them.",
+    "service": "Show registered services.",
     "status": "List all jobs, or show one.",
     "system": "Run garbage collection.",
     "tls": "Create certificates for the tls block.",
+    "var": "Write and read encrypted variables.",
     "version": "Show the version.",
 }
 """The help text of each command, so that listing them loads no module."""

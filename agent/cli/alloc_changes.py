@@ -1,11 +1,14 @@
-"""`outrider alloc stop`, `restart` and `signal`."""
+"""`outrider alloc stop`, `restart`, `signal` and `exec`."""
+
+import json
+import sys
 
 import click
 
-from agent.cli.alloc_files import find_alloc
+from agent.cli.alloc_files import alloc_of_job, find_alloc, task_of
 from agent.cli.dashes import DashedCommand
 from agent.cli.monitor import Monitor
-from agent.cli.session import World, told, uses_api
+from agent.cli.session import World, fail, told, uses_api
 from telemetry.nomad_api import NomadApi
 
 
@@ -49,3 +52,33 @@ def signal_tasks(api: NomadApi, world: World, *, wanted: str, task: str, task_op
     alloc = find_alloc(api, world, wanted)
     with told("Error signalling allocation"):
         api.put(f"/v1/client/allocation/{alloc['ID']}/signal", {"Task": task_option or task, "Signal": name})
+
+
+@click.command("exec", cls=DashedCommand, context_settings={"allow_interspersed_args": False})
+@click.argument("wanted", metavar="ALLOCATION")
+@click.argument("command", nargs=-1, required=True)
+@click.option("--task", metavar="TASK", help="The task, if the allocation has several.")
+@click.option("--job", "is_job", is_flag=True, help="ALLOCATION is a job; take one of its allocations.")
+@click.option("-i", is_flag=True, expose_value=False, help="Accepted; standard input is always passed on.")
+@click.option("-t", "terminal", is_flag=True, help="Use a terminal, even if this command has none.")
+@uses_api
+def execute(
+    api: NomadApi,
+    world: World,
+    *,
+    wanted: str,
+    command: tuple[str, ...],
+    task: str | None,
+    is_job: bool,
+    terminal: bool,
+) -> None:
+    """Run COMMAND inside a task, and end with its exit code."""
+    try:
+        from agent.cli.alloc_exec import run  # noqa: PLC0415 - it needs aiohttp
+    except ImportError:
+        fail("alloc exec needs the agent's packages: pip install 'outrider[agent]'")
+    alloc = alloc_of_job(api, wanted) if is_job else find_alloc(api, world, wanted)
+    params = {"task": task_of(alloc, task), "command": json.dumps(command), "namespace": alloc["Namespace"]}
+    terminal = terminal or (sys.stdin.isatty() and sys.stdout.isatty())
+    with told("failed to exec into task"):
+        raise SystemExit(run(api.settings, f"/v1/client/allocation/{alloc['ID']}/exec", params, terminal=terminal))

@@ -5,8 +5,8 @@ from typing import Any
 
 import click
 
-from agent.cli.alloc_changes import restart, signal_tasks, stop
-from agent.cli.alloc_files import fs, logs
+from agent.cli.alloc_changes import execute, restart, signal_tasks, stop
+from agent.cli.alloc_files import find_alloc, fs, logs
 from agent.cli.dashes import DashedGroup
 from agent.cli.formats import MIB, ago, mebibytes, short, stamp, wall_time
 from agent.cli.job_status import allocs_table
@@ -20,7 +20,7 @@ def alloc() -> None:
     """Show allocations, their files and logs; restart or stop them."""
 
 
-for command in (fs, logs, restart, signal_tasks, stop):
+for command in (execute, fs, logs, restart, signal_tasks, stop):
     alloc.add_command(command)
 
 
@@ -44,8 +44,32 @@ def alloc_status(api: NomadApi, world: World, *, alloc_id: str | None, as_json: 
         show_json(found)
         return
     click.echo(key_values(_basics(found, world.now(), verbose=verbose)))
+    if ports := ((found.get("AllocatedResources") or {}).get("Shared") or {}).get("Ports"):
+        rows = [
+            (port["Label"], f"{port['HostIP']}:{port['Value']}" + (f" -> {port['To']}" if port.get("To") else ""))
+            for port in ports
+        ]
+        click.echo("\nAllocation Addresses:\n" + columns([("Label", "Address"), *rows]))
     for section in _tasks(found, _usage(api, found)):
         click.echo(section)
+
+
+@alloc.command()
+@click.argument("wanted", metavar="ALLOCATION")
+@uses_api
+def checks(api: NomadApi, world: World, *, wanted: str) -> None:
+    """Show the last result of each health check of an allocation."""
+    stub = find_alloc(api, world, wanted)
+    with told("Error querying allocation checks"):
+        found = api.get(f"/v1/client/allocation/{stub['ID']}/checks").value or {}
+    click.echo(f"Status of {len(found)} Nomad Service Checks")
+    for each in found.values():
+        click.echo(
+            "\n"
+            + key_values(
+                (name, each.get(name, "")) for name in ("Check", "Task", "Service", "Status", "Mode", "Output")
+            )
+        )
 
 
 def _basics(found: Mapping[str, Any], now: float, *, verbose: bool) -> list[tuple[str, object]]:

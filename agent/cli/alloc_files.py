@@ -38,9 +38,9 @@ def logs(
     stderr: bool, follow: bool, tail: bool, lines: int | None, count: int | None, of_job: bool,
 ) -> None:  # fmt: skip
     """Show the output of a task. TASK is optional if the allocation has only one."""
-    alloc = _of_job(api, wanted) if of_job else find_alloc(api, world, wanted)
+    alloc = alloc_of_job(api, wanted) if of_job else find_alloc(api, world, wanted)
     lines = TAIL_LINES if tail and lines is None and count is None else lines
-    params: dict[str, Any] = {"task": _task(alloc, task_option or task_name)}
+    params: dict[str, Any] = {"task": task_of(alloc, task_option or task_name)}
     if count is not None or lines is not None:
         params |= {"origin": "end", "offset": count if count is not None else (lines or 0) * LINE_BYTES}
     streams = [name for name, on in (("stdout", stdout or not stderr), ("stderr", stderr)) if on]
@@ -110,7 +110,7 @@ def find_alloc(api: NomadApi, world: World, wanted: str) -> Mapping[str, Any]:
     return one_of(stubs, wanted, "allocation", lambda: allocs_table(stubs, world.now()))
 
 
-def _of_job(api: NomadApi, wanted: str) -> Mapping[str, Any]:
+def alloc_of_job(api: NomadApi, wanted: str) -> Mapping[str, Any]:
     """Return the newest allocation of a job, one that runs if any does."""
     job = find_job(api, wanted)
     with told("Error querying allocations"):
@@ -121,7 +121,7 @@ def _of_job(api: NomadApi, wanted: str) -> Mapping[str, Any]:
     return found
 
 
-def _task(alloc: Mapping[str, Any], wanted: str | None) -> str:
+def task_of(alloc: Mapping[str, Any], wanted: str | None) -> str:
     """Return the task to show: *wanted*, or the only one."""
     names: list[str] = sorted(alloc.get("TaskStates") or {})
     if wanted:

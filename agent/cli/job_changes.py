@@ -98,7 +98,4 @@ def _ask(
     """Put *body* to the job *found*, and follow the evaluation that comes of it."""
     with told(doing):
         answer = api.put(f"{job_path(found['ID'])}/{operation}", body, {"namespace": found["Namespace"]}).value
-    if detach:
-        click.echo(f"Evaluation ID: {answer['EvalID']}")
-        return
-    raise SystemExit(Monitor(api, world, found["Namespace"]).follow(answer["EvalID"]))
+    Monitor(api, world, found["Namespace"]).finish(answer["EvalID"], detach=detach)

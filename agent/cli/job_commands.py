@@ -5,7 +5,7 @@ from typing import Any
 
 import click
 
-from agent.cli import job_changes, job_file
+from agent.cli import deployment_commands, job_changes, job_children, job_file
 from agent.cli.dashes import DashedGroup
 from agent.cli.formats import NANOSECONDS, ago, unix_seconds
 from agent.cli.job_file import names_job_file, read_job
@@ -25,6 +25,7 @@ job.add_command(status, "status")
 for command in (
     plan, job_file.init, job_file.validate,
     job_changes.history, job_changes.revert, job_changes.scale, job_changes.evaluate,
+    job_children.dispatch, job_children.periodic, deployment_commands.of_job, deployment_commands.promote_job,
 ):  # fmt: skip
     job.add_command(command)
 

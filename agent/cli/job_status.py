@@ -109,7 +109,7 @@ def _basics(job: Json) -> list[tuple[str, object]]:
 
 def _summary(job: Json, summary: Json) -> str:
     """Return the counts: of children for a job that only has those, else of allocations by group."""
-    if job.get("Periodic") or job.get("ParameterizedJob"):
+    if job.get("Periodic") or (job.get("ParameterizedJob") and not job.get("Dispatched")):
         children = summary.get("Children") or {}
         counts = [children.get(name, 0) for name in ("Pending", "Running", "Dead")]
         return "\nChildren Job Summary\n" + columns([("Pending", "Running", "Dead"), counts])
@@ -170,15 +170,24 @@ def _deployment(deployment: Json) -> str:
             ("Description", deployment["StatusDescription"]),
         ]
     )
+    return f"\nLatest Deployment\n{head}{deployed_table(deployment)}"
+
+
+def deployed_table(deployment: Json) -> str:
+    """Return the progress of each group; the columns about reverts and canaries only if a group has them."""
+    groups = sorted(deployment["TaskGroups"].items())
+    reverts, canaries = (any(group[key] for _, group in groups) for key in ("AutoRevert", "DesiredCanaries"))
+    fields = {
+        "Auto Revert": reverts and "AutoRevert", "Promoted": canaries and "Promoted", "Desired": "DesiredTotal",
+        "Canaries": canaries and "DesiredCanaries", "Placed": "PlacedAllocs", "Healthy": "HealthyAllocs",
+        "Unhealthy": "UnhealthyAllocs",
+    }  # fmt: skip
+    shown = {title: key for title, key in fields.items() if key}
     rows = [
-        (
-            name, group["DesiredTotal"], group["PlacedAllocs"], group["HealthyAllocs"], group["UnhealthyAllocs"],
-            stamp(group.get("RequireProgressBy")),
-        )
-        for name, group in sorted(deployment["TaskGroups"].items())
-    ]  # fmt: skip
-    header = ("Task Group", "Desired", "Placed", "Healthy", "Unhealthy", "Progress Deadline")
-    return f"\nLatest Deployment\n{head}\n\nDeployed\n" + columns([header, *rows])
+        (name, *(str(group[key]).lower() for key in shown.values()), stamp(group.get("RequireProgressBy")))
+        for name, group in groups
+    ]
+    return "\n\nDeployed\n" + columns([("Task Group", *shown, "Progress Deadline"), *rows])
 
 
 def allocs_table(allocs: Iterable[Json], now: float) -> str:

@@ -1,6 +1,5 @@
-"""Follows an evaluation until it ends, and says what it did, as `nomad job run` does.
+"""Follows an evaluation and its deployment until they end, and says what they did, as `nomad job run` does.
 
-Deployments are not followed: the command ends with the evaluation.
 Source: Nomad, command/monitor.go.
 """
 
@@ -41,7 +40,36 @@ class Monitor:
                 found = self._api.get(f"/v1/evaluation/{eval_id}", self._params).value
             status = self._report(found, status)
             if status in _TERMINAL:
-                return self._end(found)
+                code = self._end(found)
+                return self.follow_deployment(found["DeploymentID"]) if not code and found.get("DeploymentID") else code
+            self._world.pause(POLL_SECONDS)
+
+    def finish(self, eval_id: str, *, detach: bool) -> None:
+        """End a command: with *detach* print the evaluation's id, otherwise follow it."""
+        if not detach:
+            raise SystemExit(self.follow(eval_id))
+        click.echo(f"Evaluation ID: {eval_id}")
+
+    def follow_deployment(self, deployment_id: str) -> int:
+        """Say how a deployment progresses until it ends or needs an operator; returns the exit code."""
+        self._head(f'Monitoring deployment "{short(deployment_id)}"')
+        said = ""
+        while True:
+            with told("Error reading deployment"):
+                found = self._api.get(f"/v1/deployment/{deployment_id}", self._params).value
+            groups = sorted(found["TaskGroups"].items())
+            counts = ", ".join(
+                f"{name} {each['HealthyAllocs']}/{each['DesiredTotal']} healthy" for name, each in groups
+            )
+            if said != (said := f"{found['StatusDescription']}: {counts}"):
+                self._line(said)
+            if found["Status"] in {"successful", "failed", "cancelled", "paused"}:
+                return int(found["Status"] in {"failed", "cancelled"})
+            if "manual promotion" in said and all(
+                each["HealthyAllocs"] >= each["DesiredCanaries"] for _, each in groups
+            ):
+                self._head(f"The canaries are healthy. Go on with: outrider deployment promote {short(deployment_id)}")
+                return 0
             self._world.pause(POLL_SECONDS)
 
     def _report(self, found: Mapping[str, Any], before: str) -> str:

@@ -8,6 +8,7 @@ import click
 from agent.cli.dashes import DashedGroup
 from agent.cli.formats import mebibytes, stamp
 from agent.cli.job_status import allocs_table
+from agent.cli.name_commands import pool
 from agent.cli.node_choice import chosen, found, own_id, table
 from agent.cli.node_drain import drain_text, node_drain
 from agent.cli.session import World, even_prefix, fail, one_of, show_json, told, uses_api
@@ -23,6 +24,7 @@ def node() -> None:
 
 
 node.add_command(node_drain)
+node.add_command(pool)
 
 
 @node.command("status")
@@ -30,6 +32,7 @@ node.add_command(node_drain)
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @click.option("--verbose", is_flag=True, help="Show whole ids.")
 @click.option("--self", "itself", is_flag=True, help="Show the client of the agent that is asked.")
+@click.option("--stats", is_flag=True, help="Show what the host uses of CPU, memory and disks.")
 @click.option("--filter", "expression", metavar="TEXT", help="Show only matching items, such as 'Status == ready'.")
 @uses_api
 def node_status(
@@ -40,6 +43,7 @@ def node_status(
     as_json: bool,
     verbose: bool,
     itself: bool,
+    stats: bool,
     expression: str | None,
 ) -> None:
     """List all clients, or show one. The beginning of its id is enough."""
@@ -64,6 +68,9 @@ def node_status(
     click.echo(key_values(_basics(details)))
     click.echo(_events(details["Events"] or ()))
     click.echo(_allocated(details, allocs))
+    if stats:
+        with told("Error fetching node stats"):
+            click.echo(_stats(api.get("/v1/client/stats", {"node_id": stub["ID"]}).value))
     click.echo("\nAllocations\n" + (allocs_table(allocs, world.now()) if allocs else "No allocations placed"))
 
 
@@ -109,6 +116,24 @@ def _basics(details: Mapping[str, Any]) -> list[tuple[str, object]]:
         ("CSI Volumes", ""),
         ("Driver Status", ",".join(_drivers(details["Drivers"] or {}))),
     ]
+
+
+def _stats(host: Mapping[str, Any]) -> str:
+    shares, memory, sizes = (
+        ("User", "System", "Idle"),
+        ("Total", "Available", "Used", "Free"),
+        ("Size", "Used", "Available"),
+    )
+    cores = [(core["CPU"], *(f"{core[key]:.2f}%" for key in shares)) for core in host["CPU"]]
+    disks = [
+        (disk["Device"], disk["Mountpoint"], *(mebibytes(disk[key] >> 20) for key in sizes))
+        for disk in host["DiskStats"] or ()
+    ]
+    return (
+        f"\nCPU Stats\n{columns([('CPU', *shares), *cores])}\n"
+        f"\nMemory Stats\n{key_values((key, mebibytes(host['Memory'][key] >> 20)) for key in memory)}\n"
+        f"\nDisk Stats\n{columns([('Device', 'MountPoint', *sizes), *disks])}"
+    )
 
 
 def _drivers(drivers: Mapping[str, Mapping[str, Any]]) -> list[str]:

@@ -57,6 +57,10 @@ _COLOUR = (
 _PLACE_NAMES = ("address", "region", "namespace")
 
 
+AS_JSON = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+DETACH = click.option("--detach", is_flag=True, help="Print the evaluation's id, and do not wait for it.")
+
+
 def taken_credentials(options: dict[str, Any]) -> dict[str, Any]:
     """Take what `CREDENTIALS` put into *options* out of it, and return it as what `with_overrides` takes."""
     chosen = {name: options.pop(name) for name in _CREDENTIAL_NAMES}
@@ -101,6 +105,19 @@ def told(doing: str) -> Iterator[None]:
 def show_json(value: Any) -> None:
     """Print *value* as Nomad prints JSON: indented by four, names sorted."""
     click.echo(json.dumps(value, indent=4, sort_keys=True, ensure_ascii=False))
+
+
+def show(value: Any, text: Callable[[Any], str], *, as_json: bool) -> None:
+    """Print *value* as JSON, or as its *text*."""
+    show_json(value) if as_json else click.echo(text(value))
+
+
+def pairs(words: Sequence[str]) -> dict[str, str]:
+    """Return words such as KEY=VALUE by key; ends if one has no key."""
+    for number, word in enumerate(words, start=1):
+        if "=" not in word[1:]:
+            fail(f"Item {number} is not written as KEY=VALUE")
+    return dict(word.split("=", 1) for word in words)
 
 
 def one_of(found: Sequence[Mapping[str, Any]], wanted: str, kind: str, table: Callable[[], str]) -> Mapping[str, Any]:

@@ -1,12 +1,13 @@
-"""How the states of an allocation's tasks determine its status, and which tasks must end when one does.
+"""How the states of an allocation's tasks determine its status, and which tasks begin and end next.
 
 Source: Nomad, client/allocrunner/alloc_runner.go, getClientStatus and handleTaskStateUpdates.
 """
 
 from collections.abc import Mapping
 
-from agent.client.task_runner import Kill, TaskRules
+from agent.client.task_runner import Begin, Kill, Phase, TaskLife, TaskRules
 from agent.model.alloc import Allocation, ClientStatus, TaskState, TaskStateInfo
+from agent.model.blocks import Lifecycle, read
 from agent.model.job import SECOND_NS, JobType, RestartPolicy, Task, TaskGroup
 
 RUNS_FOR_EVER = frozenset({JobType.SERVICE, JobType.SYSTEM})
@@ -39,13 +40,44 @@ def consequences(group: TaskGroup, name: str, states: Mapping[str, TaskStateInfo
     return dict.fromkeys(others, kill)
 
 
+def next_events(group: TaskGroup, lives: Mapping[str, TaskLife], *, stopping: bool) -> dict[str, Begin | Kill]:
+    """Return the tasks that begin or end now.
+
+    They begin in the order prestart, main, poststart, and end in the order leader, others, sidecars. Then poststop runs.
+    """
+    cycles = {task.name: read(Lifecycle, task.lifecycle) for task in group.tasks}
+    states = {name: life.info for name, life in lives.items()}
+    alive = [name for name in cycles if cycles[name].hook != "poststop" and lives[name].phase is not Phase.DEAD]
+    kill = next(
+        (each for name in cycles for each in consequences(group, name, states).values()), Kill() if stopping else None
+    )
+    if kill is None and all(cycles[name].sidecar for name in alive):
+        kill = Kill("Main Tasks Dead", "Main tasks in the group died")
+    if alive and kill is not None:
+        leaders = [task.name for task in group.tasks if task.leader and task.name in alive]
+        first = leaders or [name for name in alive if not cycles[name].sidecar] or alive
+        return {name: kill for name in first if not lives[name].killed}
+
+    def has_passed(hook: str) -> bool:
+        return all(
+            lives[name].phase is Phase.DEAD or ((cycle.sidecar or not hook) and states[name].started_at)
+            for name, cycle in cycles.items()
+            if cycle.hook == hook
+        )
+
+    may = {"prestart": True, "": has_passed("prestart"), "poststart": has_passed(""), "poststop": not alive}
+    return {name: Begin() for name, cycle in cycles.items() if lives[name].phase is Phase.NEW and may[cycle.hook]}
+
+
 def rules_of(alloc: Allocation, task: Task, kill_timeout_max_seconds: float) -> TaskRules:
     """Return the rules for the life of *task*; its own restart policy comes before its group's."""
     group = alloc.job.group(alloc.task_group) if alloc.job else None
     policy = task.restart_policy or (group.restart_policy if group else None) or RestartPolicy()
+    cycle = read(Lifecycle, task.lifecycle)
+    runs_for_ever = alloc.job is not None and alloc.job.type in RUNS_FOR_EVER
     return TaskRules(
         policy=policy,
-        restart_on_success=alloc.job is not None and alloc.job.type in RUNS_FOR_EVER,
-        kill_signal=task.kill_signal,
+        restart_on_success=cycle.sidecar and cycle.hook != "poststop" if cycle.hook else runs_for_ever,
+        kill_signal=task.kill_signal or ("SIGTERM" if task.driver == "docker" else ""),
         kill_timeout_seconds=min(task.kill_timeout / SECOND_NS, kill_timeout_max_seconds),
     )

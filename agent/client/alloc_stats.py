@@ -1,14 +1,15 @@
-"""The current resource use of an allocation's tasks, in the shape of Nomad's API. Processes are not listed separately.
+"""The current resource use of an allocation's tasks and of the host, in the shape of Nomad's API.
 
 Source: Nomad, `GET /v1/client/allocation/:id/stats`.
 """
 
 import asyncio
 from collections.abc import Collection, Mapping
+from dataclasses import astuple
 from typing import Any
 
 from agent.client.drivers.base import Driver, TaskHandle, TaskUsage
-from agent.client.telemetry import core_mhz, task_shares
+from agent.client.telemetry import Disk, core_mhz, core_shares, disk_at, host_sample, task_shares
 from agent.model.node import Node
 from telemetry.clock import Clock
 
@@ -34,6 +35,29 @@ async def alloc_stats(
         "Tasks": {name: {"Pids": None, "ResourceUsage": usage, "Timestamp": at} for name, usage in used.items()},
         "Timestamp": at,
     }
+
+
+async def host_stats(node: Node, alloc_dir: str, clock: Clock) -> Json:
+    """Return the body of /v1/client/stats."""
+    before = await asyncio.to_thread(host_sample, clock)
+    await asyncio.sleep(MOMENT_SECONDS)
+    after = await asyncio.to_thread(host_sample, clock)
+    cores: list[Json] = [
+        {"CPU": f"cpu{number}", "User": core.user, "System": core.system, "Idle": core.idle}
+        | {"TotalPercent": core.total, "TotalTicks": core.total / 100 * core_mhz(node)}
+        for number, core in enumerate(core_shares(before, after))
+    ]
+    return {
+        "CPU": cores, "CPUTicksConsumed": sum(core["TotalTicks"] for core in cores), "DeviceStats": None,
+        "Memory": dict(zip(("Total", "Available", "Used", "Free"), after.memory or (), strict=True)),
+        "DiskStats": list(map(_disk, after.disks)), "AllocDirStats": _disk(await asyncio.to_thread(disk_at, alloc_dir)),
+        "Uptime": int(after.uptime_seconds), "Timestamp": int(clock.wall() * 1e9),
+    }  # fmt: skip
+
+
+def _disk(disk: Disk) -> Json:
+    names = ("Device", "Size", "Used", "Available", "UsedPercent", "InodesUsedPercent", "Mountpoint")
+    return dict(zip(names, astuple(disk), strict=True))
 
 
 def _look(handles: Mapping[str, TaskHandle], drivers: Mapping[str, Driver]) -> dict[str, TaskUsage]:

@@ -10,8 +10,9 @@ from collections.abc import Callable, Iterable, Mapping
 
 import msgspec
 
+from agent.client.context import RunnerContext
 from agent.client.heartbeat import after_failure
-from agent.client.runner import AllocRunner, RunnerContext
+from agent.client.runner import AllocRunner
 from agent.errors import OutriderError, Unreachable
 from agent.model.alloc import Allocation, ClientStatus, DesiredStatus
 from agent.model.base import AllocID, NodeID
@@ -149,6 +150,7 @@ class AllocSync:
         if response.index < index:
             # This server is behind. Allocations that it does not know yet were not removed.
             raise Unreachable(f"the server stands at {response.index}, before {index}")
+        await self._context.volumes.follow(response.volumes)
         await self._take(response.allocs)
         if self._index == index:
             self._index = max(response.index, 1)
@@ -186,8 +188,10 @@ class AllocSync:
                 self.queue(runner.alloc)
         elif not alloc.terminal:
             self._logger.info("allocation received: alloc=%s job=%s group=%s", alloc.id, alloc.job_id, alloc.task_group)
+            others = self._runners.values() if alloc.ports or alloc.previous_allocation else ()
+            before = [other for other in others if other.is_in_the_way_of(alloc)]
             self._runners[alloc.id] = runner = AllocRunner(self._context, alloc)
-            runner.start()
+            runner.start(before)
         elif alloc.desired_status != DesiredStatus.RUN and not alloc.client_terminal:
             # It was stopped before it started here. The servers still wait for its end.
             description = "Stopped before this client had begun it"
@@ -212,7 +216,8 @@ class AllocSync:
 
     async def _remove_later(self, alloc_id: AllocID) -> None:
         runner = self._runners[alloc_id]
-        if await self._until(lambda: runner.done, self._context.settings.kill_timeout_max_seconds + CALL_SECONDS):
+        await runner.until_ended()
+        if alloc_id in self._runners:
             self._remove(alloc_id)
 
     async def _until(self, reached: Callable[[], bool], timeout_seconds: float) -> bool:

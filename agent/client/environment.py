@@ -12,6 +12,7 @@ from agent.client.metadata import combined_metadata
 from agent.model.alloc import Allocation
 from agent.model.job import Task
 from agent.model.node import Node
+from telemetry.scrape.address import join_host_port
 
 _REFERENCE = re.compile(r"\$\{\s*([^}\s]+)\s*\}")
 _INDEXED = re.compile(r"""\A(env|attr|meta)\[["']?([^"'\]]+)["']?\]\Z""")
@@ -32,9 +33,15 @@ class TaskPaths:
 
 
 def task_env(
-    alloc: Allocation, task: Task, node: Node, region: str, paths: TaskPaths, inherited: Mapping[str, str]
+    alloc: Allocation,
+    task: Task,
+    node: Node,
+    region: str,
+    paths: TaskPaths,
+    inherited: Mapping[str, str],
+    from_templates: Mapping[str, str] | None = None,
 ) -> dict[str, str]:
-    """Return the whole environment of *task*; its own `env` block, interpolated, wins."""
+    """Return the whole environment of *task*; its `env` block wins over Nomad's variables, and its templates over that."""
     job = alloc.job
     resources = alloc.task_resources.get(task.name) or task.resources
     env = {name: inherited[name] for name in INHERITED if name in inherited}
@@ -63,15 +70,23 @@ def task_env(
         name = _NOT_IN_A_NAME.sub("_", key)
         env[f"NOMAD_META_{name}"] = value
         env[f"NOMAD_META_{name.upper()}"] = value
-    known = Words(env, node, region)
-    return env | {key: known.fill(value) for key, value in (task.env or {}).items()}
+    for port in alloc.ports:
+        label, address = _NOT_IN_A_NAME.sub("_", port.label), join_host_port(port.host_ip, port.value)
+        values = {
+            "IP": port.host_ip, "HOST_IP": port.host_ip,
+            "ADDR": address, "HOST_ADDR": address, "HOST_PORT": port.value,
+            "PORT": port.to or port.value, "ALLOC_PORT": port.to or port.value,
+        }  # fmt: skip
+        env |= {f"NOMAD_{name}_{label}": str(value) for name, value in values.items()}
+    known = Words({**env, **(from_templates or {})}, node, region)
+    return env | {key: known.fill(value) for key, value in (task.env or {}).items()} | dict(from_templates or {})
 
 
 class Words:
     """Fills in references: `${NOMAD_*}`, `${env["X"]}`, `${node.*}`, `${attr.*}`, `${meta.*}`."""
 
     def __init__(self, env: Mapping[str, str], node: Node, region: str) -> None:
-        self._env = env
+        self.env = env
         self._node = node
         self._node_words = {
             "node.unique.id": node.id,
@@ -84,7 +99,7 @@ class Words:
 
     def fill(self, text: str) -> str:
         """Return *text* with all known references replaced; an unknown one stays as it is, as in Nomad."""
-        return _REFERENCE.sub(lambda matched: self._lookup(matched[1], matched[0]), text)
+        return _REFERENCE.sub(lambda matched: self.lookup(matched[1], matched[0]), text)
 
     def fill_all(self, value: Any) -> Any:
         """Return *value*, a driver's configuration, with references filled in everywhere except in keys."""
@@ -98,20 +113,21 @@ class Words:
             case _:
                 return value
 
-    def _lookup(self, name: str, default: str) -> str:
+    def lookup(self, name: str, default: str) -> str:
+        """Return the value of a reference, or *default*."""
         indexed = _INDEXED.match(name)
         root, _, rest = name.partition(".")
         if indexed:
             root, rest = indexed[1], indexed[2]
         match root:
             case "env":
-                return self._env.get(rest, default)
+                return self.env.get(rest, default)
             case "attr":
                 return self._node.attributes.get(rest, default)
             case "meta":
                 return self._node.meta.get(rest, default)
             case _:
-                return self._node_words.get(name) or self._env.get(name, default)
+                return self._node_words.get(name) or self.env.get(name, default)
 
 
 def _index(name: str) -> str:

@@ -1,33 +1,30 @@
 """Runs one allocation: carries out what `task_runner` decides, with directories, drivers, timers and records."""
 
 import asyncio
-import logging
-import os
-import random
 import signal
-from collections.abc import Awaitable, Callable, Iterable, Mapping
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import assert_never
+from typing import Any, assert_never
 
 import msgspec
 
 from agent.client import alloc_runner, task_runner
-from agent.client.alloc_dir import AllocDir, Hook
-from agent.client.drivers.base import Driver, DriverError, TaskHandle, TaskSpec
-from agent.client.environment import TaskPaths, Words, task_env
-from agent.client.settings import ClientSettings
-from agent.client.state import StateStore
+from agent.client.artifacts import ArtifactError
+from agent.client.context import RunnerContext
+from agent.client.drivers.base import Command, DriverError, TaskHandle, TaskSpec
+from agent.client.preparation import Preparation
+from agent.client.services import Checks, Offer, offers
 from agent.client.task_logs import TaskLog
 from agent.client.task_runner import (
+    Aborted,
     AwaitExit,
-    Begin,
     Count,
     DelayOver,
     Effect,
     Event,
     Exited,
     Kill,
+    Note,
     Phase,
     Restart,
     SetupFailed,
@@ -35,38 +32,21 @@ from agent.client.task_runner import (
     Started,
     StartFailed,
     StartTask,
-    Tally,
     TaskLife,
     TaskRules,
     Wake,
 )
+from agent.client.template.watcher import TemplateWatcher
+from agent.config.units import format_duration
 from agent.errors import RequestRefused
-from agent.model.alloc import Allocation, ClientStatus, TaskState, TaskStateInfo
-from agent.model.job import LogConfig, Task, TaskGroup
-from agent.model.limits import unsupported
-from agent.model.node import Node
-from agent.tasks import Tasks
-from telemetry.clock import Clock
+from agent.model.alloc import Allocation, AllocDeploymentStatus, ClientStatus, TaskState, TaskStateInfo
+from agent.model.blocks import Check, Update, read
+from agent.model.health import verdict
+from agent.model.job import SECOND_NS, LogConfig, Task, TaskGroup
+from agent.model.times import unix_nanoseconds
+from agent.scheduler.ports import held_by
 
-
-@dataclass(frozen=True, slots=True)
-class RunnerContext:
-    """What all runners of a client share. *on_change*, *on_tally* and *on_hook* are called on the event loop.
-
-    *on_hook* gets the seconds that each successful hook took.
-    """
-
-    settings: ClientSettings
-    drivers: Mapping[str, Driver]
-    store: StateStore
-    node: Callable[[], Node]
-    clock: Clock
-    rng: random.Random
-    logger: logging.Logger
-    background: Tasks
-    on_change: Callable[[Allocation], None]
-    on_tally: Callable[[Allocation, str, Tally], None]
-    on_hook: Callable[[Allocation, Hook, float], None]
+HEALTH_LOOK_SECONDS = 0.25
 
 
 class AllocRunner:
@@ -76,23 +56,48 @@ class AllocRunner:
         """Take *alloc*; *lives* are the states of its tasks from an earlier agent."""
         self._context = context
         self._alloc = alloc
-        group = alloc.job.group(alloc.task_group) if alloc.job else None
-        self._group = group or TaskGroup(name=alloc.task_group)
+        self._group = _group_of(alloc)
         self._tasks = {task.name: task for task in self._group.tasks}
         self._lives = {name: (lives or {}).get(name, TaskLife()) for name in self._tasks}
+        self._preparation = Preparation(context, alloc, self._group)
+        self._dir = self._preparation.directory
+        self._offers = self._read_offers()
+        self._checks = Checks(context.clock, context.background, self._on_failed_check)
         self._timers: dict[str, asyncio.TimerHandle] = {}
-        self._dir = AllocDir.of(context.settings.alloc_dir, alloc.id)
-        self._shared_made = False
-        self._making_shared = asyncio.Lock()
-        self._killed = False
+        self._preparing: dict[str, asyncio.Task[None]] = {}
+        self._templates: dict[str, tuple[TemplateWatcher, asyncio.Task[None]]] = {}
+        self._leaving: set[str] = set()
+        """Tasks whose services are withdrawn while their shutdown delay runs."""
+        self._predecessors: Sequence[AllocRunner] = ()
+        self._killed = alloc.terminal
+        self._ended = asyncio.Event()
 
     @property
     def alloc(self) -> Allocation:
-        """The allocation with the current status and task states."""
+        """The allocation with the current status, task states and services."""
         status, description = alloc_runner.client_status(self.states)
+        services = tuple(offer.registration for offer in self._offered())
         return msgspec.structs.replace(
-            self._alloc, client_status=status, client_description=description, task_states=self.states
+            self._alloc,
+            client_status=status,
+            client_description=description,
+            task_states=self.states,
+            services=services,
         )
+
+    @property
+    def checks(self) -> Mapping[str, Any]:
+        """The last result of each check."""
+        return self._checks.results
+
+    def is_in_the_way_of(self, new: Allocation) -> bool:
+        """Return whether *new* replaces this allocation, or needs one of its ports."""
+        shares_port = not held_by(new.ports).isdisjoint(held_by(self._alloc.ports))
+        return shares_port or new.previous_allocation == self._alloc.id
+
+    async def until_ended(self) -> None:
+        """Return once all tasks are dead."""
+        await self._ended.wait()
 
     @property
     def alloc_modify_index(self) -> int:
@@ -132,12 +137,13 @@ class AllocRunner:
             found += [TaskLog(self._dir.log(name, stream), size, files) for stream in ("stdout", "stderr")]
         return found
 
-    def start(self) -> None:
-        """Start all tasks."""
+    def start(self, after: Sequence["AllocRunner"] = ()) -> None:
+        """Start the tasks, once the allocations *after* have ended."""
+        self._predecessors = after
         if not self._tasks:
             self._publish()
-        for name in list(self._tasks):
-            self.post(name, Begin())
+        self._watch_health()
+        self._advance()
 
     def resume(self) -> None:
         """Continue after a restart of the agent: attach to running tasks, and start those that had not started."""
@@ -149,26 +155,43 @@ class AllocRunner:
                 self._rules(name), life, found, self._context.clock.wall(), self._context.rng
             )
             self._lives[name] = after
-            self._killed = self._killed or after.killed
             self._save()
             self._perform(name, effects)
-            if after.phase is Phase.NEW:
-                self.post(name, Begin())
+            if after.phase is Phase.RUNNING and self._tasks[name].templates:
+                self._watch_templates(name)
         self._publish()
+        self.start()
 
     def update(self, alloc: Allocation) -> None:
         """Apply a newer version from the servers; a stop or an eviction stops the tasks."""
-        self._alloc = alloc
+        before, self._alloc = self._alloc, alloc
+        self._group = _group_of(alloc)
+        self._tasks |= {task.name: task for task in self._group.tasks}
+        self._offers = self._read_offers()
+        if alloc.deployment_id != before.deployment_id:
+            self._watch_health()
+        elif alloc.healthy is None and before.healthy is not None:
+            self._set_health(healthy=before.healthy)
+        self._save()
         if alloc.terminal:
             self.kill()
-        else:
-            self._save()
+        elif self._offers or alloc.services:
+            self._publish()
 
     def kill(self) -> None:
-        """Stop all tasks: with their kill signal first, by force after the kill timeout."""
+        """Withdraw the services, and stop the tasks after their shutdown delay."""
         self._killed = True
-        for name in list(self._lives):
-            self.post(name, Kill())
+        if self._offers:
+            self._publish()
+        self._advance()
+
+    async def command(self, task: str, words: Sequence[str], *, terminal: bool = False) -> Command:
+        """Return how to run *words* inside *task*; raises RequestRefused and DriverError."""
+        name = self._running(task)[0]
+        life, running = self._lives[name], self._tasks[name]
+        assert life.handle is not None
+        spec = await self._preparation.spec(running, life.info.restarts)
+        return self._preparation.driver(running).command(life.handle, spec, words, terminal=terminal)
 
     def restart(self, task: str = "") -> None:
         """Restart *task*, or every running task; raises RequestRefused if none runs."""
@@ -205,14 +228,19 @@ class AllocRunner:
         self._lives[name] = after
         if after.phase is Phase.DEAD:
             self._clear_timer(name)
+            if name in self._templates:
+                self._templates.pop(name)[1].cancel()
         if after is not before:
             self._save()
             self._log_change(name, before, after)
         if after.info != before.info:
             self._publish()
         self._perform(name, effects)
-        for other, kill in alloc_runner.consequences(self._group, name, self.states).items():
-            self.post(other, kill)
+        if after.killed and (preparing := self._preparing.pop(name, None)) is not None:
+            preparing.cancel()
+            self.post(name, Aborted())
+        if after.phase is not before.phase:
+            self._advance()
 
     def detach(self) -> None:
         """Stop watching the tasks, which keep running until the next agent finds them."""
@@ -224,13 +252,94 @@ class AllocRunner:
         self._context.store.remove(self._alloc.id)
         self._dir.destroy()
 
+    # --- the order of tasks
+
+    def _advance(self) -> None:
+        for name, event in alloc_runner.next_events(self._group, self._lives, stopping=self._killed).items():
+            if isinstance(event, Kill) and self._lives[name].phase is Phase.RUNNING:
+                self._kill_after_delay(name, event)
+            else:
+                self.post(name, event)
+        if self.done and not self._ended.is_set():
+            self._ended.set()
+            if self._preparation.network.is_isolated:
+                self._spawn("", "network", self._preparation.remove_network)
+
+    def _kill_after_delay(self, name: str, kill: Kill) -> None:
+        # The group's delay has passed once any of its tasks was killed.
+        waits = self._group.services and not any(life.killed for life in self._lives.values())
+        seconds = ((self._group.shutdown_delay or 0) * bool(waits) + self._tasks[name].shutdown_delay) / SECOND_NS
+        if not seconds:
+            self.post(name, kill)
+        elif name not in self._leaving:
+            self._leaving.add(name)
+            self._timers[name] = asyncio.get_running_loop().call_later(seconds, self.post, name, kill)
+            self.post(
+                name,
+                Note(
+                    "Waiting for shutdown delay",
+                    f"Waiting for shutdown_delay of {format_duration(seconds)} before killing the task.",
+                ),
+            )
+
+    # --- services and health
+
+    def _read_offers(self) -> list[Offer]:
+        words = self._preparation.words
+        return offers(
+            self._alloc,
+            self._group,
+            self._context.settings.datacenter,
+            lambda name: words(self._tasks.get(name) or Task()),
+        )
+
+    def _offered(self) -> list[Offer]:
+        if self._killed or self._leaving or self.done:
+            return []
+        return [each for each in self._offers if not each.task or self._lives[each.task].phase is Phase.RUNNING]
+
+    def _on_failed_check(self, check: Check, failures: list[float]) -> None:
+        grace = check.check_restart.grace if check.check_restart else 0
+        for name, life in list(self._lives.items()):
+            if (
+                check.task_name in {"", name}
+                and unix_nanoseconds(life.info.started_at or "") + grace <= failures[0] * SECOND_NS
+            ):
+                self.post(name, Restart(f'healthcheck: check "{check.name}" unhealthy', failure=True))
+
+    def _watch_health(self) -> None:
+        if self._alloc.job is not None and self._alloc.job.type in alloc_runner.RUNS_FOR_EVER:
+            self._spawn("", "health", partial(self._judge, self._alloc.deployment_id))
+
+    async def _judge(self, deployment_id: str) -> None:
+        """Decide the health, by the update block in a deployment, and otherwise by the migrate block for drains."""
+        wall, group = self._context.clock.wall, self._group
+        rules, began = (
+            read(Update, group.update if deployment_id else group.migrate or group.update),
+            int(wall() * SECOND_NS),
+        )
+        while self._alloc.healthy is None and self._alloc.deployment_id == deployment_id:
+            healthy = verdict(group, rules, self.states, began, self._checks.passing_since, int(wall() * SECOND_NS))
+            if healthy is False or (healthy and not self._killed):
+                self._set_health(healthy=healthy)
+            elif self._killed or self.done or rules.health_check == "manual":
+                return
+            await asyncio.sleep(HEALTH_LOOK_SECONDS)
+
+    def _set_health(self, *, healthy: bool) -> None:
+        self._alloc = msgspec.structs.replace(
+            self._alloc, deployment_status=AllocDeploymentStatus(healthy, self._alloc.canary)
+        )
+        self._save()
+        self._publish()
+
     # --- effects
 
     def _perform(self, name: str, effects: tuple[Effect, ...]) -> None:
         for effect in effects:
             match effect:
                 case StartTask():
-                    self._spawn(name, "start", partial(self._start, name))
+                    self._preparing[name] = self._spawn(name, "start", partial(self._start, name))
                 case AwaitExit(handle):
                     self._spawn(name, "wait", partial(self._wait, name, handle))
                 case Wake(delay):
@@ -245,44 +354,51 @@ class AllocRunner:
                     assert_never(effect)
 
     async def _start(self, name: str) -> None:
-        task = self._tasks[name]
+        event: Event
         try:
-            driver = self._driver(task)
-            await self._make_directories(task)
-            spec = await asyncio.to_thread(self._spec, task)
+            spec = await self._prepare(self._tasks[name])
+            # From here on a process may exist, so a kill waits for the driver.
+            del self._preparing[name]
+            event = (
+                Aborted()
+                if self._lives[name].killed
+                else Started(await self._preparation.driver(self._tasks[name]).start(spec))
+            )
         except (OSError, ValueError, KeyError) as error:
-            self.post(name, SetupFailed(f"{error}"))
-            return
-        try:
-            handle = await driver.start(spec)
+            event = SetupFailed(f"{error}")
+        except ArtifactError as error:
+            event = StartFailed(str(error), recoverable=True, kind="Failed Artifact Download")
         except DriverError as error:
-            self.post(name, StartFailed(str(error), error.recoverable))
-            return
-        self.post(name, Started(handle))
+            event = StartFailed(str(error), error.recoverable)
+        self._preparing.pop(name, None)
+        self.post(name, event)
 
-    async def _make_directories(self, task: Task) -> None:
-        """Make the task's directories, and once the shared ones; raises as `AllocDir.build`."""
-        missing = unsupported(task)
-        if missing:
-            raise ValueError(f"this client has no support for: {', '.join(missing)}")
-        async with self._making_shared:
-            if not self._shared_made:
-                await self._hook(Hook.ALLOC_DIR, self._dir.build_shared)
-                self._shared_made = True
-        await self._hook(Hook.TASK_DIR, partial(self._dir.build, task.name, task.user))
+    async def _prepare(self, task: Task) -> TaskSpec:
+        for runner in self._predecessors:
+            await runner.until_ended()
+        self._predecessors = ()
+        info = self._lives[task.name].info
+        await self._preparation.make_directories(task)
+        if info.started_at is None and task.name not in self._templates:
+            if task.artifacts:
+                self.post(task.name, Note("Downloading Artifacts", "Client is downloading artifacts"))
+            await self._preparation.fetch_inputs(task)
+        if task.templates:
+            await self._watch_templates(task.name).ready.wait()
+        spec = await self._preparation.spec(task, info.restarts)
+        await self._preparation.driver(task).fetch(spec)
+        return spec
 
-    async def _hook(self, hook: Hook, run: Callable[[], None]) -> None:
-        clock = self._context.clock
-
-        def timed() -> float:
-            began = clock.monotonic()
-            run()
-            return clock.monotonic() - began
-
-        self._context.on_hook(self._alloc, hook, await asyncio.to_thread(timed))
+    def _watch_templates(self, name: str) -> TemplateWatcher:
+        if name not in self._templates:
+            files = self._preparation.templates(self._tasks[name])
+            watcher = TemplateWatcher(files, partial(self.post, name), partial(self.command, name), self._context.rng)
+            run = partial(watcher.run, task_runs=self._lives[name].phase is Phase.RUNNING)
+            self._templates[name] = watcher, self._spawn(name, "templates", run)
+        return self._templates[name][0]
 
     async def _wait(self, name: str, handle: TaskHandle) -> None:
-        driver = self._context.drivers.get(handle.driver) or self._driver(self._tasks[name])
+        driver = self._context.drivers.get(handle.driver) or self._preparation.driver(self._tasks[name])
         result = await driver.wait(handle)
         self.post(name, Exited(result))
         # Only after the end is recorded: until then, the next agent needs this file to learn of it.
@@ -296,30 +412,7 @@ class AllocRunner:
                 "unknown kill_signal, using SIGTERM: alloc=%s task=%s signal=%s", self._alloc.id, name, signal_name
             )
             number = signal.SIGTERM
-        self._driver(self._tasks[name]).signal(handle, number)
-
-    def _spec(self, task: Task) -> TaskSpec:
-        """Return the driver's specification of one run; raises OSError, ValueError and KeyError."""
-        paths = TaskPaths(
-            alloc=str(self._dir.shared),
-            local=str(self._dir.local(task.name)),
-            secrets=str(self._dir.secrets(task.name)),
-        )
-        node = self._context.node()
-        region = self._context.settings.region
-        env = task_env(self._alloc, task, node, region, paths, os.environ)
-        run = self._lives[task.name].info.restarts
-        return TaskSpec(
-            task_id=self._task_id(task.name, run),
-            name=task.name,
-            config=Words(env, node, region).fill_all(task.config or {}),
-            env=env,
-            user=task.user,
-            task_dir=self._dir.task(task.name),
-            status_file=self._context.store.status_file(self._alloc.id, task.name, run),
-            stdout=self._dir.log(task.name, "stdout"),
-            stderr=self._dir.log(task.name, "stderr"),
-        )
+        self._preparation.driver(self._tasks[name]).signal(handle, number)
 
     def _find(self, name: str, life: TaskLife) -> TaskHandle | None:
         driver = self._context.drivers.get(self._tasks[name].driver)
@@ -335,17 +428,11 @@ class AllocRunner:
     def _rules(self, name: str) -> TaskRules:
         return alloc_runner.rules_of(self._alloc, self._tasks[name], self._context.settings.kill_timeout_max_seconds)
 
-    def _driver(self, task: Task) -> Driver:
-        driver = self._context.drivers.get(task.driver)
-        if driver is None:
-            raise ValueError(f"this client has no driver {task.driver!r}")
-        return driver
-
     def _task_id(self, name: str, run: int) -> str:
         return f"{self._alloc.id}/{name}/{run}"
 
-    def _spawn(self, name: str, what: str, run: Callable[[], Awaitable[None]]) -> None:
-        self._context.background.spawn(f"client-task-{what}:{self._alloc.id[:8]}/{name}", run)
+    def _spawn(self, name: str, what: str, run: Callable[[], Awaitable[None]]) -> asyncio.Task[None]:
+        return self._context.background.spawn(f"client-task-{what}:{self._alloc.id[:8]}/{name}", run)
 
     def _clear_timer(self, name: str) -> None:
         timer = self._timers.pop(name, None)
@@ -356,6 +443,7 @@ class AllocRunner:
         self._context.store.save(self._alloc, dict(self._lives))
 
     def _publish(self) -> None:
+        self._checks.run(self._alloc.name, self._offered())
         self._context.on_change(self.alloc)
 
     def _log_change(self, name: str, before: TaskLife, after: TaskLife) -> None:
@@ -369,6 +457,10 @@ class AllocRunner:
             name,
             after.info.events[-1].display_message,
         )
+
+
+def _group_of(alloc: Allocation) -> TaskGroup:
+    return (alloc.job.group(alloc.task_group) if alloc.job else None) or TaskGroup(name=alloc.task_group)
 
 
 def counts(runners: Iterable[AllocRunner]) -> tuple[dict[ClientStatus, int], dict[TaskState, int]]:

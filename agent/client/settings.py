@@ -4,7 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from agent.config.schema import AgentConfig, Reserved
+from agent.config.options import is_allowed
+from agent.config.schema import AgentConfig, ArtifactLimits, DockerSettings, HostNetwork, Reserved, StaticVolume
 
 KILL_TIMEOUT_MAX_SECONDS = 30.0
 """The longest kill timeout. Source: Nomad, client.max_kill_timeout."""
@@ -40,6 +41,15 @@ class ClientSettings:
     metadata_as_labels: bool = False
     metadata_keys: tuple[str, ...] = ()
     dev: bool = False
+    drivers: tuple[str, ...] = ()
+    """Those of exec and docker that the operator has not forbidden."""
+    docker: DockerSettings = field(default_factory=DockerSettings)
+    chroot_env: Mapping[str, str] = field(default_factory=dict)
+    artifact: ArtifactLimits = field(default_factory=ArtifactLimits)
+    host_volumes: Mapping[str, StaticVolume] = field(default_factory=dict)
+    host_volumes_dir: Path | None = None
+    host_networks: Mapping[str, HostNetwork] = field(default_factory=dict)
+    dynamic_ports: tuple[int, int] = (20_000, 32_000)
 
 
 def settings_of(config: AgentConfig, data_dir: Path) -> ClientSettings:
@@ -69,4 +79,13 @@ def settings_of(config: AgentConfig, data_dir: Path) -> ClientSettings:
         metadata_as_labels=config.telemetry.include_alloc_metadata_in_metrics,
         metadata_keys=config.telemetry.allowed_metadata_keys_in_metrics,
         dev=config.dev,
+        drivers=tuple(name for name in ("exec", "docker") if is_allowed(client.options, name)),
+        docker=config.docker,
+        chroot_env=client.chroot_env,
+        artifact=client.artifact,
+        host_volumes=client.host_volumes,
+        host_volumes_dir=client.host_volumes_dir or data_dir / "host_volumes",
+        host_networks=client.host_networks,
+        dynamic_ports=(client.min_dynamic_port, client.max_dynamic_port),
+        kill_timeout_max_seconds=client.max_kill_timeout_seconds,
     )

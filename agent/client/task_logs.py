@@ -6,6 +6,7 @@ and `.1` the newest older one. Nomad, which writes the logs itself, counts upwar
 """
 
 import contextlib
+import os
 import shutil
 from collections.abc import Iterable
 from dataclasses import dataclass
@@ -41,7 +42,12 @@ def rotate(log: TaskLog) -> None:
     if log.files_max > 1:
         shutil.copyfile(log.path, _numbered(log.path, 1), follow_symlinks=False)
     with log.path.open("r+b") as file:
-        file.truncate(0)
+        # With one file, its newer half is all that can stay.
+        file.seek(max(0, file.seek(0, os.SEEK_END) - log.file_bytes_max // 2))
+        kept = file.read(log.file_bytes_max) if log.files_max <= 1 else b""
+        file.seek(0)
+        file.write(kept)
+        file.truncate()
 
 
 def _numbered(path: Path, number: int) -> Path:

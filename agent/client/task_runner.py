@@ -65,6 +65,8 @@ class TaskLife(msgspec.Struct, frozen=True):
     handle: TaskHandle | None = None
     killed: bool = False
     wake_at: float = 0.0
+    failing: bool = False
+    """Whether the stop that is under way counts as a failure."""
 
 
 # --- Events -----------------------------------------------------------------------------------------------------
@@ -88,6 +90,7 @@ class StartFailed:
 
     message: str
     recoverable: bool
+    kind: str = "Driver Failure"
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,14 +118,39 @@ class Kill:
 
     why: str = ""
     message: str = ""
+    fails: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class Restart:
-    """Restart requested by an operator; does not count against the restart policy."""
+    """Stop the task and start it again. Only a `failure` counts against the restart policy."""
+
+    reason: str = RESTART_REASON
+    failure: bool = False
 
 
-Event = Begin | Started | StartFailed | SetupFailed | Exited | DelayOver | Kill | Restart
+@dataclass(frozen=True, slots=True)
+class Note:
+    """Something to list among the task's events."""
+
+    kind: str
+    message: str
+
+
+@dataclass(frozen=True, slots=True)
+class Notify:
+    """Send the running task a signal."""
+
+    signal: str
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
+class Aborted:
+    """The task was killed while it was being prepared."""
+
+
+Event = Begin | Started | StartFailed | SetupFailed | Exited | DelayOver | Kill | Restart | Note | Notify | Aborted
 
 # --- Effects ----------------------------------------------------------------------------------------------------
 
@@ -238,7 +266,7 @@ def _started(at: _At, life: TaskLife, event: Event) -> Step:
 
 def _start_failed(at: _At, life: TaskLife, event: Event) -> Step:
     assert isinstance(event, StartFailed)
-    info = _note(life.info, at.now, "Driver Failure", display=event.message, driver_error=event.message)
+    info = _note(life.info, at.now, event.kind, display=event.message, driver_error=event.message)
     life = _with(life, info=info)
     if life.killed:
         return _die(at, life, failed=False)
@@ -260,6 +288,8 @@ def _exited(at: _At, life: TaskLife, event: Event) -> Step:
 def _exited_while_stopping(at: _At, life: TaskLife, event: Event) -> Step:
     assert isinstance(event, Exited)
     info = _terminated(life.info, at.now, event.result)
+    if life.failing and not life.killed:
+        return _after_end(at, _with(life, info=info, handle=None, failing=False), Outcome.FAILURE)
     if not life.killed:
         return _restart(at, _with(life, info=info, handle=None), RESTART_REASON, 0.0)
     info = _note(info, at.now, "Killed", display="Task successfully killed")
@@ -284,9 +314,25 @@ def _kill_running(at: _At, life: TaskLife, event: Event) -> Step:
     return _stop(at, _with(life, info=_announced(at, life, event), killed=True))
 
 
-def _restart_running(at: _At, life: TaskLife, _event: Event) -> Step:
-    info = _note(life.info, at.now, "Restart Signaled", message=RESTART_REASON, display=RESTART_REASON)
-    return _stop(at, _with(life, info=info))
+def _restart_running(at: _At, life: TaskLife, event: Event) -> Step:
+    assert isinstance(event, Restart)
+    info = _note(life.info, at.now, "Restart Signaled", message=event.reason, display=event.reason)
+    return _stop(at, _with(life, info=info, failing=event.failure))
+
+
+def _noted(at: _At, life: TaskLife, event: Event) -> Step:
+    assert isinstance(event, Note)
+    return _with(life, info=_note(life.info, at.now, event.kind, message=event.message, display=event.message)), ()
+
+
+def _notify(at: _At, life: TaskLife, event: Event) -> Step:
+    assert isinstance(event, Notify)
+    life, _ = _noted(at, life, Note("Signaling", event.reason))
+    return life, () if life.handle is None else (Signal(life.handle, event.signal),)
+
+
+def _aborted(at: _At, life: TaskLife, _event: Event) -> Step:
+    return _die(at, life, failed=False)
 
 
 def _kill_stopping(at: _At, life: TaskLife, event: Event) -> Step:
@@ -306,6 +352,10 @@ _TABLE: Mapping[tuple[Phase, type], Callable[[_At, TaskLife, Event], Step]] = Ma
         (Phase.STARTING, StartFailed): _start_failed,
         (Phase.STARTING, SetupFailed): _setup_failed,
         (Phase.STARTING, Kill): _kill_starting,
+        (Phase.STARTING, Aborted): _aborted,
+        (Phase.STARTING, Note): _noted,
+        (Phase.RUNNING, Note): _noted,
+        (Phase.RUNNING, Notify): _notify,
         (Phase.RUNNING, Exited): _exited,
         (Phase.RUNNING, Kill): _kill_running,
         (Phase.WAITING, DelayOver): _delay_over,
@@ -383,6 +433,7 @@ def _stop(at: _At, life: TaskLife) -> Step:
 
 
 def _die(at: _At, life: TaskLife, *, failed: bool) -> Step:
+    failed = failed or life.info.failed
     info = msgspec.structs.replace(life.info, state=TaskState.DEAD, failed=failed, finished_at=rfc3339(at.now))
     life = _with(life, phase=Phase.DEAD, info=info, handle=None, wake_at=0.0)
     # A failure counts twice, as in Nomad: once with "Not Restarting", and again when the runner ends (measured: one
@@ -394,7 +445,8 @@ def _announced(at: _At, life: TaskLife, event: Event) -> TaskStateInfo:
     assert isinstance(event, Kill)
     if not event.why:
         return life.info
-    return _note(life.info, at.now, event.why, message=event.message, display=event.message)
+    info = _note(life.info, at.now, event.why, message=event.message, display=event.message, fails_task=event.fails)
+    return msgspec.structs.replace(info, failed=info.failed or event.fails)
 
 
 def _terminated(info: TaskStateInfo, now: float, result: ExitResult) -> TaskStateInfo:
@@ -406,6 +458,8 @@ def _terminated(info: TaskStateInfo, now: float, result: ExitResult) -> TaskStat
     text = f"Exit Code: {result.exit_code}"
     if result.signal:
         text += f", Signal: {result.signal}"
+    if result.oom_killed:
+        text += ', Exit Message: "OOM Killed"'
     if not result.known:
         text = "Exit status unknown: the task ended while no agent watched"
     return _note(

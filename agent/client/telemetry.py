@@ -3,7 +3,7 @@
 import asyncio
 import os
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 import psutil
 
@@ -47,6 +47,7 @@ class Disk:
     available: int
     used_percent: float
     inodes_percent: float
+    mountpoint: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,15 +153,7 @@ class ClientTelemetry:
                 tasks |= {key: found[handle.task_id] for key, handle in mine.items() if handle.task_id in found}
         if not self._settings.publish_node_metrics:
             return Sample(at=at, tasks=tasks)
-        memory = psutil.virtual_memory()
-        return Sample(
-            at=at,
-            cores=tuple((one.user, one.system, one.idle) for one in psutil.cpu_times(percpu=True)),
-            memory=(memory.total, memory.available, memory.used, memory.free),
-            disks=tuple(_disks()),
-            uptime_seconds=self._clock.wall() - psutil.boot_time(),
-            tasks=tasks,
-        )
+        return replace(host_sample(self._clock), tasks=tasks)
 
     def _emit_allocations(self, node: Node, labels: tuple[str, ...], runners: Mapping[AllocID, AllocRunner]) -> None:
         emit = self._recorder.set
@@ -244,12 +237,13 @@ class ClientTelemetry:
             emit(catalogue.ALLOCS_CPU_TOTAL_PERCENT, user + system, labels)
             emit(catalogue.ALLOCS_CPU_TOTAL_TICKS, ticks, labels)
             self._recorder.add(catalogue.ALLOCS_CPU_TOTAL_TICKS_COUNT, ticks, labels)
-            # raw_exec never throttles a task; Nomad exports 0 for it too.
-            emit(catalogue.ALLOCS_CPU_THROTTLED_PERIODS, 0, labels)
-            emit(catalogue.ALLOCS_CPU_THROTTLED_TIME, 0, labels)
+            emit(catalogue.ALLOCS_CPU_THROTTLED_PERIODS, usage.throttled_periods, labels)
+            emit(catalogue.ALLOCS_CPU_THROTTLED_TIME, usage.throttled_ns, labels)
             emit(catalogue.ALLOCS_MEMORY_ALLOCATED, (asked.memory_mb if asked else 0) * MB, labels)
             emit(catalogue.ALLOCS_MEMORY_RSS, usage.rss_bytes, labels)
             emit(catalogue.ALLOCS_MEMORY_SWAP, usage.swap_bytes, labels)
+            if usage.counted_bytes is not None:
+                emit(catalogue.ALLOCS_MEMORY_USAGE, usage.counted_bytes, labels)
 
     def _task_labels(self, alloc: Allocation, task: str) -> tuple[str, ...]:
         labels = _task_labels(alloc, task)
@@ -289,6 +283,24 @@ def _task_labels(alloc: Allocation, task: str) -> tuple[str, ...]:
     return (alloc.id, name, alloc.namespace, task, alloc.task_group, parent, periodic)
 
 
+def host_sample(clock: Clock) -> Sample:
+    """Measure the host; blocks."""
+    memory = psutil.virtual_memory()
+    return Sample(
+        at=clock.monotonic(),
+        cores=tuple((one.user, one.system, one.idle) for one in psutil.cpu_times(percpu=True)),
+        memory=(memory.total, memory.available, memory.used, memory.free),
+        disks=tuple(_disks()),
+        uptime_seconds=clock.wall() - psutil.boot_time(),
+    )
+
+
+def disk_at(path: str, device: str = "") -> Disk:
+    """Return the file system that holds *path*; raises OSError."""
+    usage = psutil.disk_usage(path)
+    return Disk(device, usage.total, usage.used, usage.free, usage.percent, _inodes_percent(path), path)
+
+
 def core_mhz(node: Node) -> float:
     """Return the speed of one core of *node* from its fingerprint."""
     cpu = node.node_resources.cpu
@@ -306,17 +318,9 @@ def _disks() -> list[Disk]:
         if partition.device in found:
             continue
         try:
-            usage = psutil.disk_usage(partition.mountpoint)
+            found[partition.device] = disk_at(partition.mountpoint, partition.device)
         except OSError:  # unmounted meanwhile, or not readable for this user
             continue
-        found[partition.device] = Disk(
-            partition.device,
-            usage.total,
-            usage.used,
-            usage.free,
-            usage.percent,
-            _inodes_percent(partition.mountpoint),
-        )
     return list(found.values())
 
 

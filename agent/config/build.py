@@ -3,6 +3,7 @@
 All problems are collected; the caller raises them together.
 """
 
+import ipaddress
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -25,15 +26,28 @@ from agent.config.schema import (
     Addresses,
     Advertise,
     AgentConfig,
+    ArtifactLimits,
     AutopilotSettings,
     ClientConfig,
+    DockerSettings,
+    HostNetwork,
     Ports,
     Reserved,
     ServerConfig,
     ServerJoin,
+    StaticVolume,
 )
 from agent.config.schema_agent import AGENT
-from agent.config.schema_client import CLIENT, RAW_EXEC, RESERVED
+from agent.config.schema_client import (
+    ARTIFACT,
+    CLIENT,
+    DOCKER,
+    DOCKER_VOLUMES,
+    HOST_NETWORK,
+    HOST_VOLUME,
+    RAW_EXEC,
+    RESERVED,
+)
 from agent.config.schema_keys import BlockSpec, Key, Kind
 from agent.config.schema_server import AUTOPILOT, SERVER, SERVER_JOIN
 from agent.config.schema_telemetry import TELEMETRY
@@ -85,7 +99,14 @@ def build(
         client=ClientConfig(
             server_join=ServerJoin(**_fields(settings, "client.server_join.", SERVER_JOIN)),
             reserved=Reserved(**_fields(settings, "client.reserved.", RESERVED)),
+            artifact=ArtifactLimits(**_fields(settings, "client.artifact.", ARTIFACT)),
+            host_volumes={name: StaticVolume(**fields) for name, fields in _by_label(settings, HOST_VOLUME).items()},
+            host_networks={name: HostNetwork(**fields) for name, fields in _by_label(settings, HOST_NETWORK).items()},
             **_fields(settings, "client.", CLIENT),
+        ),
+        docker=DockerSettings(
+            **_fields(settings, "plugin.docker.config.", DOCKER),
+            **_fields(settings, "plugin.docker.config.volumes.", DOCKER_VOLUMES),
         ),
         autopilot=_autopilot(settings),
         telemetry=TelemetryConfig(**_fields(settings, "telemetry.", TELEMETRY)),
@@ -136,6 +157,13 @@ def _fields(settings: Settings, prefix: str, spec: BlockSpec) -> dict[str, Any]:
         for key in spec.keys
         if key.field and prefix + key.name in settings
     }
+
+
+def _by_label(settings: Settings, spec: BlockSpec) -> dict[str, dict[str, Any]]:
+    """Return the `_fields` of each of the client's blocks of one kind."""
+    prefix = f"client.{spec.name}."
+    labels = {path.removeprefix(prefix).rpartition(".")[0] for path in settings if path.startswith(prefix)}
+    return {label: _fields(settings, f"{prefix}{label}.", spec) for label in sorted(labels)}
 
 
 def _as_field(value: Value, key: Key) -> Value | Path | None:
@@ -333,6 +361,18 @@ def _check_adjacent(config: AgentConfig, problems: Problems) -> None:
 
 
 def _check_client(config: AgentConfig, problems: Problems) -> None:
+    if config.client.min_dynamic_port > config.client.max_dynamic_port:
+        problems.add(
+            "client.min_dynamic_port",
+            f"client.min_dynamic_port must not be above max_dynamic_port, {config.client.max_dynamic_port}",
+        )
+    for name, network in config.client.host_networks.items():
+        try:
+            ipaddress.ip_network(network.cidr or "::/0", strict=False)
+        except ValueError:
+            problems.add(
+                f"client.host_network.{name}.cidr", f'cidr = "{network.cidr}": write a network such as 10.0.0.0/8'
+            )
     join = config.client.server_join
     discovered = [entry for entry in (*join.retry_join, *join.start_join) if "=" in entry]
     if discovered:

@@ -26,14 +26,19 @@ class Options:
 
 def read_options(options: Mapping[str, str]) -> Options:
     """Return what *options* mean; names in both tuples are sorted."""
-    allowed = _names(options, _ALLOWED)
     known = {_ENABLE, *_ALLOWED, *_DENIED, *_PROTECTIVE}
     return Options(
         raw_exec_enabled=options.get(_ENABLE, "").lower() in {"1", "true"},
-        raw_exec_allowed=(not allowed or RAW_EXEC in allowed) and RAW_EXEC not in _names(options, _DENIED),
+        raw_exec_allowed=is_allowed(options, RAW_EXEC),
         protective=tuple(sorted(name for name in _PROTECTIVE if options.get(name))),
         without_effect=tuple(sorted(name for name in options if name not in known)),
     )
+
+
+def is_allowed(options: Mapping[str, str], driver: str) -> bool:
+    """Return whether the lists of drivers in *options* let *driver* run."""
+    allowed = _names(options, _ALLOWED)
+    return (not allowed or driver in allowed) and driver not in _names(options, _DENIED)
 
 
 def _names(options: Mapping[str, str], keys: tuple[str, ...]) -> set[str]:

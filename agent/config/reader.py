@@ -5,6 +5,7 @@ not raised, because operators want to see all of them at once.
 """
 
 import difflib
+import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
@@ -93,7 +94,7 @@ def _read_block(body: ast.Body, spec: BlockSpec, path: str, reading: Reading) ->
         elif isinstance(entry, BlockSpec):
             for inner, inner_path, position in _bodies(item, entry, path, reading):
                 inner_spec = entry
-                if entry.labelled:
+                if entry.labelled and not entry.keys:
                     label = inner_path.rsplit(".", 1)[-1]
                     found = entry.find(label)
                     if not isinstance(found, BlockSpec):
@@ -122,6 +123,9 @@ def _fill_whole(body: ast.Body, spec: BlockSpec, path: str, reading: Reading) ->
 
 def _unknown(position: Position, path: str, name: str, spec: BlockSpec, reading: Reading) -> None:
     """Report an unknown key, with the most similar one."""
+    if spec.open:
+        reading.later.setdefault(f"{path}{name}", position)
+        return
     near = nearest(name, spec.names)
     where = f"the {path.rstrip('.')} block" if path else "an agent's file"
     hint = f'did you mean "{near}"?' if near else f"its keys are {', '.join(spec.names)}."
@@ -282,6 +286,9 @@ def convert(value: object, kind: Kind) -> Value:
         case Kind.DURATION:
             if isinstance(value, str | int | float):
                 return parse_duration(value)
+        case Kind.SIZE:
+            if size := re.fullmatch(r"(\d{1,15}(?:\.\d+)?) ?([kmgt]?)(i?)b?", str(value).strip().lower()):
+                return int(float(size[1]) * (1024 if size[3] else 1000) ** " kmgt".index(size[2] or " "))
         case Kind.STRINGS:
             return tuple(_text(item) for item in (value if isinstance(value, list) else [value]))
         case Kind.STRING_MAP:

@@ -110,6 +110,48 @@ class Reserved:
 
 
 @dataclass(frozen=True, slots=True)
+class StaticVolume:
+    """A `host_volume` block."""
+
+    path: Path | None = None
+    read_only: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class HostNetwork:
+    """A `host_network` block: the host's first address that matches what is set."""
+
+    cidr: str = ""
+    interface: str = ""
+    reserved_ports: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class ArtifactLimits:
+    """The `artifact` block, with Nomad's defaults. Sizes are bytes; 0 is no limit."""
+
+    http_read_timeout_seconds: float = 1800.0
+    git_timeout_seconds: float = 1800.0
+    http_max_size: int = 100 * 10**9
+    decompression_size_limit: int = 100 * 10**9
+    decompression_file_count_limit: int = 4096
+
+
+@dataclass(frozen=True, slots=True)
+class DockerSettings:
+    """The `config` of `plugin "docker"`."""
+
+    endpoint: str = "unix:///var/run/docker.sock"
+    allow_privileged: bool = False
+    volumes_enabled: bool = False
+    infra_image: str = "busybox:1.36"
+    allow_caps: tuple[str, ...] = (
+        "audit_write", "chown", "dac_override", "fowner", "fsetid", "kill", "mknod", "net_bind_service", "setfcap",
+        "setgid", "setpcap", "setuid", "sys_chroot",
+    )  # fmt: skip
+
+
+@dataclass(frozen=True, slots=True)
 class ClientConfig:
     """The client block. 0 in the two totals means "what the fingerprint finds"; None dirs lie below data_dir."""
 
@@ -126,6 +168,15 @@ class ClientConfig:
     cpu_total_compute: int = 0  # MHz
     memory_total_mb: int = 0
     reserved: Reserved = field(default_factory=Reserved)
+    min_dynamic_port: int = 20_000
+    max_dynamic_port: int = 32_000
+    max_kill_timeout_seconds: float = 30.0
+    disable_remote_exec: bool = False
+    chroot_env: Mapping[str, str] = field(default_factory=dict)
+    artifact: ArtifactLimits = field(default_factory=ArtifactLimits)
+    host_volumes: Mapping[str, StaticVolume] = field(default_factory=dict)
+    host_volumes_dir: Path | None = None
+    host_networks: Mapping[str, HostNetwork] = field(default_factory=dict)
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,3 +208,4 @@ class AgentConfig:
     telemetry: TelemetryConfig = field(default_factory=TelemetryConfig)
     tls: TlsSettings = field(default_factory=TlsSettings)
     raw_exec_enabled: bool = False
+    docker: DockerSettings = field(default_factory=DockerSettings)

@@ -15,19 +15,46 @@ RESERVED = BlockSpec(
     ),
 )
 
+HOST_VOLUME = BlockSpec(
+    "host_volume",
+    "a directory that jobs can mount",
+    keys=(working("path", Kind.PATH, "the directory"), working("read_only", Kind.BOOL, "lets no task write to it")),
+    labelled=True,
+)
+
+HOST_NETWORK = BlockSpec(
+    "host_network",
+    "a further address on which jobs can have ports",
+    keys=(
+        working("cidr", Kind.STRING, "the network of the address"),
+        working("interface", Kind.STRING, "the interface of the address"),
+        working("reserved_ports", Kind.STRING, "ports that no job gets"),
+    ),
+    labelled=True,
+)
+
+ARTIFACT = BlockSpec(
+    "artifact",
+    "limits of downloads",
+    keys=(
+        working("http_read_timeout", Kind.DURATION, "time for a download", minimum=0),
+        working("git_timeout", Kind.DURATION, "time for a clone", minimum=0),
+        working("http_max_size", Kind.SIZE, "size of a download"),
+        working("decompression_size_limit", Kind.SIZE, "size of what is unpacked"),
+        working("decompression_file_count_limit", Kind.INT, "files in an archive", minimum=0),
+    ),
+    open=True,
+)
+
 _KEYS_WITHOUT_EFFECT = (
     "alloc_mounts_dir", "bridge_network_hairpin_mode", "bridge_network_name", "bridge_network_subnet",
     "bridge_network_subnet_ipv6", "cgroup_parent", "client_max_port", "client_min_port", "cni_config_dir", "cni_path",
     "common_plugin_dir", "cpu_disable_dmidecode", "disk_free_mb", "disk_total_mb", "gc_disk_usage_threshold",
     "gc_inode_usage_threshold", "gc_interval", "gc_max_allocs", "gc_parallel_destroys", "gc_volumes_on_node_gc",
-    "host_volume_plugin_dir", "host_volumes_dir", "intro_token", "max_dynamic_port", "max_kill_timeout",
-    "min_dynamic_port", "network_speed", "node_max_allocs", "nomad_service_discovery", "preferred_address_family",
-    "reservable_cores",
+    "host_volume_plugin_dir", "intro_token", "network_speed", "node_max_allocs", "nomad_service_discovery",
+    "preferred_address_family", "reservable_cores",
 )  # fmt: skip
-_BLOCKS_WITHOUT_EFFECT = (
-    "artifact", "chroot_env", "drain_on_shutdown", "fingerprint", "host_network", "host_volume", "stats", "template",
-    "users",
-)  # fmt: skip
+_BLOCKS_WITHOUT_EFFECT = ("drain_on_shutdown", "fingerprint", "stats", "template", "users")
 """Settings of Nomad that have no effect here yet; its reference describes each."""
 
 CLIENT = BlockSpec(
@@ -47,13 +74,21 @@ CLIENT = BlockSpec(
         working("network_interface", Kind.STRING, "the interface whose address allocations get"),
         working("cpu_total_compute", Kind.INT, "MHz, in place of what is found", minimum=0),
         working("memory_total_mb", Kind.INT, "MiB, in place of what is found", minimum=0),
-        moot("disable_remote_exec", "forbids exec into tasks, which does not exist here"),
+        working("disable_remote_exec", Kind.BOOL, "forbids `alloc exec`"),
+        working("min_dynamic_port", Kind.INT, "the lowest dynamic port", minimum=1, maximum=65_535),
+        working("max_dynamic_port", Kind.INT, "the highest dynamic port", minimum=1, maximum=65_535),
+        working("max_kill_timeout", Kind.DURATION, "the longest kill_timeout of a task", minimum=0),
+        working("chroot_env", Kind.STRING_MAP, "what tasks of the exec driver see of the host, and where"),
+        working("host_volumes_dir", Kind.PATH, "where dynamic host volumes lie; below data_dir unless set"),
         moot("no_host_uuid", "takes a random node id, which is what always happens here"),
         *map(accepted, _KEYS_WITHOUT_EFFECT),
     ),
     blocks=(
         SERVER_JOIN,
         RESERVED,
+        HOST_VOLUME,
+        HOST_NETWORK,
+        ARTIFACT,
         *map(accepted_block, _BLOCKS_WITHOUT_EFFECT),
     ),
 )
@@ -80,9 +115,29 @@ RAW_EXEC = BlockSpec(
     ),
 )
 
+DOCKER_VOLUMES = BlockSpec(
+    "volumes",
+    "mounts of the host",
+    keys=(working("enabled", Kind.BOOL, "lets jobs mount any path", field="volumes_enabled", merge=Merge.ALWAYS),),
+    open=True,
+)
+
+DOCKER = BlockSpec(
+    "config",
+    "the driver's settings",
+    keys=(
+        working("endpoint", Kind.STRING, "the engine's socket, unix://PATH"),
+        working("allow_privileged", Kind.BOOL, "lets jobs run privileged containers", merge=Merge.ALWAYS),
+        working("allow_caps", Kind.STRINGS, "the capabilities that containers may have", merge=Merge.ALWAYS),
+        working("infra_image", Kind.STRING, "the idle image that holds the network of a group in bridge mode"),
+    ),
+    blocks=(DOCKER_VOLUMES,),
+    open=True,
+)
+
 PLUGIN = BlockSpec(
     "plugin",
-    "settings of a driver, by its name; drivers other than raw_exec are not there yet",
-    blocks=(RAW_EXEC,),
+    "settings of a driver, by its name",
+    blocks=(RAW_EXEC, BlockSpec("docker", "runs containers", blocks=(DOCKER,), open=True)),
     labelled=True,
 )

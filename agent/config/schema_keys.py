@@ -12,6 +12,7 @@ class Kind(Enum):
     INT = "a whole number without a unit"
     FLOAT = "a number"
     DURATION = "a duration such as 30s, 5m or 1h30m"
+    SIZE = "a size such as 500MB or 2GiB"
     STRINGS = "a list of strings"
     STRING_MAP = "a map of strings"
     PATH = "a path"
@@ -62,7 +63,8 @@ class Key:
 class BlockSpec:
     """A block with its keys and inner blocks.
 
-    A `labelled` block has a name: plugin "raw_exec" { … }. A `whole` block replaces earlier ones completely: what it
+    A `labelled` block has a name: plugin "raw_exec" { … }; with keys of its own, any name. An `open` block accepts
+    unknown keys as without effect. A `whole` block replaces earlier ones completely: what it
     leaves out is off, so all its keys with a field are BOOL.
     """
 
@@ -73,6 +75,7 @@ class BlockSpec:
     state: State = State.WORKING
     labelled: bool = False
     whole: bool = False
+    open: bool = False
 
     @property
     def entries(self) -> "tuple[Key | BlockSpec, ...]":

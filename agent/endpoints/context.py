@@ -2,7 +2,7 @@
 
 import asyncio
 import logging
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass
 from typing import Any, TypeVar
 
@@ -10,17 +10,21 @@ import msgspec
 
 from agent.consensus.replicator import ReplicatorStatus
 from agent.endpoints.replicated import ReplicatedState
+from agent.errors import NotFound
 from agent.leader.duties import LeaderDuties
 from agent.model.alloc import Allocation
-from agent.model.command import AnyCommand, Result
+from agent.model.command import AnyCommand, DeleteRecord, PutRecord, Result
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job
+from agent.model.records import Identified, Record, pack
 from agent.rpc.methods import Method, Request, Response
+from agent.rpc.records import Asked, Found
 from agent.state.store import State, Table
 from telemetry.clock import Clock
 from telemetry.recorder import Recorder
 
 R = TypeVar("R", bound=Response)
+T = TypeVar("T", bound=Identified)
 
 ALL_NAMESPACES = "*"
 
@@ -82,6 +86,31 @@ class Context:
             await self.replicated.wait_for_tables(tables, request.min_query_index, request.max_query_time_seconds)
         state = self.state
         return self.fresh(build(state), max(1, state.table_index(*tables)))
+
+    def finder(self, kind: type[Record], find: Callable[[State, Asked], Iterable[Record | None]]) -> Handler:
+        """Return a handler that answers with the records that *find* gives."""
+        return lambda asked: self.read(
+            asked,
+            (Table(kind.table),),
+            lambda state: Found(records=[each for each in find(state, asked) if each is not None]),
+        )
+
+    async def put(self, record: Record, check_index: int | None = None) -> Response:
+        """Write *record*; raises as `propose`."""
+        result = await self.propose(PutRecord(self.new_id(), self.now_ns(), pack(record), check_index))
+        return self.fresh(Response(), result.index)
+
+    async def delete(self, kind: type[Record], key: str, unknown: str, check_index: int | None = None) -> Response:
+        """Remove a record; raises NotFound with the text *unknown*, and as `propose`."""
+        if self.state.get(kind, key) is None:
+            raise NotFound(unknown)
+        result = await self.propose(DeleteRecord(self.new_id(), self.now_ns(), kind.table, key, check_index))
+        return self.fresh(Response(), result.index)
+
+
+def asked_of(state: State, kind: type[T], request: Request) -> list[T]:
+    """Return the records with the prefix of *request*, in its namespace or in all of them."""
+    return [each for each in state.all(kind, request.prefix) if request.namespace in {ALL_NAMESPACES, each.namespace}]
 
 
 def jobs_asked(state: State, request: Request) -> list[Job]:

@@ -146,7 +146,8 @@ class EvalEndpoint:
         state = self._context.state
         allocs = state.allocs_by_job(evaluation.namespace, evaluation.job_id)
         job = state.job(evaluation.namespace, evaluation.job_id)
-        return max([job.modify_index if job else 0, *(alloc.modify_index for alloc in allocs)])
+        of_job = [job.modify_index, *(each.modify_index for each in state.deployments_of(job))] if job else [0]
+        return max([*of_job, *(alloc.modify_index for alloc in allocs)])
 
     def _record(self, done: Acknowledged) -> None:
         labels, observe = _labels(done.evaluation), self._context.recorder.observe

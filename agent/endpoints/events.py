@@ -13,6 +13,7 @@ from itertools import takewhile
 import msgspec
 
 from agent.endpoints.context import Context, Handlers
+from agent.model.records import Deployment, ServiceRegistration
 from agent.rpc.events import EVENT_STREAM, Change, EventsResponse
 from agent.rpc.methods import Request
 from agent.state.store import Changes
@@ -35,6 +36,7 @@ _KINDS = {
     "update_eval": "EvaluationUpdated",
     "apply_plan_results": "PlanResult",
     "alloc_client_update": "AllocationUpdated",
+    "apply_deployment_status_update": "DeploymentStatusUpdate",
 }
 """Nomad's word for each command that changes something."""
 
@@ -88,6 +90,14 @@ class EventsEndpoint:
                 yield Change(index=index, kind=kind or _COLLECTED, removed=key)
             elif kind is not None:
                 yield Change(index=index, kind=kind, job=job)
+        for record in changes.records:
+            if isinstance(record, Deployment) and kind is not None:
+                yield Change(index=index, kind=kind, deployment=record)
+            elif isinstance(record, ServiceRegistration):
+                is_there = state.get(ServiceRegistration, record.id) is not None
+                yield Change(
+                    index=index, kind="ServiceRegistration" if is_there else "ServiceDeregistration", service=record
+                )
         if kind is None:
             return
         for evaluation in filter(None, map(state.eval, changes.evals)):
@@ -102,7 +112,7 @@ class EventsEndpoint:
         if changes.replaced:
             self._kept.clear()
             self._forgotten = changes.index
-        elif changes.jobs or changes.evals or changes.allocs or changes.nodes:
+        elif changes.jobs or changes.evals or changes.allocs or changes.nodes or changes.records:
             self._kept.append(changes)
             if len(self._kept) > KEPT_MAX:
                 self._forgotten = self._kept.popleft().index

@@ -5,17 +5,18 @@ from collections.abc import Iterable
 import msgspec
 
 from agent.endpoints.context import Context, Handlers, jobs_asked
+from agent.endpoints.names import misplaced
 from agent.errors import NotFound, RequestRefused
 from agent.model import limits
 from agent.model.alloc import Allocation, AllocStub, ClientStatus
-from agent.model.base import EvalID, JobID
 from agent.model.canonical import canonicalize, refusal
 from agent.model.command import DeregisterJob, RegisterJob
 from agent.model.evaluation import Evaluation, Trigger
 from agent.model.ids import derived_id
 from agent.model.job import Job
 from agent.rpc import methods as m
-from agent.state.store import Table
+from agent.state.fsm import NOT_UPGRADED
+from agent.state.store import State, Table
 
 
 class JobEndpoint:
@@ -41,12 +42,12 @@ class JobEndpoint:
 
     async def register(self, request: m.JobRegisterRequest) -> m.JobRegisterResponse:
         """Create or change a job, with the evaluation that places it; raises RequestRefused if the job is invalid."""
-        job = checked(request.job)
+        job = checked(request.job, self._context.state)
         context = self._context
         now_ns = context.now_ns()
         job = msgspec.structs.replace(job, submit_time=now_ns)
         request_id = request.request_id or context.new_id()
-        evaluation = self._evaluation_of(request_id, job, Trigger.JOB_REGISTER, now_ns)
+        evaluation = None if job.is_template else self._evaluation_of(request_id, job, Trigger.JOB_REGISTER, now_ns)
         result = await context.propose(
             RegisterJob(
                 request_id=request_id,
@@ -116,9 +117,7 @@ class JobEndpoint:
         return await self._context.read(
             request,
             (Table.ALLOCS,),
-            lambda state: m.AllocListResponse(
-                allocs=[AllocStub.of(alloc) for alloc in state.allocs_by_job(request.namespace, request.job_id)]
-            ),
+            lambda state: m.AllocListResponse(allocs=[AllocStub.of(alloc) for alloc in _allocs_of(state, request)]),
         )
 
     async def evaluations(self, request: m.JobSpecificRequest) -> m.EvalListResponse:
@@ -139,8 +138,10 @@ class JobEndpoint:
 
     async def validate(self, request: m.JobValidateRequest) -> m.JobValidateResponse:
         """Validate a job; nothing is written."""
-        job = canonicalize(request.job)
-        response = m.JobValidateResponse(problem=_problem_of(job), warnings=limits.warnings(job))
+        try:
+            response = m.JobValidateResponse(warnings=limits.warnings(checked(request.job, self._context.state)))
+        except RequestRefused as error:
+            response = m.JobValidateResponse(problem=str(error))
         return self._context.fresh(response, self._context.state.index)
 
     async def scale_status(self, request: m.JobSpecificRequest) -> m.JobScaleStatusResponse:
@@ -154,11 +155,14 @@ class JobEndpoint:
         )
 
     def answer(
-        self, evaluation: Evaluation, index: int, job_modify_index: int = 0, warnings: str = ""
+        self, evaluation: Evaluation | None, index: int, job_modify_index: int = 0, warnings: str = ""
     ) -> m.JobRegisterResponse:
         """Return the answer to a write that created *evaluation* at *index*."""
         response = m.JobRegisterResponse(
-            eval_id=evaluation.id, eval_create_index=index, job_modify_index=job_modify_index, warnings=warnings
+            eval_id=evaluation.id if evaluation else "",
+            eval_create_index=index if evaluation else 0,
+            job_modify_index=job_modify_index,
+            warnings=warnings,
         )
         return self._context.fresh(response, index)
 
@@ -168,16 +172,7 @@ class JobEndpoint:
 
     def new_evaluation(self, job: Job, trigger: Trigger, now_ns: int, eval_id: str = "") -> Evaluation:
         """Return a pending evaluation of *job*, with a new id unless one is given."""
-        return Evaluation(
-            id=EvalID(eval_id or self._context.new_id()),
-            namespace=job.namespace,
-            job_id=JobID(job.id),
-            type=job.type,
-            priority=job.priority,
-            triggered_by=trigger,
-            create_time=now_ns,
-            modify_time=now_ns,
-        )
+        return Evaluation.of(job, trigger, eval_id or self._context.new_id(), now_ns)
 
 
 def _scale(job: Job | None, allocs: Iterable[Allocation]) -> m.JobScaleStatusResponse:
@@ -199,14 +194,23 @@ def _scale(job: Job | None, allocs: Iterable[Allocation]) -> m.JobScaleStatusRes
     return m.JobScaleStatusResponse(job=job, groups=groups)
 
 
-def checked(job: Job) -> Job:
-    """Return *job* with its defaults; raises RequestRefused if it is invalid."""
-    job = canonicalize(job)
-    problem = _problem_of(job)
-    if problem:
+def _allocs_of(state: State, request: m.JobSpecificRequest) -> list[Allocation]:
+    job = state.job(request.namespace, request.job_id)
+    since = job.create_index if job is not None and not request.all else 0
+    allocs = state.allocs_by_job(request.namespace, request.job_id)
+    return [alloc for alloc in allocs if alloc.job is None or alloc.job.create_index >= since]
+
+
+def checked(job: Job, state: State) -> Job:
+    """Return *job* with its defaults; raises RequestRefused if it is invalid, or this cluster cannot run it."""
+    try:
+        job = canonicalize(job)
+    except ValueError as error:
+        raise RequestRefused(f'job "{job.id}": {error}', 400) from error
+    if problem := refusal(job) or limits.refusal(job) or (misplaced(state, job) if state.upgraded else _too_new(job)):
         raise RequestRefused(problem)
     return job
 
 
-def _problem_of(job: Job) -> str:
-    return refusal(job) or limits.refusal(job)
+def _too_new(job: Job) -> str:
+    return NOT_UPGRADED if job.is_template or any(map(limits.needs_current_agents, job.task_groups)) else ""

@@ -12,7 +12,7 @@ from agent.endpoints.context import Context, Handlers
 from agent.endpoints.job import JobEndpoint, checked
 from agent.errors import RequestRefused
 from agent.model import limits
-from agent.model.command import RegisterJob, UpdateAllocDesiredTransition, UpdateEvals
+from agent.model.command import MarkJobStable, RegisterJob, UpdateAllocDesiredTransition, UpdateEvals
 from agent.model.evaluation import Trigger
 from agent.model.job import Job, JobType, TaskGroup
 from agent.rpc import job_changes as changes
@@ -37,6 +37,7 @@ class JobChangesEndpoint:
         return {
             changes.JOB_PLAN: self.plan,
             changes.JOB_REVERT: self.revert,
+            changes.JOB_STABLE: self.stable,
             changes.JOB_SCALE: self.scale,
             changes.JOB_EVALUATE: self.evaluate,
             changes.ALLOC_STOP: self.stop_alloc,
@@ -44,7 +45,7 @@ class JobChangesEndpoint:
 
     async def plan(self, request: changes.JobPlanRequest) -> changes.JobPlanResponse:
         """Return what registering a job would change; nothing is written. Raises RequestRefused if it is invalid."""
-        job = checked(request.job)
+        job = checked(request.job, self._context.state)
         context, state = self._context, self._context.state
         now_ns = context.now_ns()
         evaluation = self._jobs.new_evaluation(job, Trigger.JOB_REGISTER, now_ns)
@@ -84,6 +85,14 @@ class JobChangesEndpoint:
             )
             raise RequestRefused(text, 404)
         return await self._replace(request.region, current, wanted)
+
+    async def stable(self, request: changes.JobStableRequest) -> m.Response:
+        """Mark a version of a job as stable, or as not."""
+        context = self._context
+        command = MarkJobStable(
+            context.new_id(), context.now_ns(), request.namespace, request.job_id, request.job_version, request.stable
+        )
+        return context.fresh(m.Response(), (await context.propose(command)).index)
 
     async def scale(self, request: changes.JobScaleRequest) -> m.JobRegisterResponse:
         """Change the count of a job's group; raises RequestRefused if that is not possible."""

@@ -1,12 +1,10 @@
 """Clients: registration, heartbeats, their allocations and what becomes of them. Source: nomad/node_endpoint.go."""
 
-import msgspec
-
 from agent.endpoints.context import Context, Handlers
 from agent.errors import NotFound, RequestRefused
 from agent.leader.node_evals import evals_for_node
 from agent.model.alloc import Allocation, ClientStatus
-from agent.model.base import EvalID, JobKey, NodeID
+from agent.model.base import JobKey, NodeID
 from agent.model.command import (
     RegisterNode,
     UpdateAllocsFromClient,
@@ -17,6 +15,7 @@ from agent.model.command import (
 )
 from agent.model.evaluation import Evaluation, Trigger
 from agent.model.node import Eligibility, Node, NodeEvent, NodeStatus, NodeStub
+from agent.model.records import HostVolume
 from agent.model.times import rfc3339_seconds
 from agent.rpc import methods as m
 from agent.state.drains import NODE_NOT_FOUND
@@ -159,12 +158,14 @@ class NodeEndpoint:
             request, (Table.NODES,), lambda state: m.NodeResponse(node=state.node(request.node_id))
         )
 
-    async def list_nodes(self, request: m.Request) -> m.NodeListResponse:
+    async def list_nodes(self, request: m.NodeListRequest) -> m.NodeListResponse:
         """Return all nodes whose id begins with the prefix."""
         return await self._context.read(
             request,
             (Table.NODES,),
-            lambda state: m.NodeListResponse(nodes=[NodeStub.of(node) for node in state.nodes(request.prefix)]),
+            lambda state: m.NodeListResponse(
+                nodes=[NodeStub.of(node, resources=request.resources) for node in state.nodes(request.prefix)]
+            ),
         )
 
     async def get_allocs(self, request: m.NodeSpecificRequest) -> m.AllocsResponse:
@@ -185,7 +186,8 @@ class NodeEndpoint:
             await context.replicated.wait_for_work(request.node_id, after, request.max_query_time_seconds)
         state = context.state
         allocs = {alloc.id: alloc.alloc_modify_index for alloc in state.allocs_by_node(request.node_id)}
-        return context.fresh(m.NodeClientAllocsResponse(allocs=allocs), max(1, state.table_index(Table.ALLOCS)))
+        response = m.NodeClientAllocsResponse(allocs=allocs, volumes=state.owned(HostVolume, request.node_id))
+        return context.fresh(response, max(1, state.table_index(Table.ALLOCS, Table.HOST_VOLUMES)))
 
     def _answer(self, node_id: NodeID, node: Node | None, index: int, evals: list[Evaluation]) -> m.NodeUpdateResponse:
         duties = self._context.duties
@@ -256,24 +258,25 @@ def _leaves_a_gap(known: Allocation, update: Allocation, state: State) -> bool:
     return update.client_terminal and not known.terminal and known.alloc_modify_index == state.restored_at
 
 
+def _advances(known: Allocation, update: Allocation) -> bool:
+    """Return whether a report may let a deployment go on: new health, or a healthy allocation that runs again."""
+    if known.healthy is None:
+        return update.healthy is not None
+    return update.client_status == ClientStatus.RUNNING != known.client_status
+
+
 def _evals_for_updates(state: State, updates: list[Allocation], context: Context) -> list[Evaluation]:
-    jobs: dict[JobKey, tuple[str, int]] = {}
+    """Return the evaluations for a report. They are written with it, so that a fail-over loses none."""
+    found: dict[JobKey, Evaluation] = {}
     for update in updates:
         known = state.alloc(update.id)
-        if known is None or not _leaves_a_gap(known, update, state):
+        job = state.job(known.namespace, known.job_id) if known else None
+        if known is None or job is None or job.stop or job.key in found:
             continue
-        job = state.job(known.namespace, known.job_id)
-        if job is not None and not job.stop:
-            jobs[job.key] = (job.type, job.priority)
-    now_ns = context.now_ns()
-    return [
-        msgspec.structs.replace(
-            Evaluation(id=EvalID(context.new_id()), job_id=key[1], triggered_by=Trigger.ALLOC_FAILURE),  # type: ignore[arg-type]
-            namespace=key[0],
-            type=kind,
-            priority=priority,
-            create_time=now_ns,
-            modify_time=now_ns,
-        )
-        for key, (kind, priority) in sorted(jobs.items())
-    ]
+        if _leaves_a_gap(known, update, state):
+            found[job.key] = Evaluation.of(job, Trigger.ALLOC_FAILURE, context.new_id(), context.now_ns())
+        elif _advances(known, update) and (deployment := state.deployment_of(job)) and deployment.active:
+            found[job.key] = Evaluation.of(
+                job, Trigger.DEPLOYMENT_WATCHER, context.new_id(), context.now_ns(), deployment.id
+            )
+    return [found[key] for key in sorted(found)]

@@ -10,7 +10,9 @@ from agent import pauses
 from agent.endpoints.preparation import Preparation
 from agent.model.base import NodeID
 from agent.model.command import RestoreSnapshot, decode, encode_result
+from agent.model.records import HostVolume
 from agent.state import fsm
+from agent.state.snapshot import Chunks
 from agent.state.store import Changes, State, Table
 from agent.wakeups import wakeups_of
 from telemetry.catalogue import fsm as fsm_metrics
@@ -39,6 +41,7 @@ class ReplicatedState:
         self._clock = clock
         self._recorder = recorder
         self._state = State()
+        self._chunks: Chunks = {}
         self._changes: deque[Changes] = deque()
         self._wakeup_pending = False
         self._changed = asyncio.Event()
@@ -81,7 +84,7 @@ class ReplicatedState:
     def dump(self) -> Callable[[], bytes]:
         """Take a snapshot of the state and return a function that encodes it, on any thread."""
         state = self._state
-        return lambda: fsm.dump(state, pauses.Rests(self._clock))
+        return lambda: fsm.dump(state, pauses.Rests(self._clock), self._chunks)
 
     def load(self, data: bytes) -> None:
         """Replace the state by a dumped one; raises ValueError on damaged data."""
@@ -146,6 +149,9 @@ class ReplicatedState:
             _set(self._tables, tables)
         for node_id in list(self._nodes) if changes.replaced else ():
             _set(self._nodes, node_id)
+        for record in changes.records:
+            if isinstance(record, HostVolume):
+                _set(self._nodes, NodeID(record.node_id))
         for alloc in map(self._state.alloc, changes.allocs):
             if alloc is not None and alloc.alloc_modify_index >= changes.index:
                 _set(self._nodes, alloc.node_id)

@@ -1,6 +1,6 @@
 """What Nomad has and this agent does not: its lists are empty, and changes are refused.
 
-Programs made for Nomad ask for these along the way: `nomad job status` fails if it cannot read a job's deployment.
+Programs made for Nomad ask for these along the way: `nomad node status` fails if it cannot list volumes.
 Source: bodies recorded from Nomad 2.0.5.
 """
 
@@ -9,11 +9,15 @@ from aiohttp import web
 from agent.errors import RequestRefused
 from agent.http.api import AgentApi
 from agent.http.query import ask, read_query
-from agent.http.reply import Handler, Reply, Route, get, one_reply, read_reply
+from agent.http.reply import Handler, Reply, Route, get, one_reply, read_reply, text_reply
 from agent.rpc.methods import STATUS_ABSENT, Response
 
 NOT_BUILT = 501
 """The status for what this agent cannot do. Nomad uses it for features of its paid edition."""
+
+_PARTS = "agent client deployment jobs node operator plugin quota recommendation scaling sentinel system volume"
+_OF_NOMAD = tuple(f"/v1/{part}" for part in _PARTS.split())
+"""Where Nomad has endpoints that this agent lacks."""
 
 
 async def no_items(api: AgentApi, request: web.Request) -> Reply:
@@ -21,9 +25,13 @@ async def no_items(api: AgentApi, request: web.Request) -> Reply:
     return read_reply(await _freshness(api, request), [])
 
 
-async def no_deployment(api: AgentApi, request: web.Request) -> Reply:
-    """Answer that a job has no deployment."""
-    return read_reply(await _freshness(api, request), None)
+def no_route(path: str) -> Reply:
+    """Return the answer for a path that no route has."""
+    if path.startswith("/v1/acl/"):
+        return text_reply("ACL support disabled", 400)
+    if path.startswith(_OF_NOMAD):
+        return text_reply("this endpoint is not supported by this version of Outrider", NOT_BUILT)
+    return text_reply("there is no such endpoint; check the path", 404)
 
 
 def unknown(text: str) -> Handler:
@@ -51,23 +59,10 @@ async def _freshness(api: AgentApi, request: web.Request) -> Response:
 _JOB = "/v1/job/{job_id:.+}"
 
 ROUTES = (
-    get("/v1/deployments", no_items),
-    get(f"{_JOB}/deployments", no_items),
-    get(f"{_JOB}/deployment", no_deployment),
-    get("/v1/services", no_items),
-    get(f"{_JOB}/services", no_items),
-    get("/v1/allocation/{alloc_id}/services", no_items),
     get("/v1/scaling/policies", no_items),
-    get("/v1/vars", no_items),
-    get("/v1/volumes", no_items),
     get("/v1/plugins", no_items),
-    get("/v1/deployment/{deployment_id}", unknown("deployment not found")),
     get(f"{_JOB}/submission", unknown("job source not found")),
-    not_built("/v1/deployment/{operation}/{deployment_id}", "deployments"),
-    not_built(f"{_JOB}/dispatch", "parameterized jobs"),
-    not_built(f"{_JOB}/periodic/force", "periodic jobs"),
-    not_built(f"{_JOB}/stable", "stable versions of jobs"),
-    not_built(f"{_JOB}/actions", "actions"),
-    not_built("/v1/var/{path:.+}", "variables"),
-    not_built("/v1/search/fuzzy", "fuzzy searches"),
+    not_built(f"{_JOB}/{{word:actions?}}", "actions"),
+    not_built(f"{_JOB}/versions/{{name}}/tag", "tags of job versions"),
+    not_built("/v1/volume/host/register", "registered volumes"),
 )

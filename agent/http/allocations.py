@@ -1,23 +1,35 @@
 """Allocations: /v1/allocations and /v1/allocation/:id."""
 
+from dataclasses import replace
+from typing import Any
+
 from aiohttp import web
 
 from agent.errors import RequestRefused
 from agent.http.api import AgentApi
-from agent.http.bodies import alloc_stub_body, allocation_body
+from agent.http.bodies import alloc_stub_body, allocated_resources, allocation_body
 from agent.http.failures import id_in_path
 from agent.http.query import CALL_TIMEOUT_SECONDS, ask, boolean, read_query
 from agent.http.reply import Reply, by_age, get, one_reply, write, write_reply
 from agent.model.base import AllocID
 from agent.rpc.job_changes import ALLOC_STOP
-from agent.rpc.methods import ALLOC_GET_ALLOC, ALLOC_LIST, AllocSpecificRequest
+from agent.rpc.methods import ALLOC_GET_ALLOC, ALLOC_GET_ALLOCS, ALLOC_LIST, AllocSpecificRequest
+
+_WHOLE_AT_ONCE = 64
 
 
 async def allocations(api: AgentApi, request: web.Request) -> Reply:
     """Answer with all allocations, oldest first, or newest first with `?reverse=true`."""
     query = read_query(api, request, filters=True)
     response = await ask(api, ALLOC_LIST, query)
-    return by_age(response, response.allocs, query, alloc_stub_body)
+    more: dict[str, dict[str, Any]] = {}
+    ids = [stub.id for stub in response.allocs] if boolean(request.query, "resources") else []
+    for at in range(0, len(ids), _WHOLE_AT_ONCE):
+        whole = await ask(
+            api, ALLOC_GET_ALLOCS, replace(query, min_query_index=0), alloc_ids=ids[at : at + _WHOLE_AT_ONCE]
+        )
+        more |= {alloc.id: {"AllocatedResources": allocated_resources(alloc)} for alloc in whole.allocs}
+    return by_age(response, response.allocs, query, lambda stub: alloc_stub_body(stub) | more.get(stub.id, {}))
 
 
 async def allocation(api: AgentApi, request: web.Request) -> Reply:

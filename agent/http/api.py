@@ -1,11 +1,12 @@
 """The interface between the HTTP API and the agent behind it."""
 
 import ssl
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
 from agent.client.alloc_files import AllocFiles
+from agent.client.drivers.base import Command
 from agent.model.base import AllocID
 from agent.rpc.caller import Caller
 
@@ -52,6 +53,13 @@ class GossipApi(Protocol):
 class AllocTasks(Protocol):
     """An allocation's tasks, as an operator can control them; `agent.client.runner.AllocRunner`."""
 
+    @property
+    def checks(self) -> Mapping[str, Any]:
+        """The last result of each check."""
+
+    async def command(self, task: str, words: Sequence[str], *, terminal: bool = False) -> Command:
+        """Return how to run *words* inside *task*; raises OutriderError."""
+
     def restart(self, task: str = "") -> None:
         """Restart *task*, or every running task; raises RequestRefused if none runs."""
 
@@ -86,6 +94,13 @@ class AgentApi(Protocol):
 
     async def alloc_stats(self, alloc_id: AllocID) -> dict[str, Any] | None:
         """Return what the tasks of an allocation that this agent's client has use now, or None."""
+
+    async def host_stats(self, node_id: str) -> dict[str, Any] | None:
+        """Return what the host uses now, if this agent's client is the node or none is named."""
+
+    @property
+    def allows_exec(self) -> bool:
+        """Whether operators may run commands in this client's tasks."""
 
     @property
     def region(self) -> str:

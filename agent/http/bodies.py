@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 
 from agent.model.alloc import Allocation, AllocStub
+from agent.model.blocks import Network, network_of
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job
 from agent.model.node import Node
@@ -49,7 +50,8 @@ def allocation_body(alloc: Allocation) -> dict[str, Any]:
     if not any(value is not None for value in body["DesiredTransition"].values()):
         body["DesiredTransition"] = None
     body = {key: value for key, value in body.items() if value or key not in ALLOCATION_OPTIONAL}
-    body["AllocatedResources"] = _allocated_resources(body)
+    body["AllocatedResources"] = allocated_resources(alloc)
+    del body["Ports"], body["Services"]
     body["TaskStates"] = _task_states(body["TaskStates"])
     return body
 
@@ -89,7 +91,8 @@ def job_stub_body(entry: m.JobWithSummary) -> dict[str, Any]:
         "ID": job.id, "ParentID": job.parent_id, "Name": job.name, "Namespace": job.namespace,
         "Datacenters": job.datacenters, "NodePool": job.node_pool, "Multiregion": job.multiregion, "Type": job.type,
         "Priority": job.priority, "Periodic": job.periodic is not None,
-        "ParameterizedJob": job.parameterized_job is not None, "Stop": job.stop, "Status": job.status,
+        "ParameterizedJob": job.parameterized_job is not None and not job.dispatched, "Stop": job.stop,
+        "Status": job.status,
         "StatusDescription": job.status_description, "JobSummary": entry.summary, "CreateIndex": job.create_index,
         "ModifyIndex": job.modify_index, "JobModifyIndex": job.job_modify_index, "SubmitTime": job.submit_time,
     }  # fmt: skip
@@ -150,13 +153,24 @@ def _task_states(states: Mapping[str, dict[str, Any]] | None) -> dict[str, dict[
     }
 
 
-def _allocated_resources(body: Mapping[str, Any]) -> dict[str, Any]:
-    """Return what the tasks hold: the older fields of *body* under the newer names."""
-    tasks: Mapping[str, Mapping[str, Any]] = body["TaskResources"]
-    shared: Mapping[str, Any] = body["SharedResources"] or {}
+def allocated_resources(alloc: Allocation) -> dict[str, Any]:
+    """Return what *alloc* holds, in Nomad's newer shape."""
+    tasks, shared, ports = msgspec.to_builtins((alloc.task_resources, alloc.shared_resources or {}, list(alloc.ports)))
+    group = alloc.job.group(alloc.task_group) if alloc.job else None
+    network = network_of(group) if group else Network()
+    static = {port.label for port in network.reserved_ports or ()}
+    networks = [
+        {
+            "Mode": network.mode,
+            "IP": first["HostIP"],
+            "ReservedPorts": [port for port in ports if port["Label"] in static] or None,
+            "DynamicPorts": [port for port in ports if port["Label"] not in static] or None,
+        }
+        for first in ports[:1]
+    ]
     return {
-        "Shared": {"DiskMB": shared.get("DiskMB", 0), "Networks": shared.get("Networks"), "Ports": None},
-        "TaskLifecycles": dict.fromkeys(tasks),
+        "Shared": {"DiskMB": shared.get("DiskMB", 0), "Networks": networks or None, "Ports": ports or None},
+        "TaskLifecycles": {task.name: task.lifecycle for task in group.tasks} if group else dict.fromkeys(tasks),
         "Tasks": {
             name: {
                 "Cpu": {"CpuShares": task["CPU"], "ReservedCores": None},

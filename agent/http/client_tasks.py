@@ -11,7 +11,7 @@ from agent.errors import RequestRefused
 from agent.http.api import AgentApi, AllocTasks
 from agent.http.decode import decode_body, read_body
 from agent.http.failures import id_in_path
-from agent.http.relay import relay
+from agent.http.relay import relay, relay_to_node
 from agent.http.reply import Handler, Reply, get, json_reply, write
 from agent.model.base import AllocID, Model
 
@@ -51,6 +51,20 @@ async def stats(api: AgentApi, request: web.Request) -> Reply:
     return await relay(api, request, alloc_id) if found is None else json_reply(found)
 
 
+async def checks(api: AgentApi, request: web.Request) -> Reply:
+    """Answer with the last result of each check of an allocation."""
+    alloc_id = AllocID(id_in_path(request, "alloc"))
+    tasks = api.alloc_tasks(alloc_id)
+    return await relay(api, request, alloc_id) if tasks is None else json_reply(tasks.checks)
+
+
+async def host(api: AgentApi, request: web.Request) -> Reply:
+    """Answer with what the host of a client uses now."""
+    node_id = request.query.get("node_id", "")
+    found = await api.host_stats(node_id)
+    return await relay_to_node(api, request, node_id) if found is None else json_reply(found)
+
+
 def on_tasks(act: Callable[[AllocTasks, bytes], None]) -> Handler:
     """Return a handler that calls *act* with the tasks of the allocation in the path, on the agent that runs them."""
 
@@ -66,6 +80,9 @@ def on_tasks(act: Callable[[AllocTasks, bytes], None]) -> Handler:
 
 
 ROUTES = (
+    get("/v1/client/stats", host),
+    get("/v1/client/allocation/{alloc_id}/checks", checks),
+    get("/v1/allocation/{alloc_id}/checks", checks),
     get("/v1/client/allocation/{alloc_id}/stats", stats),
     write("/v1/client/allocation/{alloc_id}/restart", on_tasks(restart)),
     write("/v1/client/allocation/{alloc_id}/signal", on_tasks(signal)),

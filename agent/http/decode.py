@@ -49,6 +49,12 @@ async def read_body(request: web.Request) -> bytes:
         raise RequestRefused(message, 408) from error
 
 
+async def optional_body(request: web.Request, kind: type[T]) -> T:
+    """Return the body as a *kind*, which has its defaults if the body is empty; raises as `decode_body`."""
+    body = await read_body(request)
+    return kind() if body.strip() in {b"", b"null"} else decode_body(body, kind)
+
+
 def decode_body(body: bytes, kind: type[T]) -> T:
     """Return *body* as a *kind*; null means the zero value, unknown fields are ignored, as in Go.
 

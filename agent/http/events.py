@@ -86,6 +86,12 @@ def event_body(change: Change) -> dict[str, Any]:
         case Change(allocation=alloc) if alloc is not None:
             keys = [alloc.job_id, alloc.deployment_id]
             return _event(change, "Allocation", alloc.id, alloc.namespace, keys, allocation_body(alloc))
+        case Change(deployment=rollout) if rollout is not None:
+            return _event(change, "Deployment", rollout.id, rollout.namespace, [rollout.job_id], rollout)
+        case Change(service=service) if service is not None:
+            return _event(
+                change, "Service", service.id, service.namespace, [service.job_id, service.service_name], service
+            )
         case _:
             assert change.node is not None
             return _event(change, "Node", change.node.id, "", None, node_body(change.node))

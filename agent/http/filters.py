@@ -87,7 +87,7 @@ class _Parser:
         left = self._operand()
         if self._take("is"):
             wanted = not self._take("not")
-            if not self._take("empty"):
+            if not self._take("empty") and not self._take("nil"):
                 raise self.expected("empty")
             return lambda item: (not _value(item, left)) is wanted
         negated = self._take("not")

@@ -1,4 +1,4 @@
-"""Changes of existing jobs: /v1/job/:id/plan, /revert, /scale and /evaluate.
+"""Changes of existing jobs: /v1/job/:id/plan, /revert, /stable, /scale, /evaluate, /dispatch and /periodic/force.
 
 Source: Nomad, command/agent/job_endpoint.go; bodies recorded from Nomad 2.0.5.
 """
@@ -11,7 +11,7 @@ from aiohttp import web
 from agent.errors import RequestRefused
 from agent.http.api import AgentApi
 from agent.http.bodies import evaluation_body, register_body
-from agent.http.decode import decode_body, read_as, read_body, read_json
+from agent.http.decode import decode_body, optional_body, read_as, read_body, read_json
 from agent.http.jobs import one_namespace, posted_job, scale_status
 from agent.http.query import CALL_TIMEOUT_SECONDS, read_query
 from agent.http.reply import Reply, Route, write, write_reply
@@ -47,6 +47,57 @@ class EvaluateBody(Model, frozen=True):
 
     job_id: str = ""
     eval_options: dict[str, bool] | None = None
+
+
+class StableBody(Model, frozen=True):
+    """The body that marks a version."""
+
+    job_id: str = ""
+    job_version: int = 0
+    stable: bool = False
+
+
+class DispatchBody(Model, frozen=True):
+    """The body of a dispatch."""
+
+    job_id: str = ""
+    payload: bytes = b""
+    meta: dict[str, str] | None = None
+    id_prefix: str = msgspec.field(name="IdPrefixTemplate", default="")
+    priority: int = 0
+
+
+async def stable(api: AgentApi, request: web.Request) -> Reply:
+    """Mark a version of the job as stable, or as not."""
+    posted = decode_body(await read_body(request), StableBody)
+    asked = changes.JobStableRequest(
+        job_version=posted.job_version, stable=posted.stable, **_named(api, request, posted.job_id)
+    )
+    response = await api.caller.call(changes.JOB_STABLE, asked, CALL_TIMEOUT_SECONDS)
+    return write_reply(response, {"JobModifyIndex": response.index, "Index": response.index})
+
+
+async def dispatch(api: AgentApi, request: web.Request) -> Reply:
+    """Start a parameterized job. Below /payload, the whole body is the payload."""
+    is_raw = request.path.endswith("/payload")
+    posted = DispatchBody(payload=await read_body(request)) if is_raw else await optional_body(request, DispatchBody)
+    asked = changes.JobDispatchRequest(
+        payload=posted.payload, meta=posted.meta or {}, id_prefix=posted.id_prefix, priority=posted.priority,
+        idempotency_token=request.query.get("idempotency_token", ""), **_named(api, request, posted.job_id),
+    )  # fmt: skip
+    response = await api.caller.call(changes.JOB_DISPATCH, asked, CALL_TIMEOUT_SECONDS)
+    indexes = dict.fromkeys(("EvalCreateIndex", "JobCreateIndex", "Index"), response.index)
+    return write_reply(response, {"DispatchedJobID": response.job_id, "EvalID": response.eval_id, **indexes})
+
+
+async def force(api: AgentApi, request: web.Request) -> Reply:
+    """Start a periodic job now."""
+    response = await api.caller.call(
+        changes.JOB_FORCE_PERIODIC, JobSpecificRequest(**_named(api, request, "")), CALL_TIMEOUT_SECONDS
+    )
+    return write_reply(
+        response, {"EvalID": response.eval_id, "EvalCreateIndex": response.index, "Index": response.index}
+    )
 
 
 async def plan(api: AgentApi, request: web.Request) -> Reply:
@@ -103,8 +154,7 @@ async def scale(api: AgentApi, request: web.Request) -> Reply:
 
 async def evaluate(api: AgentApi, request: web.Request) -> Reply:
     """Create an evaluation of the job. The body is optional."""
-    body = await read_body(request)
-    posted = decode_body(body, EvaluateBody) if body.strip() else EvaluateBody()
+    posted = await optional_body(request, EvaluateBody)
     if (posted.eval_options or {}).get("ForceReschedule"):
         raise RequestRefused("ForceReschedule is not supported by this version of Outrider", 501)
     asked = JobSpecificRequest(**_named(api, request, posted.job_id))
@@ -124,6 +174,10 @@ def _named(api: AgentApi, request: web.Request, posted_id: str) -> dict[str, Any
 _JOB = "/v1/job/{job_id:.+}"
 
 ROUTES = (
+    write(f"{_JOB}/stable", stable),
+    write(f"{_JOB}/dispatch", dispatch),
+    write(f"{_JOB}/dispatch/payload", dispatch),
+    write(f"{_JOB}/periodic/force", force),
     write(f"{_JOB}/plan", plan),
     write(f"{_JOB}/revert", revert),
     write(f"{_JOB}/evaluate", evaluate),

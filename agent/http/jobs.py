@@ -34,6 +34,7 @@ from agent.http.reply import (
     write_reply,
 )
 from agent.model.base import JobID, Model
+from agent.model.canonical import canonicalize
 from agent.model.inherited import with_shared_blocks
 from agent.model.job import Job
 from agent.rpc import methods as m
@@ -111,9 +112,11 @@ async def parse(_api: AgentApi, request: web.Request) -> Reply:
         raise RequestRefused("Job spec is empty", 400)
     try:
         job = await asyncio.to_thread(parse_job, posted.job_hcl, "input.hcl", values_in(posted.variables, "variables"))
-    except ConfigError as error:
+        return json_reply(
+            canonicalize(posted_job(read_json(msgspec.json.encode({"Job": job})))) if posted.canonicalize else job
+        )
+    except (ConfigError, ValueError) as error:
         raise RequestRefused(str(error), 400) from error
-    return json_reply(job)
 
 
 async def job(api: AgentApi, request: web.Request) -> Reply:
@@ -125,6 +128,11 @@ async def job(api: AgentApi, request: web.Request) -> Reply:
 async def deregister(api: AgentApi, request: web.Request) -> Reply:
     """Stop a job, or remove it with `?purge=true`. An unknown job is no error."""
     query = read_query(api, request)
+    # A slash that is not escaped belongs to a child's id, or to an endpoint that this agent lacks.
+    if request.rel_url.raw_path.count("/") > 3 and (await _ask(api, request, m.JOB_GET_JOB)).job is None:
+        raise RequestRefused("there is no such job or endpoint; nothing was stopped", 404)
+    if boolean(request.query, "no_shutdown_delay"):
+        raise RequestRefused("no_shutdown_delay is not supported by this version of Outrider", 501)
     asked = m.JobDeregisterRequest(
         region=query.region,
         namespace=one_namespace(query.namespace),
@@ -185,7 +193,9 @@ async def validate(api: AgentApi, request: web.Request) -> Reply:
 
 async def _ask(api: AgentApi, request: web.Request, method: m.Method[m.JobSpecificRequest, R]) -> R:
     """Ask the servers about the job in the path."""
-    return await ask(api, method, read_query(api, request), job_id=request.match_info["job_id"])
+    return await ask(
+        api, method, read_query(api, request), job_id=request.match_info["job_id"], all=boolean(request.query, "all")
+    )
 
 
 def posted_job(body: Any) -> Job:

@@ -1,9 +1,6 @@
-"""Node pools, namespaces and the search by prefix: /v1/node/pools, /v1/namespaces and /v1/search.
+"""Node pools, namespaces and searches: /v1/node/pools, /v1/namespaces and /v1/search."""
 
-Source: bodies recorded from Nomad 2.0.5.
-"""
-
-from collections.abc import Callable
+from dataclasses import replace
 from typing import Any
 
 import msgspec
@@ -11,99 +8,93 @@ from aiohttp import web
 
 from agent.errors import RequestRefused
 from agent.http.api import AgentApi
-from agent.http.bodies import meta
+from agent.http.bodies import job_stub_body, meta
 from agent.http.decode import decode_body, read_body
-from agent.http.query import CALL_TIMEOUT_SECONDS, ask, read_query
-from agent.http.reply import Reply, Route, get, one_reply, read_reply, write
+from agent.http.query import ask, read_query
+from agent.http.records import listing, removing, showing
+from agent.http.reply import Handler, Reply, Route, get, read_reply, write, write_reply
 from agent.model.base import Model
+from agent.model.records import Named, Namespace, NodePool
 from agent.rpc import methods as m
-
-_POOLS = {"all": "Node pool with all nodes in the cluster.", "default": "Default node pool."}
-_NAMESPACES = {"default": "Default shared namespace"}
+from agent.rpc import records as r
 
 
 class SearchBody(Model, frozen=True):
-    """The body of a search."""
+    """The body of a search: by `prefix`, or fuzzy by `text`."""
 
     prefix: str = ""
+    text: str = ""
     context: str = ""
 
 
-async def node_pools(api: AgentApi, request: web.Request) -> Reply:
-    """Answer with the node pools. They cannot be changed, so each has its first index."""
-    response = await ask(api, m.NODE_POOL_LIST, read_query(api, request))
-    return read_reply(response, [_pool(name) for name in response.names])
+def putting(kind: type[Named], method: m.Method[r.Put[Any], m.Response]) -> dict[str, Handler]:
+    """Return the handlers that create or change a namespace or node pool."""
+
+    async def handler(api: AgentApi, request: web.Request) -> Reply:
+        posted = decode_body(await read_body(request), kind)
+        name = request.match_info.get("key", posted.name)
+        if posted.name not in {"", name}:
+            raise RequestRefused(f'the body names "{posted.name}", and the path "{name}"', 400)
+        return write_reply(
+            await ask(api, method, read_query(api, request), record=msgspec.structs.replace(posted, name=name)), None
+        )
+
+    return {"PUT": handler, "POST": handler}
 
 
-async def node_pool(api: AgentApi, request: web.Request) -> Reply:
-    """Answer with one node pool."""
-    return await _one(api, request, m.NODE_POOL_LIST, _pool, "node pool not found")
+async def pool_nodes(api: AgentApi, request: web.Request) -> Reply:
+    """Answer with the nodes of a pool."""
+    response = await ask(api, m.NODE_LIST, read_query(api, request))
+    return read_reply(
+        response, [node for node in response.nodes if request.match_info["key"] in {"all", node.node_pool}]
+    )
 
 
-async def namespaces(api: AgentApi, request: web.Request) -> Reply:
-    """Answer with the namespaces. They cannot be changed, so each has its first index."""
-    response = await ask(api, m.NAMESPACE_LIST, read_query(api, request))
-    return read_reply(response, [_namespace(name) for name in response.names])
-
-
-async def namespace(api: AgentApi, request: web.Request) -> Reply:
-    """Answer with one namespace."""
-    return await _one(api, request, m.NAMESPACE_LIST, _namespace, "Namespace not found")
-
-
-async def unchangeable(_api: AgentApi, _request: web.Request) -> Reply:
-    """Refuse to create, change or remove a namespace or node pool."""
-    raise RequestRefused(
-        "namespaces and node pools cannot be made or removed in this version of Outrider: "
-        "a namespace is there while a job names it, a node pool while a client does",
-        501,
+async def pool_jobs(api: AgentApi, request: web.Request) -> Reply:
+    """Answer with the jobs of a pool."""
+    response = await ask(api, m.JOB_LIST, read_query(api, request))
+    return read_reply(
+        response, [job_stub_body(each) for each in response.jobs if each.job.node_pool == request.match_info["key"]]
     )
 
 
 async def search(api: AgentApi, request: web.Request) -> Reply:
     """Answer with the ids that begin with a prefix, at most 20 of each context."""
     posted = decode_body(await read_body(request), SearchBody)
-    options = msgspec.structs.asdict(m.Request(**read_query(api, request).options())) | {"prefix": posted.prefix}
-    asked = m.SearchRequest(**options, context=posted.context or "all")
-    response = await api.caller.call(m.SEARCH_PREFIX, asked, CALL_TIMEOUT_SECONDS)
+    query = replace(read_query(api, request), prefix=posted.prefix)
+    response = await ask(api, m.SEARCH_PREFIX, query, context=posted.context or "all")
     return read_reply(response, {"Matches": response.matches, "Truncations": response.truncations, **meta(response)})
 
 
-async def _one(
-    api: AgentApi,
-    request: web.Request,
-    method: m.Method[m.Request, m.NamesResponse],
-    body: Callable[[str], Any],
-    unknown: str,
-) -> Reply:
-    """Answer with the *body* for the name in the path, or 404 with *unknown*."""
-    response = await ask(api, method, read_query(api, request))
-    name = request.match_info["name"]
-    return one_reply(response, name if name in response.names else None, unknown, body)
+async def fuzzy(api: AgentApi, request: web.Request) -> Reply:
+    """Answer with the names that contain a text."""
+    posted = decode_body(await read_body(request), SearchBody)
+    response = await ask(
+        api, r.SEARCH_FUZZY, read_query(api, request), text=posted.text, context=posted.context or "all"
+    )
+    matches = {
+        kind: [{"ID": name, "Scope": scope or None} for name, scope in found]
+        for kind, found in response.matches.items()
+    }
+    return read_reply(response, {"Matches": matches, "Truncations": response.truncations, **meta(response)})
 
 
-def _pool(name: str) -> dict[str, Any]:
-    return {"Name": name, "Description": _POOLS.get(name, ""), **_NEVER_CHANGED, **_POOL}
-
-
-def _namespace(name: str) -> dict[str, Any]:
-    return {"Name": name, "Description": _NAMESPACES.get(name, ""), **_NEVER_CHANGED, **_NAMESPACE}
-
-
-_NEVER_CHANGED: dict[str, Any] = {"CreateIndex": 1, "ModifyIndex": 1, "Hash": None, "Meta": None}
-_POOL: dict[str, Any] = {"NodeIdentityTTL": 0, "SchedulerConfiguration": None}
-_NAMESPACE: dict[str, Any] = {
-    "Capabilities": None, "ConsulConfiguration": None, "NodePoolConfiguration": None, "OptionalExtraClaims": None,
-    "Quota": "", "RequiredExtraClaims": None, "VaultConfiguration": None,
-}  # fmt: skip
-
-_WRITES = dict.fromkeys(("POST", "PUT", "DELETE"), unchangeable)
+_POOL, _NAMESPACE = putting(NodePool, r.NODE_POOL_PUT), putting(Namespace, r.NAMESPACE_PUT)
 
 ROUTES = (
-    get("/v1/node/pools", node_pools),
-    Route("/v1/node/pool/{name}", {"GET": node_pool, **_WRITES}),
-    get("/v1/namespaces", namespaces),
-    Route("/v1/namespace", _WRITES),
-    Route("/v1/namespace/{name}", {"GET": namespace, **_WRITES}),
+    Route("/v1/node/pools", {"GET": listing(r.NODE_POOL_LIST), **_POOL}),
+    Route(
+        "/v1/node/pool/{key}",
+        {"GET": showing(r.NODE_POOL_LIST, "node pool not found"), "DELETE": removing(r.NODE_POOL_DELETE), **_POOL},
+    ),
+    get("/v1/node/pool/{key}/nodes", pool_nodes),
+    get("/v1/node/pool/{key}/jobs", pool_jobs),
+    get("/v1/namespaces", listing(r.NAMESPACE_LIST)),
+    Route("/v1/namespace", _NAMESPACE),
+    Route(
+        "/v1/namespace/{key}",
+        {"GET": showing(r.NAMESPACE_LIST, "Namespace not found"), "DELETE": removing(r.NAMESPACE_DELETE), **_NAMESPACE},
+    ),
     write("/v1/search", search),
+    write("/v1/search/fuzzy", fuzzy),
 )

@@ -7,7 +7,7 @@ from agent.http.api import AgentApi
 from agent.http.bodies import allocation_body, drain_body, eligibility_body, node_body
 from agent.http.decode import decode_body, read_body
 from agent.http.failures import id_in_path
-from agent.http.query import CALL_TIMEOUT_SECONDS, ask, read_query
+from agent.http.query import CALL_TIMEOUT_SECONDS, ask, boolean, read_query
 from agent.http.reply import Reply, get, json_reply, one_reply, paged, read_headers, read_reply, write, write_reply
 from agent.model.base import Model, NodeID
 from agent.model.node import DrainSpec
@@ -35,7 +35,7 @@ DEADLINE_LIMIT_NS = 2**63
 async def nodes(api: AgentApi, request: web.Request) -> Reply:
     """Answer with the nodes, by id."""
     query = read_query(api, request, filters=True)
-    response = await ask(api, m.NODE_LIST, query)
+    response = await ask(api, m.NODE_LIST, query, resources=boolean(request.query, "resources"))
     page = paged(response.nodes, lambda node: node.id, query)
     return json_reply(page.items, headers={**read_headers(response), **page.headers()})
 

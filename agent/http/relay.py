@@ -5,7 +5,10 @@ command line also tries first. With TLS, the agent shows its certificate, and th
 CA.
 """
 
+import asyncio
+import contextlib
 from collections.abc import AsyncIterator
+from typing import Any
 
 import aiohttp
 from aiohttp import web
@@ -16,7 +19,7 @@ from agent.http.api import AgentApi
 from agent.http.decode import read_body
 from agent.http.query import CALL_TIMEOUT_SECONDS
 from agent.http.reply import Reply
-from agent.model.base import AllocID
+from agent.model.base import AllocID, NodeID
 from agent.model.node import Node
 from agent.rpc.methods import ALLOC_GET_ALLOC, NODE_GET_NODE, AllocSpecificRequest, NodeSpecificRequest
 
@@ -32,6 +35,44 @@ _KEPT = ("X-Content-Type-Options",)
 
 async def relay(api: AgentApi, request: web.Request, alloc_id: AllocID) -> Reply:
     """Return the answer of the agent that runs *alloc_id*; raises RequestRefused when there is none, or Unreachable."""
+    return await _asked(api, request, await _node_of(api, request, alloc_id))
+
+
+async def relay_to_node(api: AgentApi, request: web.Request, node_id: str) -> Reply:
+    """Return the answer of a node's agent; raises as `relay`."""
+    if not node_id or RELAYED in request.headers:
+        raise RequestRefused("No local Node and node_id not provided", 400)
+    return await _asked(api, request, await _node(api, node_id))
+
+
+async def relay_socket(api: AgentApi, request: web.Request, alloc_id: AllocID, near: web.WebSocketResponse) -> None:
+    """Connect *near* with the agent that runs *alloc_id* until one of them closes; raises as `relay`."""
+    node = await _node_of(api, request, alloc_id)
+    try:
+        async with (
+            aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(sock_connect=CONNECT_SECONDS)) as session,
+            session.ws_connect(_url(request, node), ssl=api.relay_tls or True, headers={RELAYED: "true"}) as far,
+        ):
+            onward = asyncio.create_task(_pass_on(near, far), name="relay-socket")
+            try:
+                await _pass_on(far, near)
+            finally:
+                onward.cancel()
+    except aiohttp.ClientError as error:
+        raise Unreachable(f"client {node.name} at {node.http_addr}: {error}") from error
+
+
+async def _pass_on(source: Any, target: Any) -> None:
+    with contextlib.suppress(OSError):
+        while (message := await source.receive()).type in {aiohttp.WSMsgType.TEXT, aiohttp.WSMsgType.BINARY}:
+            await (target.send_str if isinstance(message.data, str) else target.send_bytes)(message.data)
+        code = (
+            message.data if message.type is aiohttp.WSMsgType.CLOSE and message.data else aiohttp.WSCloseCode.GOING_AWAY
+        )
+        await target.close(code=code, message=(message.extra or "").encode())
+
+
+async def _node_of(api: AgentApi, request: web.Request, alloc_id: AllocID) -> Node:
     unknown = RequestRefused(f'Unknown allocation "{alloc_id}"', 404)
     if RELAYED in request.headers:
         raise unknown
@@ -39,23 +80,30 @@ async def relay(api: AgentApi, request: web.Request, alloc_id: AllocID) -> Reply
     alloc = (await api.caller.call(ALLOC_GET_ALLOC, asked, CALL_TIMEOUT_SECONDS)).alloc
     if alloc is None:
         raise unknown
-    about = NodeSpecificRequest(region=api.region, node_id=alloc.node_id)
+    return await _node(api, alloc.node_id)
+
+
+async def _node(api: AgentApi, node_id: str) -> Node:
+    about = NodeSpecificRequest(region=api.region, node_id=NodeID(node_id))
     node = (await api.caller.call(NODE_GET_NODE, about, CALL_TIMEOUT_SECONDS)).node
     if node is None or not node.http_addr:
-        raise RequestRefused(f"No path to node {alloc.node_id}", 404)
-    return await _asked(api, request, node)
+        raise RequestRefused(f"No path to node {node_id}", 404)
+    return node
+
+
+def _url(request: web.Request, node: Node) -> URL:
+    scheme = "https" if node.tls_enabled else "http"
+    return URL(f"{scheme}://{node.http_addr}{request.rel_url.raw_path_qs}", encoded=True)
 
 
 async def _asked(api: AgentApi, request: web.Request, node: Node) -> Reply:
-    scheme = "https" if node.tls_enabled else "http"
-    url = URL(f"{scheme}://{node.http_addr}{request.rel_url.raw_path_qs}", encoded=True)
     body = await read_body(request) if request.can_read_body else None
     timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_SECONDS, sock_read=SILENCE_SECONDS)
     session = aiohttp.ClientSession(timeout=timeout, auto_decompress=False)
     try:
         answer = await session.request(
             request.method,
-            url,
+            _url(request, node),
             data=body,
             ssl=api.relay_tls or True,
             allow_redirects=False,

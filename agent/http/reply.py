@@ -40,6 +40,8 @@ class Reply:
     content_type: str = JSON
     headers: Mapping[str, str] = field(default_factory=dict)
     parts: AsyncIterator[bytes] | None = None
+    socket: web.WebSocketResponse | None = None
+    """A WebSocket that has been the whole answer."""
 
 
 Handler = Callable[[AgentApi, web.Request], Awaitable[Reply]]

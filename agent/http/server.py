@@ -17,19 +17,25 @@ from agent.http import (
     agent,
     allocations,
     autopilot,
+    client_exec,
     client_files,
     client_tasks,
+    deployments,
     evaluations,
     events,
     job_changes,
     jobs,
     metrics,
+    monitor,
     names,
     nodes,
     operator,
     pages,
+    services,
     snapshots,
     status,
+    variables,
+    volumes,
 )
 from agent.http.api import AgentApi
 from agent.http.failures import INVALID_METHOD, failure_reply
@@ -41,7 +47,8 @@ from agent.tls.refusals import Refusals
 from telemetry.recorder import Recorder
 
 ROUTES: tuple[Route, ...] = (
-    *agent.ROUTES, *status.ROUTES, *names.ROUTES, *nodes.ROUTES, *absent.ROUTES, *job_changes.ROUTES, *jobs.ROUTES,
+    *agent.ROUTES, *status.ROUTES, *names.ROUTES, *nodes.ROUTES, *absent.ROUTES, *deployments.ROUTES, *services.ROUTES,
+    *variables.ROUTES, *volumes.ROUTES, *monitor.ROUTES, *client_exec.ROUTES, *job_changes.ROUTES, *jobs.ROUTES,
     *allocations.ROUTES, *evaluations.ROUTES, *events.ROUTES, *operator.ROUTES, *autopilot.ROUTES, *snapshots.ROUTES,
     *metrics.ROUTES, *client_files.ROUTES, *client_tasks.ROUTES, *pages.ROUTES,
 )  # fmt: skip
@@ -176,7 +183,7 @@ class HttpServer:
                 raise RequestRefused(INVALID_METHOD, 405)
             _refuse_foreign_page(request)
             reply = await self._carry_out(handler, request)
-            return _response(request, reply)
+            return _response(request, reply) if reply.socket is None else reply.socket
 
         return endpoint
 
@@ -239,7 +246,7 @@ class HttpServer:
             case OutriderError():
                 return failure_reply(error)
             case web.HTTPNotFound():
-                return Reply(b"", 404, "")
+                return absent.no_route(request.path)
             case web.HTTPRequestEntityTooLarge():
                 return text_reply(f"the body is larger than {self._limits.body_bytes_max} bytes", 413)
             case web.HTTPException():
@@ -255,9 +262,13 @@ class HttpServer:
 
 
 def _refuse_foreign_page(request: web.Request) -> None:
-    """Refuse a write from a page of another origin: any web page could otherwise run a job on this machine."""
+    """Refuse a write or a WebSocket from a page of another origin: any web page could otherwise run a command here."""
     origin = request.headers.get("Origin")
-    if request.method != "GET" and origin is not None and urlsplit(origin).netloc != request.host:
+    if (
+        (request.method != "GET" or "Upgrade" in request.headers)
+        and origin is not None
+        and urlsplit(origin).netloc != request.host
+    ):
         raise RequestRefused("a page of another origin may not write here", 403)
 
 

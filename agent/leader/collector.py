@@ -5,9 +5,10 @@ from collections.abc import Iterator, Sequence
 from typing import TypeVar
 
 from agent.errors import OutriderError
-from agent.leader.garbage import Ages, dead_jobs, ended
+from agent.leader.garbage import Ages, dead_jobs, ended, old_deployments
 from agent.leader.surroundings import Surroundings
-from agent.model.command import DeleteEvals, DeregisterJob
+from agent.model.command import DeleteEvals, DeleteRecord, DeregisterJob
+from agent.model.records import Deployment
 
 INTERVAL_SECONDS = 300.0
 """Time between collections. Source: Nomad, EvalGCInterval."""
@@ -59,6 +60,8 @@ class Collector:
             await around.propose(
                 DeleteEvals(request_id=around.new_id(), at=around.now_ns(), eval_ids=found, alloc_ids=[])
             )
+        for key in await asyncio.to_thread(old_deployments, around.state(), around.now_ns(), ages):
+            await around.propose(DeleteRecord(around.new_id(), around.now_ns(), Deployment.table, key))
         if jobs or evals or allocs:
             around.logger.info(
                 "garbage collected: jobs=%d evaluations=%d allocations=%d", len(jobs), len(evals), len(allocs)

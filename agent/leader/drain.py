@@ -1,6 +1,6 @@
 """The next steps for draining clients, from the state alone, so that a new leader continues where the last one was.
 
-A service moves as many allocations at a time as its `migrate` block allows, and the next ones once replacements run.
+A service moves as many allocations at a time as its `migrate` block allows, and the next ones once those are healthy.
 Batch work may finish. System jobs go last. At the deadline everything goes at once. A drain is complete when no task is
 left on the client, except ignored system jobs; in Nomad it is complete when the last tasks have been told to stop.
 
@@ -85,18 +85,21 @@ def _in_turn(
     group = job.group(name) if job is not None and not job.stop else None
     if group is None:
         return []  # The job's own evaluation stops it.
-    idle = [alloc for alloc in drainable if alloc.client_status != ClientStatus.RUNNING]
-    running = [alloc for alloc in drainable if alloc.client_status == ClientStatus.RUNNING]
+    running = [
+        alloc for alloc in drainable if alloc.client_status == ClientStatus.RUNNING and alloc.healthy is not False
+    ]
+    idle = [alloc for alloc in drainable if alloc not in running]
     gone = set(leaving)
     healthy = sum(
-        alloc.task_group == name and alloc.id not in gone and _serves(alloc) for alloc in state.allocs_by_job(*key)
+        alloc.task_group == name and alloc.id not in gone and _serves(state, alloc)
+        for alloc in state.allocs_by_job(*key)
     )
     room = max(0, healthy - (group.count - _max_parallel(group)))
     return [*idle, *running[:room]]
 
 
-def _serves(alloc: Allocation) -> bool:
-    return alloc.client_status == ClientStatus.RUNNING and not alloc.terminal and not alloc.desired_transition.migrate
+def _serves(state: State, alloc: Allocation) -> bool:
+    return state.is_healthy(alloc) and not alloc.desired_transition.migrate
 
 
 def _max_parallel(group: TaskGroup) -> int:

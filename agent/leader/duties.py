@@ -5,6 +5,7 @@ them the changes from the log, and carries out what is due.
 """
 
 import asyncio
+import contextlib
 import functools
 from collections.abc import Iterable
 
@@ -14,21 +15,24 @@ from agent.errors import NotLeader, OutriderError, Overloaded, UnknownOutcome
 from agent.leader.autopilot import DEFAULTS as AUTOPILOT_DEFAULTS
 from agent.leader.blocked_evals import BlockedEvals
 from agent.leader.collector import Collector
+from agent.leader.deployer import Deployer
 from agent.leader.drainer import Drainer
 from agent.leader.eval_broker import FAILED_QUEUE, EvalBroker
 from agent.leader.heartbeats import Heartbeats, HeartbeatSettings
+from agent.leader.locks import Locks
 from agent.leader.node_evals import evals_for_node, failed_evals
+from agent.leader.periodic import Launcher
 from agent.leader.plan_apply import evaluate_plan
 from agent.leader.plan_queue import PlanQueue
 from agent.leader.surroundings import Surroundings
 from agent.model.autopilot import AutopilotConfig
 from agent.model.base import JobKey, NodeID
-from agent.model.command import ApplyPlanResults, UpdateAutopilot, UpdateEvals, UpdateNodeStatus, parts
+from agent.model.command import ApplyPlanResults, UpdateAutopilot, UpdateEvals, UpdateNodeStatus, Upgrade, parts
 from agent.model.evaluation import EvalStatus, Evaluation
 from agent.model.node import NodeEvent, NodeStatus
 from agent.model.plan import Plan, PlanResult
 from agent.model.times import rfc3339_seconds
-from agent.state.store import Changes, State
+from agent.state.store import Changes, State, Table
 from agent.tasks import Tasks
 from telemetry.catalogue import heartbeat as heartbeat_metrics
 from telemetry.catalogue import leader as leader_metrics
@@ -70,6 +74,9 @@ class LeaderDuties:
         self.plans: PlanQueue[asyncio.Future[PlanResult]] = PlanQueue()
         self.heartbeats = Heartbeats(heartbeat_settings, around.rng)
         self._drainer = Drainer(around)
+        self._deployer = Deployer(around)
+        self.launcher = Launcher(around)
+        self.locks = Locks(around)
         self.collector = Collector(around)
         self.work_ready = asyncio.Event()
         self._plan_ready = asyncio.Event()
@@ -87,6 +94,7 @@ class LeaderDuties:
         started = self._now()
         await self._barrier()
         await self._give_autopilot_settings()
+        await self._upgrade()
         state = self._around.state()
         self.broker.enable()
         self.blocked.enable()
@@ -99,6 +107,10 @@ class LeaderDuties:
             ("broker", self._broker_loop),
             ("plan-applier", self._plan_loop),
             ("drainer", self._drainer.run),
+            ("deployer", self._deployer.run),
+            ("periodic", self.launcher.run),
+            ("locks", self.locks.run),
+            ("upgrade", self._upgrade_loop),
             ("collector", self.collector.run),
             ("barrier", self._barrier_loop),
         ):
@@ -116,6 +128,16 @@ class LeaderDuties:
             request_id=self._around.new_id(), at=self._around.now_ns(), config=self._autopilot, check_index=0
         )
         await self._around.propose(command)
+
+    async def _upgrade(self) -> None:
+        if not self._around.state().upgraded and self._around.all_current():
+            await self._around.propose(Upgrade(request_id=self._around.new_id(), at=self._around.now_ns()))
+
+    async def _upgrade_loop(self) -> None:
+        while not self._around.state().upgraded:
+            await asyncio.sleep(IDLE_SECONDS)
+            with contextlib.suppress(OutriderError):
+                await self._upgrade()
 
     async def revoke(self) -> None:
         """Stop all duties and forget their memory; waiting plans fail with NotLeader."""
@@ -149,7 +171,8 @@ class LeaderDuties:
                 self._track(evaluation)
         if self._capacity_changed(changes, state):
             self._requeue(self.blocked.unblock(changes.index))
-        self._drainer.on_changes(changes)
+        for part in (self._drainer, self._deployer, self.launcher, self.locks):
+            part.on_changes(changes)
 
     async def submit_plan(self, plan: Plan) -> PlanResult:
         """Queue *plan* and return the committed part; raises NotLeader or Overloaded."""
@@ -201,7 +224,7 @@ class LeaderDuties:
     @staticmethod
     def _capacity_changed(changes: Changes, state: State) -> bool:
         nodes = (state.node(node_id) for node_id in changes.nodes)
-        if any(node is not None and node.ready for node in nodes):
+        if Table.HOST_VOLUMES in changes.tables or any(node is not None and node.ready for node in nodes):
             return True
         allocs = (state.alloc(alloc_id) for alloc_id in changes.allocs)
         return any(alloc is not None and alloc.terminal for alloc in allocs)
@@ -334,19 +357,20 @@ class LeaderDuties:
             for allocs in group.values()
             for alloc in allocs
         ]
-        if not updated:
+        if not updated and plan.deployment is None:
             return result
         started = self._now()
         at = self._around.now_ns()
         index = 0
         # If the leadership is lost between two parts, the evaluation runs again and finds the first parts placed.
-        for part in parts(updated):
+        for part in list(parts(updated)) or [[]]:
             command = ApplyPlanResults(
                 request_id=self._around.new_id(),
                 at=at,
                 eval_id=plan.eval_id,
                 snapshot_index=plan.snapshot_index,
                 updated=part,
+                deployment=None if index else plan.deployment,
             )
             index = (await self._around.propose(command)).index
         self._took(plan_metrics.APPLY, started)

@@ -12,6 +12,7 @@ from dataclasses import dataclass
 from agent.model.alloc import Allocation, DesiredStatus
 from agent.model.base import AllocID, EvalID, JobKey
 from agent.model.job import SECOND_NS, Job, JobStatus, JobType
+from agent.model.records import Deployment
 from agent.state.store import State
 
 _ENDING = frozenset({JobType.BATCH, JobType.SYSBATCH})
@@ -54,6 +55,16 @@ def ended(state: State, now_ns: int, ages: Ages) -> tuple[list[EvalID], list[All
         and all(alloc.id in allocs for alloc in state.allocs_by_eval(found.id))
     ]
     return evals, sorted(allocs)
+
+
+def old_deployments(state: State, now_ns: int, ages: Ages) -> list[str]:
+    """Return the ended deployments that can go. That of a job's current version stays: the scheduler obeys it."""
+    return [
+        each.id
+        for each in state.all(Deployment)
+        if not each.active and each.modify_time <= now_ns - ages.ended
+        if (job := state.job(each.namespace, each.job_id)) is None or job.version != each.job_version
+    ]
 
 
 def _over(alloc: Allocation, before: int) -> bool:

@@ -4,7 +4,7 @@ Schedulers work in parallel on snapshots, so two of them may use the same free c
 after the other, and notices it here. Source: Nomad, nomad/plan_apply.go, evaluatePlan.
 """
 
-from agent.model.alloc import Allocation
+from agent.model.alloc import Allocation, ClientStatus
 from agent.model.base import NodeID
 from agent.model.plan import Plan, PlanResult
 from agent.state.store import State, Table
@@ -30,6 +30,12 @@ def evaluate_plan(state: State, plan: Plan) -> PlanResult:
             updates[node_id] = stopped
         if placed:
             placements[node_id] = placed
+    # A healthy allocation must not stop for a replacement that another node refused.
+    kept = {alloc.previous_allocation for node_id in rejected for alloc in plan.node_allocation.get(node_id, [])}
+    if any(
+        alloc.id in kept and alloc.client_status == ClientStatus.RUNNING for some in updates.values() for alloc in some
+    ):
+        updates, placements = {}, {}
     refresh_index = max(1, state.table_index(Table.NODES, Table.ALLOCS)) if rejected else 0
     return PlanResult(
         node_update=updates, node_allocation=placements, rejected_nodes=rejected, refresh_index=refresh_index
@@ -49,6 +55,8 @@ def node_fits(state: State, node_id: NodeID, stopped: list[Allocation], placed: 
         return False
     if not node.ready and any(state.alloc(alloc.id) is None for alloc in placed):
         return False
+    if any(alloc.ports for alloc in placed) and _ports_collide(state, node_id, stopped, placed):
+        return False
     usage = state.usage(node_id)
     for alloc in {alloc.id: alloc for alloc in (*stopped, *placed)}.values():
         known = state.alloc(alloc.id)
@@ -59,3 +67,10 @@ def node_fits(state: State, node_id: NodeID, stopped: list[Allocation], placed: 
         if not alloc.terminal:
             grown = grown.plus(alloc_usage(alloc))
     return grown == usage or not grown.exceeded(node_capacity(node))
+
+
+def _ports_collide(state: State, node_id: NodeID, stopped: list[Allocation], placed: list[Allocation]) -> bool:
+    after = {alloc.id: alloc for alloc in (*state.allocs_by_node(node_id), *stopped, *placed)}
+    live = (port for alloc in after.values() if not alloc.terminal for port in alloc.ports)
+    held = [(port.host_ip, port.value) for port in live if not port.ignore_collision]
+    return len(held) != len(set(held))

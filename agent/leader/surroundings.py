@@ -27,6 +27,8 @@ class Surroundings:
     recorder: Recorder
     logger: logging.Logger
     rng: random.Random
+    all_current: Callable[[], bool] = lambda: False
+    """Whether every server is known to be newer than release 0.1.0."""
 
     def now_ns(self) -> int:
         """Return Unix nanoseconds."""

@@ -10,6 +10,7 @@ import msgspec
 
 from agent.model.base import DEFAULT_NAMESPACE, AllocID, EvalID, JobID, Model, NodeID
 from agent.model.job import Job, Resources
+from agent.model.records import ServiceRegistration
 
 
 class DesiredStatus(StrEnum):
@@ -83,7 +84,7 @@ class AllocDeploymentStatus(Model, frozen=True):
     healthy: bool | None = None
     canary: bool = False
     modify_index: int = 0
-    timestamp: str = ""
+    timestamp: str | None = None
 
 
 class DesiredTransition(Model, frozen=True):
@@ -125,6 +126,16 @@ class AllocMetric(Model, frozen=True):
     node_pool: str = "default"
 
 
+class PortMapping(Model, frozen=True):
+    """A port of the host that an allocation holds; `to` is the port inside, 0 for the same."""
+
+    label: str
+    value: int
+    to: int = 0
+    host_ip: str = ""
+    ignore_collision: bool = False
+
+
 class Allocation(Model, frozen=True):
     """A group of a job on a node."""
 
@@ -160,6 +171,24 @@ class Allocation(Model, frozen=True):
     alloc_modify_index: int = 0
     create_time: int = 0
     modify_time: int = 0
+    ports: tuple[PortMapping, ...] = ()
+    services: tuple[ServiceRegistration, ...] = ()
+    """What its client offers now."""
+
+    @property
+    def healthy(self) -> bool | None:
+        """Whether it became healthy; None while that is open."""
+        return self.deployment_status.healthy if self.deployment_status else None
+
+    @property
+    def canary(self) -> bool:
+        """Whether it is a canary that was not promoted."""
+        return self.deployment_status is not None and self.deployment_status.canary
+
+    @property
+    def serves(self) -> bool:
+        """Whether it runs and should go on."""
+        return self.client_status == ClientStatus.RUNNING and self.desired_status == DesiredStatus.RUN
 
     @property
     def client_terminal(self) -> bool:

@@ -7,6 +7,8 @@ from typing import Any
 
 import msgspec
 
+from agent.model import block_problems, blocks
+from agent.model.blocks import completed, completed_all
 from agent.model.job import (
     SECOND_NS,
     EphemeralDisk,
@@ -42,7 +44,10 @@ _RESCHEDULE: dict[str, ReschedulePolicy] = {
 
 
 def canonicalize(job: Job) -> Job:
-    """Return *job* with Nomad's defaults where it says nothing; canonicalizing twice changes nothing more."""
+    """Return *job* with Nomad's defaults where it says nothing; canonicalizing twice changes nothing more.
+
+    Raises ValueError for a malformed block.
+    """
     job_type = job.type or JobType.SERVICE
     return msgspec.structs.replace(
         job,
@@ -54,7 +59,11 @@ def canonicalize(job: Job) -> Job:
         datacenters=job.datacenters or ["*"],
         node_pool=job.node_pool or "default",
         update=job.update if job.update is not None else job_update(job_type),
-        task_groups=[_group(group, job_type) for group in job.task_groups],
+        task_groups=[_group(group, job_type, job.name or job.id) for group in job.task_groups],
+        periodic=completed(blocks.Periodic, job.periodic, "periodic"),
+        parameterized_job=completed(blocks.Parameterized, job.parameterized_job, "parameterized"),
+        affinities=completed_all(blocks.Affinity, job.affinities, "affinity"),
+        spreads=completed_all(blocks.Spread, job.spreads, "spread"),
     )
 
 
@@ -75,6 +84,7 @@ def validate(job: Job) -> list[str]:
         problems.append("datacenter must be non-empty string")
     if not job.task_groups:
         problems.append("Missing job task groups")
+    problems += block_problems.of_job(job)
     problems += _repeated("Job task group", "group", [group.name for group in job.task_groups])
     for group in job.task_groups:
         if job.type == JobType.SYSTEM and group.count > 1:
@@ -99,7 +109,12 @@ def several(problems: list[str]) -> str:
     return head + "".join(f"\n\t* {problem}" for problem in problems) + "\n\n"
 
 
-def _group(group: TaskGroup, job_type: str) -> TaskGroup:
+def _group(group: TaskGroup, job_type: str, job_name: str) -> TaskGroup:
+    if group.volumes and not isinstance(group.volumes, dict):
+        raise ValueError("volume is malformed: expected an object")
+    names = {"JOB": job_name, "TASKGROUP": group.name}
+    for name in ("update", "migrate"):
+        completed(blocks.Update, getattr(group, name), name)
     restart = group.restart_policy or restart_policy(job_type)
     return msgspec.structs.replace(
         group,
@@ -108,17 +123,53 @@ def _group(group: TaskGroup, job_type: str) -> TaskGroup:
         reschedule_policy=group.reschedule_policy or reschedule_policy(job_type),
         update=group.update if group.update is not None else group_update(job_type),
         migrate=group.migrate if group.migrate is not None else group_migrate(job_type),
-        tasks=[_task(task, restart) for task in group.tasks],
+        tasks=[_task(task, restart, names | {"TASK": task.name}) for task in group.tasks],
+        networks=completed_all(blocks.Network, group.networks, "network"),
+        services=_services(group.services, names),
+        volumes={name: completed(blocks.Volume, each, "volume") for name, each in (group.volumes or {}).items()}
+        or None,
+        affinities=completed_all(blocks.Affinity, group.affinities, "affinity"),
+        spreads=completed_all(blocks.Spread, group.spreads, "spread"),
     )
 
 
-def _task(task: Task, restart: RestartPolicy) -> Task:
+def _task(task: Task, restart: RestartPolicy, names: dict[str, str]) -> Task:
+    resources = task.resources or Resources()
+    if resources.networks:
+        networks = completed_all(blocks.Network, resources.networks, "resources.network")
+        resources = msgspec.structs.replace(resources, networks=networks)
+    artifacts = completed_all(blocks.Artifact, task.artifacts, "artifact")
+    for each in artifacts or ():
+        file = each["GetterSource"].partition("?")[0].rpartition("/")[2] if each["GetterMode"] == "file" else ""
+        each["RelativeDest"] = each["RelativeDest"] or f"local/{file}"
     return msgspec.structs.replace(
         task,
-        resources=task.resources or Resources(),
+        resources=resources,
         restart_policy=task.restart_policy or restart,
         log_config=task.log_config or LogConfig(),
+        artifacts=artifacts,
+        services=_services(task.services, names),
+        templates=completed_all(blocks.Template, task.templates, "template"),
+        lifecycle=completed(blocks.Lifecycle, task.lifecycle, "lifecycle"),
+        dispatch_payload=completed(blocks.DispatchPayload, task.dispatch_payload, "dispatch_payload"),
+        volume_mounts=completed_all(blocks.VolumeMount, task.volume_mounts, "volume_mount"),
+        affinities=completed_all(blocks.Affinity, task.affinities, "affinity"),
     )
+
+
+def _services(posted: Any, names: dict[str, str]) -> list[Any] | None:
+    """Return services with their names filled in; checks inherit what their service says."""
+    services = completed_all(blocks.Service, posted, "service")
+    for service in services or ():
+        name = service["Name"] or "${BASE}"
+        for word, value in (names | {"BASE": "-".join(names.values())}).items():
+            name = name.replace(f"${{{word}}}", value)
+        service["Name"], service["TaskName"] = name, service["TaskName"] or names.get("TASK", "")
+        for check in service["Checks"] or ():
+            check["Name"] = check["Name"] or f'service: "{name}" check'
+            for key in ("OnUpdate", "CheckRestart", "TaskName"):
+                check[key] = check[key] or service[key]
+    return services
 
 
 def restart_policy(job_type: str) -> RestartPolicy:
@@ -173,8 +224,9 @@ def _group_problems(group: TaskGroup) -> list[str]:
     problems += _repeated("Task", "task", [task.name for task in group.tasks])
     if sum(task.leader for task in group.tasks) > 1:
         problems.append("Only one task may be marked as leader")
+    problems += block_problems.of_group(group)
     for task in group.tasks:
-        inner = _task_problems(task)
+        inner = [*_task_problems(task), *block_problems.of_task(task, group)]
         if inner:
             problems.append(f"Task {task.name} validation failed: {several(inner)}")
     return problems

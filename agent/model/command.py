@@ -15,6 +15,7 @@ from agent.model.base import AllocID, EvalID, Model, NodeID
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job
 from agent.model.node import DrainSpec, DrainStrategy, Eligibility, Node, NodeEvent
+from agent.model.records import Deployment, Packed
 
 VERSION = 1
 
@@ -132,6 +133,7 @@ class ApplyPlanResults(Command, tag="apply_plan_results", frozen=True):
     """Allocations placed or stopped, as they shall be; jobs are taken from the state when absent."""
     snapshot_index: int = 0
     """The plan's: an absent job is the version that its scheduler saw there, with 0 the newest."""
+    deployment: Deployment | None = None
 
 
 class UpdateAllocsFromClient(Command, tag="alloc_client_update", frozen=True):
@@ -186,6 +188,58 @@ class Noop(Command, tag="noop", frozen=True):
     kind: ClassVar[str] = "noop"
 
 
+class Upgrade(Command, tag="upgrade", frozen=True):
+    """No server of release 0.1.0 is left. Such a server would skip `AfterUpgrade`, and its state would differ."""
+
+    kind: ClassVar[str] = "upgrade"
+
+
+class UpdateDeployment(Command, tag="deployment_update", frozen=True):
+    """An operator or the leader moves a deployment on; with `check_index` only if it was last modified at it.
+
+    `promote` names groups. With `revert`, the last stable version of the job is registered again.
+    """
+
+    kind: ClassVar[str] = "apply_deployment_status_update"
+    deployment_id: str
+    status: str = ""
+    description: str = ""
+    health: dict[str, bool] = {}
+    promote: list[str] = []
+    revert: bool = False
+    eval: Evaluation | None = None
+    check_index: int | None = None
+
+
+class MarkJobStable(Command, tag="job_stability", frozen=True):
+    """An operator says whether `auto_revert` may return to a version."""
+
+    kind: ClassVar[str] = "job_stability"
+    namespace: str
+    job_id: str
+    version: int
+    stable: bool
+
+
+class PutRecord(Command, tag="put_record", frozen=True):
+    """A record is created or replaced; with `check_index` only if it was last modified at it (0: it must not exist)."""
+
+    kind: ClassVar[str] = "put_record"
+    record: Packed
+    check_index: int | None = None
+
+
+class DeleteRecord(Command, tag="delete_record", frozen=True):
+    """A record is removed; `check_index` as in `PutRecord`."""
+
+    kind: ClassVar[str] = "delete_record"
+    table: str
+    key: str
+    check_index: int | None = None
+
+
+AfterUpgrade = UpdateDeployment | MarkJobStable | PutRecord | DeleteRecord
+
 AnyCommand = (
     RegisterNode
     | UpdateNodeStatus
@@ -203,6 +257,8 @@ AnyCommand = (
     | StageSnapshot
     | RestoreSnapshot
     | Noop
+    | Upgrade
+    | AfterUpgrade
 )
 
 

@@ -10,7 +10,7 @@ import msgspec
 
 from agent.model.alloc import AllocMetric
 from agent.model.base import DEFAULT_NAMESPACE, EvalID, JobID, JobKey, Model, NodeID
-from agent.model.job import JobType
+from agent.model.job import Job, JobType
 
 
 class EvalStatus(StrEnum):
@@ -34,6 +34,8 @@ class Trigger(StrEnum):
     ALLOC_FAILURE = "alloc-failure"
     ALLOC_RESCHEDULE = "alloc-reschedule"
     QUEUED_ALLOCS = "queued-allocs"
+    DEPLOYMENT_WATCHER = "deployment-watcher"
+    PERIODIC_JOB = "periodic-job"
     SCHEDULED = "scheduled"
     MAX_PLANS = "max-plan-attempts"
     FAILED_FOLLOW_UP = "failed-follow-up"
@@ -70,6 +72,14 @@ class Evaluation(Model, frozen=True):
     modify_index: int = 0
     create_time: int = 0
     modify_time: int = 0
+
+    @classmethod
+    def of(cls, job: Job, trigger: Trigger, eval_id: str, now_ns: int, deployment_id: str = "") -> "Evaluation":
+        """Return a pending evaluation of *job*."""
+        return cls(
+            id=EvalID(eval_id), namespace=job.namespace, job_id=job.id, type=job.type, priority=job.priority,
+            triggered_by=trigger, deployment_id=deployment_id, create_time=now_ns, modify_time=now_ns,
+        )  # fmt: skip
 
     @property
     def job_key(self) -> JobKey:

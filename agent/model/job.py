@@ -92,7 +92,7 @@ class LogConfig(Model, frozen=True):
 
 
 class Task(Model, frozen=True):
-    """One process of a group. Fields typed Any are carried through unread."""
+    """One process of a group. `agent.model.blocks` reads the fields typed Any."""
 
     name: str = ""
     driver: str = ""
@@ -128,7 +128,7 @@ class Task(Model, frozen=True):
 
 
 class TaskGroup(Model, frozen=True):
-    """Tasks that are placed together, `count` times. Fields typed Any are carried through unread."""
+    """Tasks that are placed together, `count` times. `agent.model.blocks` reads the fields typed Any."""
 
     name: str = ""
     count: int = 1
@@ -156,7 +156,7 @@ class TaskGroup(Model, frozen=True):
 
 
 class Job(Model, frozen=True):
-    """What an operator wants to run. Fields typed Any are carried through unread."""
+    """What an operator wants to run. `agent.model.blocks` reads the fields typed Any."""
 
     id: JobID = JobID("")
     name: str = ""
@@ -199,6 +199,11 @@ class Job(Model, frozen=True):
     def key(self) -> JobKey:
         """What the job is known by."""
         return (self.namespace, self.id)
+
+    @property
+    def is_template(self) -> bool:
+        """Whether only its children run: it is periodic, or waits for a dispatch."""
+        return self.periodic is not None or (self.parameterized_job is not None and not self.dispatched)
 
     def group(self, name: str) -> TaskGroup | None:
         """Return the group called *name*, or None."""

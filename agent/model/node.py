@@ -200,12 +200,17 @@ class Node(Model, frozen=True):
         )
 
     @property
+    def is_current(self) -> bool:
+        """Whether its agent is newer than release 0.1.0, which reports no health and knows no ports."""
+        return "outrider.version" in self.attributes
+
+    @property
     def version(self) -> str:
         """The version of the agent, empty when it did not say."""
-        return self.attributes.get("nomad.version", "")
+        return self.attributes.get("outrider.version") or self.attributes.get("nomad.version", "")
 
 
-class NodeStub(Model, frozen=True):
+class NodeStub(Model, frozen=True, omit_defaults=True):
     """A node in a list. Source: `GET /v1/nodes`."""
 
     address: str
@@ -224,9 +229,11 @@ class NodeStub(Model, frozen=True):
     status_description: str
     create_index: int
     modify_index: int
+    node_resources: NodeResources | None = None
+    reserved_resources: ReservedResources | None = None
 
     @classmethod
-    def of(cls, node: Node) -> "NodeStub":
+    def of(cls, node: Node, *, resources: bool = False) -> "NodeStub":
         """Return what a list shows of *node*."""
         return cls(
             address=node.http_addr.rpartition(":")[0], id=node.id, name=node.name, datacenter=node.datacenter,
@@ -234,4 +241,6 @@ class NodeStub(Model, frozen=True):
             drivers=node.drivers, host_volumes=node.host_volumes, last_drain=node.last_drain,
             scheduling_eligibility=node.scheduling_eligibility, status=node.status,
             status_description=node.status_description, create_index=node.create_index, modify_index=node.modify_index,
+            node_resources=node.node_resources if resources else None,
+            reserved_resources=node.reserved_resources if resources else None,
         )  # fmt: skip

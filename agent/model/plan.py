@@ -2,6 +2,7 @@
 
 from agent.model.alloc import Allocation
 from agent.model.base import EvalID, Model, NodeID
+from agent.model.records import Deployment
 
 
 class Plan(Model, frozen=True):
@@ -16,11 +17,13 @@ class Plan(Model, frozen=True):
     """Allocations to stop, by node."""
     node_allocation: dict[NodeID, list[Allocation]] = {}
     """Allocations to place or update in place, by node."""
+    deployment: Deployment | None = None
+    """One that begins with this plan."""
 
     @property
     def empty(self) -> bool:
         """Whether the plan changes nothing."""
-        return not self.node_update and not self.node_allocation
+        return not self.node_update and not self.node_allocation and self.deployment is None
 
 
 class PlanResult(Model, frozen=True):

@@ -7,11 +7,12 @@ from agent.model.base import JobKey, Model
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job
 from agent.model.node import Node
+from agent.model.records import Deployment, ServiceRegistration
 from agent.rpc.methods import Access, Method, Request, Response
 
 
 class Change(Model, frozen=True):
-    """Something that changed, as it is now: one of `job`, `evaluation`, `allocation` and `node`.
+    """Something that changed, as it is now, in the field of its type.
 
     `kind` is Nomad's word for what changed it. Of a job that was removed, only `removed` is left.
     """
@@ -23,6 +24,8 @@ class Change(Model, frozen=True):
     allocation: Allocation | None = None
     node: Node | None = None
     removed: JobKey | None = None
+    deployment: Deployment | None = None
+    service: ServiceRegistration | None = None
 
 
 class EventsResponse(Response, frozen=True, kw_only=True):

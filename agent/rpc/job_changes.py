@@ -48,6 +48,33 @@ class JobScaleRequest(JobSpecificRequest, frozen=True, kw_only=True):
     count: int
 
 
+class JobStableRequest(JobSpecificRequest, frozen=True, kw_only=True):
+    """Whether a version of a job is stable."""
+
+    job_version: int
+    stable: bool
+
+
+class JobDispatchRequest(JobSpecificRequest, frozen=True, kw_only=True):
+    """What one run of a parameterized job gets."""
+
+    payload: bytes = b""
+    meta: dict[str, str] = {}
+    idempotency_token: str = ""
+    id_prefix: str = ""
+    priority: int = 0
+
+
+class JobDispatchResponse(Response, frozen=True, kw_only=True):
+    """The child, and its evaluation if it is new."""
+
+    job_id: str = ""
+    eval_id: str = ""
+
+
+JOB_STABLE = Method("Job.Stable", JobStableRequest, Response, Access.WRITE)
+JOB_DISPATCH = Method("Job.Dispatch", JobDispatchRequest, JobDispatchResponse, Access.WRITE)
+JOB_FORCE_PERIODIC = Method("Job.ForcePeriodic", JobSpecificRequest, JobRegisterResponse, Access.WRITE)
 JOB_PLAN = Method("Job.Plan", JobPlanRequest, JobPlanResponse, Access.READ)
 JOB_REVERT = Method("Job.Revert", JobRevertRequest, JobRegisterResponse, Access.WRITE)
 JOB_SCALE = Method("Job.Scale", JobScaleRequest, JobRegisterResponse, Access.WRITE)
@@ -57,6 +84,6 @@ ALLOC_STOP = Method("Alloc.Stop", AllocSpecificRequest, JobRegisterResponse, Acc
 SYSTEM_GC = Method("System.GarbageCollect", Request, Response, Access.WRITE)
 
 METHODS: dict[str, Method[Any, Any]] = {
-    method.name: method for method in (JOB_PLAN, JOB_REVERT, JOB_SCALE, JOB_EVALUATE, ALLOC_STOP, SYSTEM_GC)
+    method.name: method for method in list(globals().values()) if isinstance(method, Method)
 }
 """These methods by name."""

@@ -15,6 +15,7 @@ from agent.model.evaluation import Evaluation
 from agent.model.job import Job, JobSummary
 from agent.model.node import DrainSpec, Node, NodeEvent, NodeStub
 from agent.model.plan import Plan, PlanResult
+from agent.model.records import HostVolume
 
 
 class Request(Model, frozen=True):
@@ -138,6 +139,12 @@ class NodeResponse(Response, frozen=True, kw_only=True):
     node: Node | None = None
 
 
+class NodeListRequest(Request, frozen=True, kw_only=True):
+    """A list of nodes, with or without what each has."""
+
+    resources: bool = False
+
+
 class NodeListResponse(Response, frozen=True, kw_only=True):
     """Nodes, by id."""
 
@@ -148,6 +155,7 @@ class NodeClientAllocsResponse(Response, frozen=True, kw_only=True):
     """The allocations of a node with their `alloc_modify_index`: the client fetches those that changed."""
 
     allocs: dict[AllocID, int] = {}
+    volumes: list[HostVolume] = []
 
 
 class AllocUpdateRequest(Request, frozen=True, kw_only=True):
@@ -164,7 +172,7 @@ NODE_UPDATE_ELIGIBILITY = Method(
 NODE_UPDATE_DRAIN = Method("Node.UpdateDrain", NodeUpdateDrainRequest, NodeDrainUpdateResponse, Access.WRITE)
 NODE_UPDATE_ALLOC = Method("Node.UpdateAlloc", AllocUpdateRequest, Response, Access.WRITE)
 NODE_GET_NODE = Method("Node.GetNode", NodeSpecificRequest, NodeResponse, Access.READ)
-NODE_LIST = Method("Node.List", Request, NodeListResponse, Access.READ)
+NODE_LIST = Method("Node.List", NodeListRequest, NodeListResponse, Access.READ)
 NODE_GET_CLIENT_ALLOCS = Method("Node.GetClientAllocs", NodeSpecificRequest, NodeClientAllocsResponse, Access.READ)
 
 # --- Alloc ------------------------------------------------------------------------------------------------------
@@ -233,9 +241,10 @@ class JobDeregisterRequest(Request, frozen=True, kw_only=True):
 
 
 class JobSpecificRequest(Request, frozen=True, kw_only=True):
-    """A question about one job."""
+    """A question about one job; with `all` also about what a purged job of its name left."""
 
     job_id: JobID
+    all: bool = False
 
 
 class JobResponse(Response, frozen=True, kw_only=True):
@@ -555,14 +564,8 @@ OPERATOR_SNAPSHOT_RESTORE = Method("Operator.SnapshotRestore", SnapshotRestoreRe
 # --- What there is, by name -------------------------------------------------------------------------------------
 
 
-class NamesResponse(Response, frozen=True, kw_only=True):
-    """Names, sorted."""
-
-    names: list[str] = []
-
-
 class SearchRequest(Request, frozen=True, kw_only=True):
-    """What begins with `prefix`, of one of `agent.endpoints.names.CONTEXTS`, or of all of them with "all"."""
+    """What begins with `prefix`, of one of `agent.endpoints.search.CONTEXTS`, or of all of them with "all"."""
 
     context: str = "all"
 
@@ -574,8 +577,6 @@ class SearchResponse(Response, frozen=True, kw_only=True):
     truncations: dict[str, bool] = {}
 
 
-NODE_POOL_LIST = Method("NodePool.List", Request, NamesResponse, Access.READ)
-NAMESPACE_LIST = Method("Namespace.ListNamespaces", Request, NamesResponse, Access.READ)
 SEARCH_PREFIX = Method("Search.PrefixSearch", SearchRequest, SearchResponse, Access.READ)
 
 METHODS: dict[str, Method[Any, Any]] = {

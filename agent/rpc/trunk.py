@@ -83,7 +83,8 @@ class Trunk:
     async def call(self, method: str, body: bytes) -> Frame:
         """Return the answer; raises BrokenError or UnsupportedError. Cancelling it cancels the server's work."""
         number = next(self._numbers)
-        answer = self._waiting[number] = asyncio.get_running_loop().create_future()
+        answer: asyncio.Future[Frame] = asyncio.get_running_loop().create_future()
+        self._waiting[number] = answer
         self._outbox.put(Frame(number, method, body))
         try:
             return await answer

@@ -8,15 +8,17 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 from functools import lru_cache
 
+from agent.model import blocks, limits
 from agent.model.base import JobKey
 from agent.model.job import Constraint, Job, TaskGroup
 from agent.model.node import Node
+from agent.model.records import HostVolume, VolumeState
+from agent.scheduler.ports import address_of
 from agent.scheduler.versions import satisfies
+from agent.state.store import State
 
 DISTINCT_HOSTS = "distinct_hosts"
-UNSCHEDULED_OPERANDS = frozenset({"distinct_property"})
-"""Operands of Nomad that this scheduler does not support. Jobs with them are refused, never placed without the
-check."""
+DISTINCT_PROPERTY = "distinct_property"
 
 ANY_POOL = "all"
 MISSING_DRIVERS = "missing drivers"
@@ -34,38 +36,66 @@ class GroupNeeds:
     """No two allocations of the job on one node."""
     distinct_group: bool
     """No two allocations of the group on one node."""
+    distinct_properties: tuple[tuple[str, Constraint], ...]
+    """Each with the group whose allocations count; "" for the whole job."""
+    ports: tuple[blocks.Port, ...]
+    volumes: tuple[blocks.Volume, ...]
 
     @classmethod
     def of(cls, job: Job, group: TaskGroup) -> "GroupNeeds":
         """Return the requirements of *group* in *job*."""
         of_job, of_group = job.constraints or [], group.constraints or []
         of_tasks = [constraint for task in group.tasks for constraint in task.constraints or []]
-        plain = [item for item in (*of_job, *of_group, *of_tasks) if item.operand != DISTINCT_HOSTS]
+        plain = [
+            item for item in (*of_job, *of_group, *of_tasks) if item.operand not in {DISTINCT_HOSTS, DISTINCT_PROPERTY}
+        ]
+        network = blocks.network_of(group)
+        if network.is_isolated:
+            plain.append(Constraint("${attr.network.bridge}", "true"))
+        if limits.needs_current_agents(group):
+            plain.append(Constraint("${attr.outrider.version}", operand="is_set"))
+        scoped = [*(("", item) for item in of_job), *((group.name, item) for item in (*of_group, *of_tasks))]
         return cls(
             job_key=job.key,
             group=group.name,
             constraints=tuple(plain),
             drivers=tuple(sorted({task.driver for task in group.tasks})),
             distinct_job=any(map(_asks_distinct, of_job)),
-            distinct_group=any(map(_asks_distinct, of_group)),
+            distinct_group=any(map(_asks_distinct, (*of_group, *of_tasks))),
+            distinct_properties=tuple(each for each in scoped if each[1].operand == DISTINCT_PROPERTY),
+            ports=tuple(network.ports),
+            volumes=tuple(blocks.volumes_of(group).values()),
         )
 
-    def obstacle(self, node: Node) -> str:
-        """Return why *node* cannot run the group, as Nomad counts it, or ""."""
+    def obstacle(self, node: Node, state: State | None = None) -> str:
+        """Return why *node* cannot run the group, as Nomad counts it, or "". *state* has the dynamic volumes."""
         if not all(has_driver(node, driver) for driver in self.drivers):
             return MISSING_DRIVERS
         for constraint in self.constraints:
             if not meets(constraint, node):
                 return described(constraint)
+        for port in self.ports:
+            if not address_of(node, port.host_network):
+                return f'missing host network "{port.host_network}" for port "{port.label}"'
+        for volume in self.volumes:
+            if not self._has_volume(node, volume, state):
+                return "missing compatible host volumes"
         return ""
 
+    def _has_volume(self, node: Node, volume: blocks.Volume, state: State | None) -> bool:
+        static = node.host_volumes.get(volume.source)
+        if static is not None:
+            return volume.read_only or not static.get("ReadOnly")
+        wanted = (self.job_key[0], volume.source, VolumeState.READY)
+        return state is not None and any(
+            (each.namespace, each.name, each.state) == wanted for each in state.owned(HostVolume, node.id)
+        )
 
-def unscheduled_operand(job: Job) -> str:
-    """Return the first operand in *job* that this scheduler does not support, or ""."""
-    of_groups = [item for group in job.task_groups for item in group.constraints or []]
-    of_tasks = [item for group in job.task_groups for task in group.tasks for item in task.constraints or []]
-    every = (*(job.constraints or []), *of_groups, *of_tasks)
-    return next((item.operand for item in every if item.operand in UNSCHEDULED_OPERANDS), "")
+
+def covers(job: Job, node: Node) -> bool:
+    """Return whether *node*, ready or not, is in the job's pool and datacenters."""
+    in_pool = (job.node_pool or "default") in {node.node_pool, ANY_POOL}
+    return in_pool and in_datacenters(node.datacenter, tuple(job.datacenters or ("*",)))
 
 
 def nodes_in_pool(nodes: Iterable[Node], pool: str) -> list[Node]:

@@ -9,14 +9,17 @@ Source: Nomad, scheduler/stack.go.
 import math
 import random
 from collections import Counter
+from collections.abc import Iterable
 from dataclasses import dataclass, field
 from operator import itemgetter
 
-from agent.model.alloc import Allocation, AllocMetric, NodeScore
-from agent.model.base import NodeID
+from agent.model import blocks
+from agent.model.alloc import Allocation, AllocMetric, NodeScore, PortMapping
 from agent.model.job import Job, JobType, Resources, TaskGroup
 from agent.model.node import Node
-from agent.scheduler.feasible import ANY_POOL, DISTINCT_HOSTS, GroupNeeds, in_datacenters, nodes_in_pool
+from agent.scheduler import ports
+from agent.scheduler.feasible import DISTINCT_HOSTS, GroupNeeds, in_datacenters, nodes_in_pool, resolve
+from agent.scheduler.preferences import Deck, Preferences
 from agent.scheduler.rank import RESCHEDULE_PENALTY, anti_affinity, bin_pack, normalized
 from agent.state.store import State
 from agent.state.usage import Usage, alloc_usage, node_capacity
@@ -46,7 +49,9 @@ class GroupAsk:
         """Return what one allocation of *group* in *job* needs."""
         tasks = {task.name: task.resources or Resources() for task in group.tasks}
         disk_mb = group.ephemeral_disk.size_mb if group.ephemeral_disk else 0
-        cpu, memory = sum(part.cpu for part in tasks.values()), sum(part.memory_mb for part in tasks.values())
+        phases = _phases(group)
+        cpu = max(sum(tasks[name].cpu for name in phase) for phase in phases)
+        memory = max(sum(tasks[name].memory_mb for name in phase) for phase in phases)
         memory_max = sum(max(part.memory_mb, part.memory_max_mb) for part in tasks.values())
         return cls(
             group=group,
@@ -56,6 +61,15 @@ class GroupAsk:
             shared=Resources(cpu=0, memory_mb=0, disk_mb=disk_mb),
             total=Resources(cpu=cpu, memory_mb=memory, memory_max_mb=memory_max, disk_mb=disk_mb),
         )
+
+
+def _phases(group: TaskGroup) -> list[list[str]]:
+    """Return the tasks that may run together: before the main tasks, with them, and after them."""
+    cycles = {task.name: blocks.read(blocks.Lifecycle, task.lifecycle) for task in group.tasks}
+    return [
+        [name for name, cycle in cycles.items() if cycle.sidecar or cycle.hook in hooks]
+        for hooks in (("prestart",), ("", "poststart"), ("poststop",))
+    ]
 
 
 @dataclass(frozen=True, slots=True)
@@ -79,8 +93,8 @@ class _Seen:
     classes_exhausted: Counter[str] = field(default_factory=Counter)
 
 
-Option = tuple[float, Node, float, float, float]
-"""Normalized score, node, and the scores for fit, for neighbours and for earlier failures."""
+Option = tuple[float, Node, float, float, float, float, float]
+"""Normalized score, node, and the scores for fit, neighbours, earlier failures, affinity and spread."""
 
 
 class Placer:
@@ -98,13 +112,13 @@ class Placer:
         """The ready nodes in the job's pool and datacenters, by id."""
         self._in_pool = len(in_pool)
         self._available = dict(sorted(Counter(node.datacenter for node in self.nodes).items()))
-        # Shuffled only as far as it is read: ordering all of 5,000 nodes would take longer than placing.
-        self._order = list(self.nodes)
-        self._shuffled = 0
-        self._next = 0
+        self._deck = Deck(self.nodes, rng)
+        self._preferences: dict[str, Preferences | None] = {}
+        self._ports: dict[str, ports.Taken] = {}
+        self._properties: dict[tuple[str, str], Counter[str | None]] = {}
         self._usage: dict[str, Usage] = {}
         self._capacities: dict[str, Usage] = {}
-        self._obstacles: dict[tuple[str, str], str] = {}
+        self._obstacles: dict[tuple[str, int], str] = {}
         self._neighbours: Counter[tuple[str, str]] = Counter()
         self._on_node: Counter[str] = Counter()
         for alloc in state.allocs_by_job(job.namespace, job.id):
@@ -113,32 +127,53 @@ class Placer:
         choices = max(SERVICE_CHOICES_MIN, math.ceil(math.log2(max(1, len(self.nodes)))))
         self._choices = BATCH_CHOICES if job.type == JobType.BATCH else choices
 
-    def covers(self, node: Node) -> bool:
-        """Return whether *node*, ready or not, is in the job's pool and datacenters."""
-        return self._pool in {node.node_pool, ANY_POOL} and in_datacenters(node.datacenter, self._datacenters)
-
     def free(self, alloc: Allocation) -> None:
         """Count an allocation that the plan stops as free capacity."""
         self._usage[alloc.node_id] = self._used(alloc.node_id).minus(alloc_usage(alloc))
         self._count(alloc.node_id, alloc.task_group, -1)
+        if alloc.ports:
+            self._taken(alloc.node_id).difference_update(ports.held_by(alloc.ports))
 
     def restore(self, alloc: Allocation) -> None:
         """Undo `free`."""
         self._usage[alloc.node_id] = self._used(alloc.node_id).plus(alloc_usage(alloc))
         self._count(alloc.node_id, alloc.task_group, 1)
+        if alloc.ports:
+            self._taken(alloc.node_id).update(ports.held_by(alloc.ports))
 
-    def take(self, node_id: NodeID, ask: GroupAsk) -> None:
-        """Count an allocation that the plan places."""
-        self._usage[node_id] = self._used(node_id).plus(ask.usage)
-        self._count(node_id, ask.group.name, 1)
+    def take(self, node: Node, ask: GroupAsk) -> tuple[PortMapping, ...]:
+        """Count an allocation that the plan places on a node that was found, and return its ports."""
+        self._usage[node.id] = self._used(node.id).plus(ask.usage)
+        self._count(node.id, ask.group.name, 1)
+        if not ask.needs.ports or not self._state.upgraded:
+            return ()
+        given = ports.assign(node, ask.needs.ports, self._taken(node.id), self._rng)
+        assert not isinstance(given, str), given
+        self._taken(node.id).update(ports.held_by(given))
+        return given
 
     def find(self, ask: GroupAsk, wanted: int, penalty: frozenset[str]) -> Found:
         """Return the best of a few nodes for *ask*. *wanted* is the group's count, *penalty* has nodes to avoid."""
         seen = _Seen()
+        preferences = self._preferences_of(ask.group)
+        if preferences is None:
+            return self._chosen(ask, self._some(self._deck, ask, wanted, penalty, seen), seen)
+        options: list[Option] = []
+        for liked, spread, deck in preferences.ranked():
+            for _, node, fit, apart, poor, _, _ in self._some(deck, ask, wanted, penalty, seen):
+                parts = [fit, *filter(None, (apart, poor, liked, spread))]
+                options.append((sum(parts) / len(parts), node, fit, apart, poor, liked, spread))
+            if any(option[1].id not in penalty for option in options):
+                break
+        return self._chosen(ask, options, seen)
+
+    def _some(
+        self, nodes: Iterable[Node], ask: GroupAsk, wanted: int, penalty: frozenset[str], seen: _Seen
+    ) -> list[Option]:
         options: list[Option] = []
         skipped: list[Option] = []
-        for _ in range(len(self._order)):
-            option = self._judge(self._following(), ask, wanted, penalty, seen)
+        for node in nodes:
+            option = self._judge(node, ask, wanted, penalty, seen)
             if option is None:
                 continue
             if option[0] <= 0 and len(skipped) < SKIPPED_MAX:
@@ -147,14 +182,36 @@ class Placer:
             options.append(option)
             if len(options) == self._choices:
                 break
-        options += skipped[: self._choices - len(options)]
-        return self._chosen(ask, options, seen)
+        return options + skipped[: self._choices - len(options)]
 
     def find_on(self, node: Node, ask: GroupAsk) -> Found:
         """Return *node* as a candidate if it has room for *ask*."""
         seen = _Seen()
         option = self._judge(node, ask, 1, frozenset(), seen)
         return self._chosen(ask, [] if option is None else [option], seen)
+
+    def _preferences_of(self, group: TaskGroup) -> Preferences | None:
+        if group.name not in self._preferences:
+            given = (self._job.affinities, group.affinities, *(task.affinities for task in group.tasks))
+            affinities = [each for some in given for each in blocks.read_all(blocks.Affinity, some)]
+            spreads = [
+                each for some in (self._job.spreads, group.spreads) for each in blocks.read_all(blocks.Spread, some)
+            ]
+            found = (
+                Preferences(affinities, spreads, group.count, self.nodes, self._rng) if affinities or spreads else None
+            )
+            if found is not None:
+                for node, count in self._occupied(group.name):
+                    found.count(node, count)
+            self._preferences[group.name] = found
+        return self._preferences[group.name]
+
+    def _occupied(self, group: str) -> list[tuple[Node, int]]:
+        """Return the nodes with allocations of *group*, or with "" of the job, and how many each has."""
+        counted = (
+            (self._state.node(id_), count) for (id_, name), count in self._neighbours.items() if group in {"", name}
+        )
+        return [(node, count) for node, count in counted if node is not None]
 
     def _judge(self, node: Node, ask: GroupAsk, wanted: int, penalty: frozenset[str], seen: _Seen) -> Option | None:
         seen.evaluated += 1
@@ -169,7 +226,7 @@ class Placer:
         if capacity is None:
             capacity = self._capacities[node.id] = node_capacity(node)
         used = self._used(node.id).plus(ask.usage)
-        dimension = used.exceeded(capacity)
+        dimension = used.exceeded(capacity) or (self._lacks_ports(node, ask.needs.ports) if ask.needs.ports else "")
         if dimension:
             seen.exhausted += 1
             seen.dimensions[dimension] += 1
@@ -177,19 +234,28 @@ class Placer:
                 seen.classes_exhausted[node.node_class] += 1
             return None
         fit = bin_pack(used, capacity)
-        apart = anti_affinity(self._neighbours[node.id, ask.group.name], wanted)
+        apart = anti_affinity(self._neighbours.get((node.id, ask.group.name), 0), wanted)
         poor = RESCHEDULE_PENALTY if node.id in penalty else 0.0
-        return normalized(fit, apart, poor), node, fit, apart, poor
+        return normalized(fit, apart, poor), node, fit, apart, poor, 0.0, 0.0
 
     def _obstacle(self, node: Node, needs: GroupNeeds) -> str:
         if needs.distinct_job and self._on_node[node.id]:
             return DISTINCT_HOSTS
         if needs.distinct_group and self._neighbours[node.id, needs.group]:
             return DISTINCT_HOSTS
-        key = (node.id, needs.group)
+        for group, constraint in needs.distinct_properties:
+            value, most = resolve(constraint.l_target, node), constraint.r_target
+            if value is None:
+                return f'missing property "{constraint.l_target}"'
+            if (count := self._property_counts(group, constraint.l_target)[value]) >= (
+                int(most) if most.isdecimal() else 1
+            ):
+                return f"distinct_property: {constraint.l_target}={value} used by {count} allocs"
+        # By identity, because an older version of the group has other needs.
+        key = (node.id, id(needs))
         known = self._obstacles.get(key)
         if known is None:
-            known = self._obstacles[key] = needs.obstacle(node)
+            known = self._obstacles[key] = needs.obstacle(node, self._state)
         return known
 
     def _chosen(self, ask: GroupAsk, options: list[Option], seen: _Seen) -> Found:
@@ -211,15 +277,24 @@ class Placer:
         )
         return Found(ranked[0][1] if ranked else None, metric)
 
-    def _following(self) -> Node:
-        """Return the next node in the random order; each search continues where the last one ended."""
-        place, order = self._next, self._order
-        if place == self._shuffled:
-            other = self._rng.randrange(place, len(order))
-            order[place], order[other] = order[other], order[place]
-            self._shuffled += 1
-        self._next = (place + 1) % len(order)
-        return order[place]
+    def _lacks_ports(self, node: Node, wanted: tuple[blocks.Port, ...]) -> str:
+        taken = self._taken(node.id)
+        if not wanted[0].value and ports.has_plenty(node, len(taken) + len(wanted)):
+            return ""
+        given = ports.assign(node, wanted, taken, self._rng)
+        return given if isinstance(given, str) else ""
+
+    def _taken(self, node_id: str) -> ports.Taken:
+        if node_id not in self._ports:
+            self._ports[node_id] = ports.taken_by(self._state.allocs_by_node(node_id))
+        return self._ports[node_id]
+
+    def _property_counts(self, group: str, target: str) -> Counter[str | None]:
+        if (group, target) not in self._properties:
+            counts = self._properties[group, target] = Counter()
+            for node, count in self._occupied(group):
+                counts[resolve(target, node)] += count
+        return self._properties[group, target]
 
     def _used(self, node_id: str) -> Usage:
         known = self._usage.get(node_id)
@@ -228,6 +303,12 @@ class Placer:
     def _count(self, node_id: str, group: str, by: int) -> None:
         self._neighbours[node_id, group] += by
         self._on_node[node_id] += by
+        preferences = self._preferences.get(group)
+        if (preferences or self._properties) and (node := self._state.node(node_id)) is not None:
+            if preferences:
+                preferences.count(node, by)
+            for (scope, target), counts in self._properties.items():
+                counts[resolve(target, node)] += by * (scope in {"", group})
 
 
 def _exhausted(ask: GroupAsk, seen: _Seen) -> dict[str, Resources] | None:
@@ -244,6 +325,8 @@ def _exhausted(ask: GroupAsk, seen: _Seen) -> dict[str, Resources] | None:
 
 
 def _shown(option: Option) -> NodeScore:
-    score, node, fit, apart, poor = option
+    score, node, fit, apart, poor, liked, spread = option
     scores = {"binpack": fit, "job-anti-affinity": apart, "node-reschedule-penalty": poor}
+    if liked or spread:
+        scores |= {"node-affinity": liked, "allocation-spread": spread}
     return NodeScore(node_id=node.id, norm_score=score, scores=scores)

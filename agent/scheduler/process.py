@@ -5,8 +5,7 @@ submits `Outcome.plan` unless it is empty. If all of it was committed, the calle
 If the leader refused a part, the caller calls `process` again on a state with `PlanResult.refresh_index`; after the
 last attempt it writes `Outcome.evals_if_refused` instead.
 
-Service and batch jobs use `reconcile`, system and sysbatch jobs use `system`. Affinities and spreads are ignored,
-because they are preferences. A requirement that this scheduler cannot check fails the evaluation.
+Service and batch jobs use `reconcile`, system and sysbatch jobs use `system`.
 
 Source: Nomad, scheduler/generic_sched.go.
 """
@@ -19,16 +18,22 @@ from typing import Any
 
 import msgspec
 
-from agent.model.alloc import Allocation, AllocMetric, ClientStatus, DesiredStatus, DesiredTransition
+from agent.model.alloc import (
+    Allocation,
+    AllocDeploymentStatus,
+    AllocMetric,
+    ClientStatus,
+    DesiredStatus,
+    DesiredTransition,
+)
 from agent.model.base import AllocID, EvalID, NodeID
 from agent.model.evaluation import EvalStatus, Evaluation, Trigger
 from agent.model.job import SECOND_NS, JobType
 from agent.model.node import Node
 from agent.model.plan import Plan
-from agent.scheduler import reschedule, system
-from agent.scheduler.feasible import unscheduled_operand
+from agent.scheduler import reschedule, rollout, system
 from agent.scheduler.placement import GroupAsk, Placer
-from agent.scheduler.reconcile import UPDATING, GroupChanges, Later, Place, Stop, reconcile
+from agent.scheduler.reconcile import GroupChanges, Later, Place, Stop, reconcile
 from agent.state.store import State
 
 BLOCKED_DESCRIPTION = "created to place remaining allocations"
@@ -70,20 +75,11 @@ def process(
 
     Only with *last_attempt* it has the evaluations to write if this plan is refused too.
     """
-    refusal = _refusal(evaluation, state)
-    if refusal:
+    if evaluation.type not in _SCHEDULED:
+        refusal = f'no scheduler for evaluations of type "{evaluation.type}"'
         failed = _ended(evaluation, state, now_ns, EvalStatus.FAILED, refusal)
         return Outcome(_plan(evaluation, state), [failed])
     return _Scheduling(evaluation, state, now_ns, rng, new_id).outcome(last_attempt=last_attempt)
-
-
-def _refusal(evaluation: Evaluation, state: State) -> str:
-    """Return why *evaluation* cannot be processed at all, or ""."""
-    if evaluation.type not in _SCHEDULED:
-        return f'no scheduler for evaluations of type "{evaluation.type}"'
-    job = state.job(evaluation.namespace, evaluation.job_id)
-    operand = unscheduled_operand(job) if job is not None and not job.stop else ""
-    return f'constraint operand "{operand}" is not supported by this scheduler' if operand else ""
 
 
 class _Scheduling:
@@ -95,8 +91,11 @@ class _Scheduling:
         self._now_ns = now_ns
         self._new_id = new_id
         job = state.job(evaluation.namespace, evaluation.job_id)
-        if job is not None and (job.periodic is not None or job.parameterized_job is not None):
-            job = None  # It is a template: only its children have allocations.
+        if job is not None and job.is_template:
+            job = None
+        self._begun = rollout.begun(state, job, new_id) if job else None
+        self._deployment = self._begun or (state.deployment_of(job) if job else None)
+        self._older_asks: dict[str, GroupAsk] = {}
         self._job = job
         self._rng = rng
         self._asks = {group.name: GroupAsk.of(job, group) for group in job.task_groups} if job else {}
@@ -140,7 +139,7 @@ class _Scheduling:
             nodes = self._placer.nodes if self._placer else []
             needs = {name: ask.needs for name, ask in self._asks.items()}
             return system.reconcile(self._state, self._evaluation, self._job, nodes, needs, self._now_ns)
-        return reconcile(self._state, self._evaluation, self._job, self._now_ns)
+        return reconcile(self._state, self._evaluation, self._job, self._now_ns, self._deployment)
 
     def _stop(self, stop: Stop) -> None:
         alloc = stop.alloc
@@ -161,35 +160,23 @@ class _Scheduling:
         )
 
     def _update_in_place(self, alloc: Allocation) -> None:
-        """Update an allocation to its job's new version in place, or elsewhere if the node has no room for it."""
-        ask, node = self._asks[alloc.task_group], self._state.node(alloc.node_id)
-        assert self._placer is not None
-        self._placer.free(alloc)
-        # A node that accepts no new work, such as an ineligible one, keeps its allocations.
-        covered = node is not None and self._placer.covers(node)
-        found = self._placer.find_on(node, ask) if node is not None and covered else None
-        if found is None or found.node is None:
-            self._placer.restore(alloc)
-            elsewhere = node if self._evaluation.type in _ONE_A_NODE else None
-            self._place(Place(ask.group, alloc.name, previous=alloc, stop=Stop(alloc, UPDATING), node=elsewhere))
-            return
-        self._placer.take(alloc.node_id, ask)
+        """Give an allocation its job's new version. It keeps its resources, and proves its health again."""
         updated = msgspec.structs.replace(
-            alloc,
-            job=None,
-            eval_id=self._evaluation.id,
-            resources=ask.total,
-            task_resources=ask.task_resources,
-            shared_resources=ask.shared,
-            metrics=found.metric,
-            modify_time=self._now_ns,
-        )
+            alloc, job=None, eval_id=self._evaluation.id, modify_time=self._now_ns, deployment_status=None,
+            deployment_id=self._deployment_id(alloc.task_group) or alloc.deployment_id,
+        )  # fmt: skip
         self._placements.setdefault(alloc.node_id, []).append(updated)
+
+    def _deployment_id(self, group: str) -> str:
+        deployment = self._deployment
+        return deployment.id if deployment is not None and deployment.active and group in deployment.task_groups else ""
 
     def _place(self, place: Place) -> None:
         """Find a node, and only then stop the allocation that is replaced: an old one is better than none."""
         assert self._placer is not None
         name, ask, previous = place.group.name, self._asks[place.group.name], place.previous
+        if place.older_job is not None:
+            ask = self._older_asks.setdefault(name, GroupAsk.of(place.older_job, place.group))
         failure = self._failed.get(name)
         if failure is not None and place.node is None:
             # If there is no room for one allocation of a group, there is none for the next.
@@ -212,7 +199,6 @@ class _Scheduling:
         if place.stop is not None:
             stopped = self._stopped(place.stop)
             self._updates.setdefault(stopped.node_id, []).append(stopped)
-        self._placer.take(found.node.id, ask)
         alloc = self._allocation(place, ask, found.node, found.metric)
         self._placements.setdefault(found.node.id, []).append(alloc)
 
@@ -225,6 +211,7 @@ class _Scheduling:
             self._failed[name] = msgspec.structs.replace(known, coalesced_failures=known.coalesced_failures + 1)
 
     def _allocation(self, place: Place, ask: GroupAsk, node: Node, metric: AllocMetric) -> Allocation:
+        assert self._placer is not None
         previous, tracker = place.previous, None
         if previous is not None:
             tracker = previous.reschedule_tracker
@@ -244,6 +231,10 @@ class _Scheduling:
             task_resources=ask.task_resources,
             shared_resources=ask.shared,
             metrics=metric,
+            ports=self._placer.take(node, ask),
+            job=place.older_job,
+            deployment_id="" if place.older_job else self._deployment_id(place.group.name),
+            deployment_status=AllocDeploymentStatus(canary=True) if place.canary else None,
             previous_allocation=previous.id if previous is not None else "",
             reschedule_tracker=tracker,
             create_time=self._now_ns,
@@ -294,6 +285,9 @@ class _Scheduling:
         done = msgspec.structs.replace(
             _ended(self._evaluation, self._state, self._now_ns, EvalStatus.COMPLETE, ""),
             failed_tg_allocs=self._failed or None,
+            deployment_id=self._deployment.id
+            if self._deployment and self._deployment.active
+            else self._evaluation.deployment_id,
             queued_allocations=self._queued,
             next_eval=self._follow_ups[0].id if self._follow_ups else "",
             plan_annotations={"DesiredTGUpdates": self._annotations, "PreemptedAllocs": None},
@@ -311,7 +305,10 @@ class _Scheduling:
             created.append(blocked)
             done = msgspec.structs.replace(done, blocked_eval=blocked.id)
         plan = msgspec.structs.replace(
-            _plan(self._evaluation, self._state), node_update=self._updates, node_allocation=self._placements
+            _plan(self._evaluation, self._state),
+            node_update=self._updates,
+            node_allocation=self._placements,
+            deployment=self._begun,
         )
         return Outcome(plan, [*created, done], self._given_up() if last_attempt and not plan.empty else [])
 
@@ -327,14 +324,15 @@ class _Scheduling:
 
 def _annotation(change: GroupChanges) -> dict[str, int]:
     """Return the counts of a group's changes that a plan shows to operators."""
+    canaries = sum(place.canary for place in change.place)
     return {
         "Ignore": change.ignore,
-        "Place": len(change.place) - change.migrate,
+        "Place": max(0, len(change.place) - change.migrate - canaries),
         "Migrate": change.migrate,
         "Stop": len(change.stop) - change.migrate + change.reschedule_now,
         "InPlaceUpdate": len(change.in_place),
         "DestructiveUpdate": len(change.destructive),
-        "Canary": 0,
+        "Canary": canaries,
         "Preemptions": 0,
         "Disconnect": 0,
         "Reconnect": 0,

@@ -8,10 +8,12 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 
 from agent.model.alloc import Allocation, ClientStatus, DesiredStatus
+from agent.model.blocks import rolling
 from agent.model.evaluation import Evaluation
 from agent.model.job import SECOND_NS, Job, JobType, TaskGroup
 from agent.model.node import Node, NodeStatus
-from agent.scheduler import reschedule, updates
+from agent.model.records import Deployment, DeploymentStatus
+from agent.scheduler import reschedule, rollout, updates
 from agent.state.store import State
 
 NOT_NEEDED = "alloc not needed due to job update"
@@ -45,6 +47,9 @@ class Place:
     """Set if `previous` failed and this is the next attempt."""
     node: Node | None = None
     """The only possible node, for a system job."""
+    canary: bool = False
+    older_job: Job | None = None
+    """The version to run, while the newest may not spread."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,13 +77,15 @@ class GroupChanges:
     """When the rolling update continues, in Unix nanoseconds; 0 for never."""
 
 
-def reconcile(state: State, evaluation: Evaluation, job: Job | None, now_ns: int) -> dict[str, GroupChanges]:
+def reconcile(
+    state: State, evaluation: Evaluation, job: Job | None, now_ns: int, deployment: Deployment | None = None
+) -> dict[str, GroupChanges]:
     """Return what to do about each group of a job and each group that it no longer has, by name."""
     return by_group(
         state,
         evaluation,
         job,
-        lambda job, group, allocs: _Group(state, evaluation, job, group, now_ns).changes(allocs),
+        lambda job, group, allocs: _Group(state, evaluation, job, group, now_ns, deployment).changes(allocs),
     )
 
 
@@ -136,7 +143,21 @@ def index_of(name: str) -> int:
 class _Group:
     """The reconciliation of one group."""
 
-    def __init__(self, state: State, evaluation: Evaluation, job: Job, group: TaskGroup, now_ns: int) -> None:
+    def __init__(
+        self,
+        state: State,
+        evaluation: Evaluation,
+        job: Job,
+        group: TaskGroup,
+        now_ns: int,
+        deployment: Deployment | None,
+    ) -> None:
+        progress = deployment.task_groups.get(group.name) if deployment else None
+        self._deployment = (
+            deployment if progress and deployment and deployment.status != DeploymentStatus.SUCCESSFUL else None
+        )
+        self._advances = self._deployment is not None and self._deployment.status == DeploymentStatus.RUNNING
+        self._canaries = progress.desired_canaries if progress and progress.awaits_promotion else 0
         self._state = state
         self._evaluation = evaluation
         self._job = job
@@ -153,7 +174,7 @@ class _Group:
         standing: list[Allocation] = []
         orphans: list[Place] = []
         for alloc in allocs:
-            place = self._sort(alloc, standing)
+            place = None if alloc.canary else self._sort(alloc, standing)
             if place is not None:
                 orphans.append(place)
         kept = self._keep(standing)
@@ -169,7 +190,37 @@ class _Group:
         for _ in range(wanted - served):
             self._changes.place.append(Place(self._group, self._free_name()))
         self._update(kept)
+        if self._deployment is not None and (self._canaries or not self._advances):
+            self._hold_back(allocs)
+        self._keep_canaries([alloc for alloc in allocs if alloc.canary])
         return self._changes
+
+    def _hold_back(self, allocs: Sequence[Allocation]) -> None:
+        """Place what is missing with the last version that was healthy, because the newest is not approved."""
+        older = [
+            alloc
+            for alloc in allocs
+            if not alloc.canary and self._older(alloc) and alloc.create_index >= self._job.create_index
+        ]
+        best = max(older, key=lambda alloc: (bool(alloc.healthy), alloc.job.version if alloc.job else 0), default=None)
+        if best is not None and best.job is not None and (group := best.job.group(self._group.name)) is not None:
+            self._changes.place = [replace(place, group=group, older_job=best.job) for place in self._changes.place]
+
+    def _keep_canaries(self, canaries: list[Allocation]) -> None:
+        """Keep the canaries that the deployment wants, beside the group's count; stop all others."""
+        wanted = self._deployment.id if self._deployment and self._deployment.active and self._canaries else None
+        standing: list[Allocation] = []
+        replacing: dict[str, Place] = {}
+        for alloc in canaries:
+            if alloc.deployment_id != wanted:
+                self._changes.stop += stop_all(self._state, [alloc]).stop
+            elif (place := self._sort(alloc, standing)) is not None:
+                replacing[place.name] = place
+        self._changes.ignore += len(standing)
+        present = {alloc.name for alloc in standing}
+        for name in map(self._name, range(self._canaries if self._advances else 0)):
+            if name not in present:
+                self._serve(replace(replacing.get(name) or Place(self._group, name), canary=True))
 
     def _sort(self, alloc: Allocation, standing: list[Allocation]) -> Place | None:
         """Add *alloc* to *standing* if it keeps its place, or return its replacement if it needs one."""
@@ -214,7 +265,8 @@ class _Group:
         if alloc.next_allocation:
             return None
         attempt = reschedule.next_attempt(alloc, self._group.reschedule_policy)
-        if attempt is None:
+        halted = self._deployment is not None and not self._advances and alloc.deployment_id == self._deployment.id
+        if attempt is None or (halted and not alloc.healthy) or self._is_replaced_at_once(alloc):
             standing.append(alloc)
             return None
         follow_up = self._state.eval(alloc.followup_eval_id) if alloc.followup_eval_id else None
@@ -225,6 +277,12 @@ class _Group:
             self._changes.later.append(Later(alloc, attempt.at))
         standing.append(alloc)
         return None
+
+    def _is_replaced_at_once(self, alloc: Allocation) -> bool:
+        """Return whether *alloc* failed with an older version. The new one may be the remedy, and waits for no delay."""
+        return (
+            self._advances and not self._canaries and alloc.client_status == ClientStatus.FAILED and self._older(alloc)
+        )
 
     def _keep(self, standing: list[Allocation]) -> list[Allocation]:
         """Return the allocations that stay, and stop the others: at most the count, lowest numbers first."""
@@ -255,43 +313,58 @@ class _Group:
         while self._lowest_free in self._used:
             self._lowest_free += 1
         self._used.add(self._lowest_free)
-        return f"{self._job.name or self._job.id}.{self._group.name}[{self._lowest_free}]"
+        return self._name(self._lowest_free)
+
+    def _name(self, number: int) -> str:
+        return f"{self._job.name or self._job.id}.{self._group.name}[{number}]"
 
     def _update(self, kept: list[Allocation]) -> None:
         """Sort the remaining allocations by what the job's newest version requires of them."""
         changes = self._changes
-        unsettled = changes.reschedule_now
+        unsettled = len(changes.place)
         stale: list[Allocation] = []
         for alloc in kept:
+            if self._is_replaced_at_once(alloc):
+                stale.append(alloc)
+                continue
             if alloc.terminal or node_gone(self._state, alloc.node_id):
                 changes.ignore += 1
                 unsettled += alloc.client_status == ClientStatus.FAILED and not self._older(alloc)
                 continue
-            match updates.needed(alloc, self._job, self._group):
+            match updates.needed_on(self._state, alloc, self._job, self._group):
                 case updates.Update.IN_PLACE:
                     changes.in_place.append(alloc)
                 case updates.Update.DESTRUCTIVE:
                     stale.append(alloc)
                 case updates.Update.NONE:
                     changes.ignore += 1
-                    unsettled += alloc.client_status != ClientStatus.RUNNING
-        self._roll(stale, unsettled)
+                    unsettled += not self._state.is_healthy(alloc)
+        if stale:
+            self._roll(stale, unsettled, self._group.count - sum(map(self._state.is_healthy, kept)))
 
-    def _roll(self, stale: list[Allocation], unsettled: int) -> None:
-        """Replace as many old allocations as `max_parallel` allows; schedule another evaluation for the rest.
-
-        New allocations that do not run yet count against the limit, so a version that never starts stops its own
-        rollout.
-        """
-        limit = updates.max_parallel(self._group)
-        room = len(stale) if self._batch or limit == 0 else max(0, limit - unsettled)
-        for alloc in stale[:room]:
+    def _roll(self, stale: list[Allocation], unsettled: int, missing: int) -> None:
+        """Replace as many old allocations as the update block allows."""
+        update = None if self._batch else rolling(self._group)
+        if update is None:
+            chosen = stale
+        elif self._deployment is not None and (self._canaries or not self._advances):
+            chosen = []
+        else:
+            chosen = rollout.next_to_replace(self._state, stale, update.max_parallel, unsettled, missing)
+        for alloc in chosen:
             self._changes.destructive.append(Place(self._group, alloc.name, previous=alloc, stop=Stop(alloc, UPDATING)))
-        if stale[room:]:
-            self._changes.ignore += len(stale) - room
-            self._changes.next_update_at = self._now_ns + updates.min_healthy_ns(self._group)
+        self._changes.ignore += len(stale) - len(chosen)
+        if update is not None and self._deployment is None and len(chosen) < len(stale):
+            # While servers are being upgraded there is no deployment whose progress would bring the next evaluation.
+            self._changes.next_update_at = self._now_ns + max(update.min_healthy_time, SECOND_NS)
 
 
-def _precedence(alloc: Allocation) -> tuple[int, bool, int, str]:
-    """Sort a group's allocations by number; of the same number, live ones first, then the oldest."""
-    return (index_of(alloc.name), alloc.terminal, alloc.create_index, alloc.id)
+def _precedence(alloc: Allocation) -> tuple[int, bool, int, int, str]:
+    """Sort a group's allocations by number; of the same number, live ones first, then a promoted canary, then the oldest."""
+    return (
+        index_of(alloc.name),
+        alloc.terminal,
+        -alloc.job.job_modify_index if alloc.job else 0,
+        alloc.create_index,
+        alloc.id,
+    )

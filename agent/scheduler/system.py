@@ -7,8 +7,9 @@ ended sysbatch allocation has done its work. Source: Nomad, scheduler/scheduler_
 from collections.abc import Mapping, Sequence
 
 from agent.model.alloc import Allocation, ClientStatus, DesiredStatus
+from agent.model.blocks import rolling
 from agent.model.evaluation import Evaluation, Trigger
-from agent.model.job import Job, JobType, TaskGroup
+from agent.model.job import SECOND_NS, Job, JobType, TaskGroup
 from agent.model.node import Node
 from agent.scheduler import updates
 from agent.scheduler.feasible import GroupNeeds
@@ -30,7 +31,7 @@ def reconcile(
 
     def changes_of(job: Job, group: TaskGroup, allocs: Sequence[Allocation]) -> GroupChanges:
         wanted: dict[str, Node] = {
-            node.id: node for node in nodes if group.count > 0 and not needs[group.name].obstacle(node)
+            node.id: node for node in nodes if group.count > 0 and not needs[group.name].obstacle(node, state)
         }
         return _group(state, evaluation, job, group, allocs, wanted, now_ns)
 
@@ -55,6 +56,7 @@ def _group(
             if _holds_its_node(alloc, evaluation, job):
                 served.add(alloc.node_id)
                 changes.ignore += 1
+                unsettled += alloc.client_status == ClientStatus.FAILED
         elif node_gone(state, alloc.node_id):
             changes.stop.append(Stop(alloc, LOST, lost=True))
         elif alloc.node_id in served or alloc.desired_transition.migrate or not _may_stay(state, alloc, wanted):
@@ -68,10 +70,10 @@ def _group(
                     stale.append(alloc)
                 case updates.Update.NONE:
                     changes.ignore += 1
-                    unsettled += alloc.client_status != ClientStatus.RUNNING
+                    unsettled += not state.is_healthy(alloc)
     name = f"{job.name or job.id}.{group.name}[0]"
     changes.place = [Place(group, name, node=node) for id_, node in sorted(wanted.items()) if id_ not in served]
-    _roll(changes, group, stale, unsettled, wanted, now_ns)
+    _roll(changes, group, stale, unsettled + len(changes.place), wanted, now_ns)
     return changes
 
 
@@ -110,14 +112,14 @@ def _roll(
     wanted: Mapping[str, Node],
     now_ns: int,
 ) -> None:
-    """Replace old allocations on their own nodes, at most `max_parallel` at a time."""
-    limit = updates.max_parallel(group)
-    room = len(stale) if limit == 0 else max(0, limit - unsettled)
+    """Replace old allocations on their own nodes, `max_parallel` every `stagger`, while the new ones become healthy."""
+    update = rolling(group)
+    room = len(stale) if update is None else max(0, update.max_parallel - unsettled)
     placeable = [alloc for alloc in stale if alloc.node_id in wanted]
     for alloc in placeable[:room]:
         changes.destructive.append(
             Place(group, alloc.name, previous=alloc, stop=Stop(alloc, UPDATING), node=wanted[alloc.node_id])
         )
     changes.ignore += len(stale) - len(changes.destructive)
-    if placeable[room:]:
-        changes.next_update_at = now_ns + updates.min_healthy_ns(group)
+    if update is not None and placeable[room:]:
+        changes.next_update_at = now_ns + max(update.stagger, SECOND_NS)

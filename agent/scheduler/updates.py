@@ -9,7 +9,9 @@ from typing import Any
 import msgspec
 
 from agent.model.alloc import Allocation
-from agent.model.job import SECOND_NS, Job, TaskGroup
+from agent.model.job import Job, TaskGroup
+from agent.scheduler.feasible import GroupNeeds, covers
+from agent.state.store import State
 
 
 class Update(Enum):
@@ -20,13 +22,9 @@ class Update(Enum):
     DESTRUCTIVE = "destructive"
 
 
-MIN_HEALTHY_NS = 10 * SECOND_NS
-"""Nomad's default of `min_healthy_time`."""
-
-
 LIVE_FIELDS: dict[str, Any] = {
     "constraints": None,
-    "affinities": None,
+    "services": None,
     "restart_policy": None,
     "leader": False,
     "kill_timeout": 0,
@@ -41,7 +39,7 @@ def needed(alloc: Allocation, job: Job, group: TaskGroup) -> Update:
     theirs = alloc.job
     if theirs is None:
         return Update.DESTRUCTIVE
-    if theirs.job_modify_index == job.job_modify_index and theirs.create_index == job.create_index:
+    if is_current(alloc, job):
         return Update.NONE
     former = theirs.group(group.name)
     if former is None or _run_alike(theirs, former) != _run_alike(job, group):
@@ -49,16 +47,23 @@ def needed(alloc: Allocation, job: Job, group: TaskGroup) -> Update:
     return Update.IN_PLACE
 
 
-def max_parallel(group: TaskGroup) -> int:
-    """Return how many allocations of a group may be replaced at a time; 0 means all."""
-    value = group.update.get("MaxParallel", 1) if isinstance(group.update, dict) else 0
-    return value if isinstance(value, int) and value > 0 else 0
+def needed_on(state: State, alloc: Allocation, job: Job, group: TaskGroup) -> Update:
+    """As `needed`, but destructive if the new version may not run on the allocation's node."""
+    found, node = needed(alloc, job, group), state.node(alloc.node_id)
+    if found is Update.IN_PLACE and node is not None:
+        needs = GroupNeeds.of(job, group)
+        if not covers(job, node) or needs.obstacle(node, state):
+            return Update.DESTRUCTIVE
+    return found
 
 
-def min_healthy_ns(group: TaskGroup) -> int:
-    """Return how long a new allocation must run before the next one is replaced."""
-    value = group.update.get("MinHealthyTime", MIN_HEALTHY_NS) if isinstance(group.update, dict) else MIN_HEALTHY_NS
-    return value if isinstance(value, int) and value > 0 else MIN_HEALTHY_NS
+def is_current(alloc: Allocation, job: Job) -> bool:
+    """Return whether *alloc* has this version of *job*."""
+    theirs = alloc.job
+    return theirs is not None and (theirs.job_modify_index, theirs.create_index) == (
+        job.job_modify_index,
+        job.create_index,
+    )
 
 
 def _run_alike(job: Job, group: TaskGroup) -> Any:
@@ -71,4 +76,8 @@ def _run_alike(job: Job, group: TaskGroup) -> Any:
         )
         for task in group.tasks
     ]
-    return (tasks, group.ephemeral_disk, group.networks, group.volumes, group.consul)
+    distinct = [
+        each for each in (*(job.constraints or ()), *(group.constraints or ())) if each.operand.startswith("distinct_")
+    ]
+    placement = (distinct, job.affinities, group.affinities, job.spreads, group.spreads)
+    return (tasks, placement, group.ephemeral_disk, group.networks, group.volumes, group.consul)

@@ -12,6 +12,7 @@ from agent.model.alloc import Allocation, ClientStatus
 from agent.model.base import JobKey
 from agent.model.command import ApplyPlanResults, UpdateAllocDesiredTransition, UpdateAllocsFromClient
 from agent.model.job import Job
+from agent.state import deployments
 from agent.state.draft import Draft
 
 _SET_BY_SERVERS = frozenset({ClientStatus.LOST, ClientStatus.UNKNOWN})
@@ -22,12 +23,14 @@ def apply_plan(draft: Draft, command: ApplyPlanResults) -> None:
 
     A placement is skipped if its job has been purged meanwhile: nothing would ever stop it.
     """
+    if command.deployment is not None:
+        deployments.create(draft, command.deployment)
     for alloc in command.updated:
         old = draft.allocs.get(alloc.id)
         if old is None:
             _place(draft, command, alloc)
         else:
-            draft.put_alloc(_updated(draft, command, old, alloc))
+            deployments.put_alloc(draft, _updated(draft, command, old, alloc))
     draft.touch_eval(command.eval_id)
 
 
@@ -41,16 +44,24 @@ def update_from_client(draft: Draft, command: UpdateAllocsFromClient) -> None:
         old = draft.allocs.get(update.id)
         if old is None or (old.client_terminal and not update.client_terminal):
             continue
-        draft.put_alloc(
+        status = update.deployment_status or old.deployment_status
+        if draft.upgraded:
+            # Health is decided once for each deployment. A late report may be about an earlier one.
+            if update.healthy is not None and old.healthy is None and update.deployment_id == old.deployment_id:
+                old = deployments.with_health(draft, old, healthy=update.healthy)
+            status = old.deployment_status
+        deployments.put_alloc(
+            draft,
             msgspec.structs.replace(
                 old,
                 client_status=update.client_status,
                 client_description=update.client_description,
                 task_states=update.task_states,
-                deployment_status=update.deployment_status or old.deployment_status,
+                deployment_status=status,
+                services=update.services if draft.upgraded else (),
                 modify_index=draft.index,
                 modify_time=update.modify_time or draft.at,
-            )
+            ),
         )
         touched[old.node_id] = None
     for node_id in touched:
@@ -83,7 +94,8 @@ def _place(draft: Draft, command: ApplyPlanResults, alloc: Allocation) -> None:
     job = alloc.job or _job_at(draft, (alloc.namespace, alloc.job_id), command.snapshot_index)
     if job is None:
         return
-    draft.put_alloc(
+    deployments.put_alloc(
+        draft,
         msgspec.structs.replace(
             alloc,
             job=job,
@@ -92,7 +104,7 @@ def _place(draft: Draft, command: ApplyPlanResults, alloc: Allocation) -> None:
             alloc_modify_index=draft.index,
             create_time=alloc.create_time or draft.at,
             modify_time=alloc.modify_time or draft.at,
-        )
+        ),
     )
     before = draft.allocs.get(alloc.previous_allocation)
     if before is not None:
@@ -112,7 +124,8 @@ def _updated(draft: Draft, command: ApplyPlanResults, old: Allocation, new: Allo
         client_status=new.client_status if from_servers and not old.client_terminal else old.client_status,
         client_description=new.client_description if from_servers else old.client_description,
         task_states=old.task_states,
-        deployment_status=new.deployment_status or old.deployment_status,
+        deployment_status=new.deployment_status if new.deployment_id != old.deployment_id else old.deployment_status,
+        services=old.services,
         next_allocation=new.next_allocation or old.next_allocation,
         create_index=old.create_index,
         create_time=old.create_time,

@@ -4,9 +4,7 @@ A draft keeps all indexes, counters and summaries in step with the tables, so th
 lives for one command: `finish()` returns the new state and the changes, and a refused command drops it.
 """
 
-from collections import Counter
-from collections.abc import Collection
-from typing import Any, TypeVar
+from typing import Any, TypeVar, cast
 
 import msgspec
 from immutables import Map
@@ -16,10 +14,12 @@ from agent.model.alloc import Allocation, ClientStatus
 from agent.model.base import AllocID, EvalID, JobKey, NodeID
 from agent.model.command import Command
 from agent.model.evaluation import Evaluation
-from agent.model.job import GroupSummary, Job, JobStatus, JobSummary, JobType
+from agent.model.job import ChildSummary, GroupSummary, Job, JobStatus, JobSummary, JobType
 from agent.model.node import Node
-from agent.state.store import JOB_VERSIONS_MAX, REQUESTS_MAX, Changes, Ids, State, Table
-from agent.state.usage import NOTHING, Usage, alloc_usage
+from agent.model.records import Record, ServiceRegistration
+from agent.state.indexes import wants_every_node
+from agent.state.store import JOB_VERSIONS_MAX, NO_RECORDS, REQUESTS_MAX, Changes, Ids, R, State, Table
+from agent.state.usage import NOTHING, alloc_usage
 
 K = TypeVar("K")
 
@@ -31,7 +31,6 @@ _SUMMARY_FIELD: dict[str, str] = {
     ClientStatus.LOST: "lost",
     ClientStatus.UNKNOWN: "unknown",
 }
-_ON_EVERY_NODE = frozenset({JobType.SYSTEM, JobType.SYSBATCH})
 LIVE_FIELDS = frozenset({"starting", "running", "unknown"})
 """Counts that fall when an allocation is removed. The others also count collected allocations, as in Nomad."""
 
@@ -62,6 +61,10 @@ class Draft:
         self.open_evals = state.open_evals.mutate()
         self.usage = state.node_usage.mutate()
         self.autopilot = state.autopilot
+        self.upgraded = state.upgraded
+        self._records = state.records
+        self._owners = state.owners.mutate()
+        self._changed_records: dict[tuple[str, str], Record] = {}
         self._tables: set[Table] = set()
         # Dictionaries, for they keep the order of the changes.
         self._nodes: dict[NodeID, None] = {}
@@ -69,6 +72,33 @@ class Draft:
         self._evals: dict[EvalID, None] = {}
         self._allocs: dict[AllocID, None] = {}
         self._to_settle: dict[JobKey, bool] = {}
+
+    # --- records
+
+    def get(self, kind: type[R], key: str) -> R | None:
+        """Return one record, or None."""
+        return cast("R | None", self._records.get(kind.table, NO_RECORDS).get(key))
+
+    def put(self, record: Record) -> None:
+        """Insert or replace a record, and set its indexes."""
+        old = self.get(type(record), record.key)
+        new = msgspec.structs.replace(
+            record, create_index=old.create_index if old else self.index, modify_index=self.index
+        )
+        _move(self._owners, (old.table, old.owner) if old else None, (new.table, new.owner), new.key)
+        self._set_table(new, self._records.get(new.table, NO_RECORDS).set(new.key, new))
+
+    def remove(self, record: Record) -> None:
+        """Remove a record if it is there."""
+        old = self.get(type(record), record.key)
+        if old is not None:
+            _move(self._owners, (old.table, old.owner), None, old.key)
+            self._set_table(old, self._records[old.table].delete(old.key))
+
+    def _set_table(self, changed: Record, table: Map[str, Record]) -> None:
+        self._records = self._records.set(changed.table, table) if table else self._records.delete(changed.table)
+        self._changed_records[changed.table, changed.key] = changed
+        self._tables.add(Table(changed.table))
 
     # --- nodes
 
@@ -85,11 +115,21 @@ class Draft:
         key = job.key
         kept = self.versions.get(key, ())
         self.jobs[key] = job
-        self.versions[key] = (job, *(kept[: JOB_VERSIONS_MAX - 1] if new_version else kept[1:]))
+        self.versions[key] = (job, *(_still_kept(kept) if new_version else kept[1:]))
         self._jobs[key] = None
         self._tables.add(Table.JOBS)
         self._settle(key)
         self._see_summary(job)
+
+    def set_stable(self, key: JobKey, version: int, *, stable: bool) -> None:
+        """Mark a kept version of a job."""
+        self.versions[key] = kept = tuple(
+            msgspec.structs.replace(job, stable=stable, modify_index=self.index) if job.version == version else job
+            for job in self.versions[key]
+        )
+        self.jobs[key] = kept[0]
+        self._jobs[key] = None
+        self._tables.add(Table.JOBS)
 
     def remove_job(self, key: JobKey) -> None:
         """Remove a job with its versions and summary; evaluations and allocations stay until they are collected."""
@@ -151,9 +191,12 @@ class Draft:
         for key, collected in self._to_settle.items():
             self._settle_status(key, collected=collected)
         state = self.state
+        for key in self._jobs if self.upgraded else ():
+            self._count_child(state.jobs_by_key.get(key), self.jobs.get(key))
         changes = Changes(
             self.index, frozenset(self._tables),
             tuple(self._nodes), tuple(self._jobs), tuple(self._evals), tuple(self._allocs), command.kind,
+            records=tuple(self._changed_records.values()),
         )  # fmt: skip
         indexes = state.table_indexes
         for table in sorted(self._tables):
@@ -169,10 +212,32 @@ class Draft:
             open_evals=self.open_evals.finish(), node_usage=self.usage.finish(),
             job_statuses=statuses, system_keys=system_keys, autopilot=self.autopilot, results=results,
             request_order=order, requests_seen=seen, index_offset=state.index_offset,
-            restored_at=state.restored_at, staged=state.staged,
+            restored_at=state.restored_at, staged=state.staged, records=self._records,
+            owners=self._owners.finish(), upgraded=self.upgraded,
         ), changes  # fmt: skip
 
     # --- below: what keeps indexes and counters in step
+
+    def _count_child(self, old: Job | None, new: Job | None) -> None:
+        """Move a job between the counts of its parent; one that was removed counts as dead."""
+        either = new or old
+        if either is None or not either.parent_id:
+            return
+        key = (either.namespace, either.parent_id)
+        summary, before, after = self.summaries.get(key), old and old.status, new.status if new else "dead"
+        if summary is not None and before != after:
+            counts = msgspec.structs.asdict(summary.children)
+            moved = {name: max(0, count + (name == after) - (name == before)) for name, count in counts.items()}
+            self._put_summary(key, msgspec.structs.replace(summary, children=ChildSummary(**moved)), summary.summary)
+
+    def _register_services(self, old: Allocation | None, new: Allocation | None) -> None:
+        before, after = _offered(old), _offered(new)
+        for service in before:
+            if all(service.id != each.id for each in after):
+                self.remove(service)
+        for service in after:
+            if service not in before:
+                self.put(service)
 
     def _job_indexes(self) -> tuple[Map[str, int], Map[JobKey, int]]:
         state = self.state
@@ -183,7 +248,7 @@ class Draft:
             for job, sign in ((state.jobs_by_key.get(key), -1), (self.jobs.get(key), 1)):
                 if job is not None:
                     _add(statuses, job.status, sign)
-                    if _wants_every_node(job):
+                    if wants_every_node(job):
                         _add(system_keys, key, sign)
         return statuses.finish(), system_keys.finish()
 
@@ -218,6 +283,7 @@ class Draft:
         if new is not None and not new.terminal:
             self._take(new, 1)
         self._count(old, new)
+        self._register_services(old, new)
         if new is not None:
             self.allocs[new.id] = new
         else:
@@ -272,14 +338,15 @@ class Draft:
             self._put_summary(key, summary, groups)
 
     def _see_summary(self, job: Job) -> None:
-        """Create the summary of a new job from the remaining allocations of an earlier one; add new groups."""
+        """Create the summary of a new job with what still runs of a purged one; add new groups."""
         summary = self.summaries.get(job.key)
         if summary is None:
             blank = JobSummary(job_id=job.id, namespace=job.namespace, create_index=self.index)
             self._put_summary(job.key, blank, {group.name: GroupSummary() for group in job.task_groups})
             for alloc_id in self.job_allocs.get(job.key, ()):
                 alloc = self.allocs[alloc_id]
-                self._bump(job.key, alloc.task_group, summary_field(alloc.client_status), 1)
+                if not (self.upgraded and alloc.client_terminal):
+                    self._bump(job.key, alloc.task_group, summary_field(alloc.client_status), 1)
             return
         groups = {group.name: GroupSummary() for group in job.task_groups} | summary.summary
         if groups.keys() != summary.summary.keys():
@@ -322,19 +389,17 @@ class Draft:
     def _status(self, job: Job, *, collected: bool) -> str:
         """Return a job's status.
 
-        With a live allocation it is running. Without one, a service that was evaluated once is running until it is
-        stopped, even if nothing could be placed; a batch job is pending while an evaluation is open, and dead after
-        that. System, periodic and parameterized jobs are running until they are stopped.
-
-        Source: Nomad 2.0.5, where an unplaceable service changed from pending to running after its first evaluation.
+        With a live allocation it is running. Without one it is pending while an evaluation is open, and dead after that.
+        System, periodic and parameterized jobs, and services that want no allocation, are running until they are stopped.
         """
-        if job.type == JobType.SYSTEM or job.periodic is not None or job.parameterized_job is not None:
+        if job.type == JobType.SYSTEM or job.is_template:
             return JobStatus.DEAD if job.stop else JobStatus.RUNNING
         if self.live_allocs.get(job.key, 0):
             return JobStatus.RUNNING
         waiting, known = self.open_evals.get(job.key, 0), len(self.job_evals.get(job.key, ()))
         looked_at = collected or known > waiting or job.key in self.job_allocs
-        if job.type == JobType.SERVICE and not job.stop:
+        is_idle = not self.upgraded or not any(group.count for group in job.task_groups)
+        if job.type == JobType.SERVICE and not job.stop and is_idle:
             return JobStatus.RUNNING if looked_at else JobStatus.PENDING
         if waiting or not looked_at:
             return JobStatus.PENDING
@@ -353,49 +418,16 @@ def remember(state: State, request_id: str, result: bytes) -> tuple[Map[str, byt
     return results, order, seen + 1
 
 
-def index_allocs(
-    allocs: list[Allocation],
-) -> tuple[Map[str, Ids], Map[JobKey, Ids], Map[str, Ids], Map[JobKey, int], Map[str, Usage]]:
-    """Return the indexes and counters of *allocs*: by node, by job, by evaluation, live by job, usage by node."""
-    by_node: dict[str, dict[str, bool]] = {}
-    by_job: dict[JobKey, dict[str, bool]] = {}
-    by_eval: dict[str, dict[str, bool]] = {}
-    live: dict[JobKey, int] = {}
-    usage: dict[str, Usage] = {}
-    for alloc in allocs:
-        key = (alloc.namespace, alloc.job_id)
-        by_node.setdefault(alloc.node_id, {})[alloc.id] = True
-        by_job.setdefault(key, {})[alloc.id] = True
-        by_eval.setdefault(alloc.eval_id, {})[alloc.id] = True
-        if not alloc.terminal:
-            live[key] = live.get(key, 0) + 1
-            usage[alloc.node_id] = usage.get(alloc.node_id, NOTHING).plus(alloc_usage(alloc))
-    used = Map({node: use for node, use in usage.items() if use != NOTHING})
-    return _frozen(by_node), _frozen(by_job), _frozen(by_eval), Map(live), used
+def _offered(alloc: Allocation | None) -> tuple[ServiceRegistration, ...]:
+    return () if alloc is None or alloc.client_terminal else alloc.services
 
 
-def index_evals(evals: list[Evaluation]) -> tuple[Map[JobKey, Ids], Map[JobKey, int]]:
-    """Return the index of *evals* by job, and how many of them are open by job."""
-    by_job: dict[JobKey, dict[str, bool]] = {}
-    waiting: dict[JobKey, int] = {}
-    for evaluation in evals:
-        by_job.setdefault(evaluation.job_key, {})[evaluation.id] = True
-        if not evaluation.terminal:
-            waiting[evaluation.job_key] = waiting.get(evaluation.job_key, 0) + 1
-    return _frozen(by_job), Map(waiting)
-
-
-def index_jobs(jobs: Collection[Job]) -> tuple[Map[str, int], Map[JobKey, int]]:
-    """Return how many of *jobs* have each status, and the keys of those that want to run on every node."""
-    return Map(Counter(job.status for job in jobs)), Map({job.key: 1 for job in jobs if _wants_every_node(job)})
-
-
-def _wants_every_node(job: Job) -> bool:
-    return job.type in _ON_EVERY_NODE and not job.stop
-
-
-def _frozen(index: dict[K, dict[str, bool]]) -> Map[K, Ids]:
-    return Map({key: Map(ids) for key, ids in index.items()})
+def _still_kept(versions: tuple[Job, ...]) -> tuple[Job, ...]:
+    """Return the versions that stay beside a new one: the newest, and always the last stable one."""
+    newest = versions[: JOB_VERSIONS_MAX - 1]
+    if versions[len(newest) :] and versions[-1].stable and not any(job.stable for job in newest):
+        return (*newest[:-1], versions[-1])
+    return newest
 
 
 def _job_key(alloc: Allocation | None) -> JobKey | None:

@@ -10,12 +10,16 @@ from typing import assert_never
 import msgspec
 
 from agent.model.command import (
+    AfterUpgrade,
     AnyCommand,
     ApplyPlanResults,
     CompleteNodeDrains,
     DeleteEvals,
+    DeleteRecord,
     DeregisterJob,
+    MarkJobStable,
     Noop,
+    PutRecord,
     RegisterJob,
     RegisterNode,
     RestoreSnapshot,
@@ -24,15 +28,17 @@ from agent.model.command import (
     UpdateAllocDesiredTransition,
     UpdateAllocsFromClient,
     UpdateAutopilot,
+    UpdateDeployment,
     UpdateEvals,
     UpdateNodeDrain,
     UpdateNodeEligibility,
     UpdateNodeStatus,
+    Upgrade,
     decode,
     decode_result,
     encode_result,
 )
-from agent.state import allocs, drains, jobs, nodes, restore
+from agent.state import allocs, deployments, drains, jobs, nodes, records, restore
 from agent.state.draft import Draft, remember
 from agent.state.snapshot import dump, load
 from agent.state.store import Changes, State, Table
@@ -41,6 +47,8 @@ __all__ = ["Applied", "apply", "apply_bytes", "dump", "load"]
 
 REFUSED_STATUS = 500
 """The HTTP status of a refusal for which Nomad has no other."""
+
+NOT_UPGRADED = "a server still runs release 0.1.0, or gossip does not reach it; upgrade or remove that server first"
 
 CHANGED_STATUS = 412
 """The status of a conditional change whose index is out of date."""
@@ -107,7 +115,19 @@ def _restore(state: State, index: int, command: StageSnapshot | RestoreSnapshot,
 
 
 def _carry_out(draft: Draft, command: AnyCommand) -> Result:
+    if isinstance(command, AfterUpgrade) and not draft.upgraded:
+        return Result(index=draft.index, error=NOT_UPGRADED, status=REFUSED_STATUS)
     match command:
+        case Upgrade():
+            records.upgrade(draft)
+        case PutRecord():
+            return records.put(draft, command)
+        case DeleteRecord():
+            return records.delete(draft, command)
+        case UpdateDeployment():
+            return deployments.update(draft, command)
+        case MarkJobStable():
+            return jobs.mark_stable(draft, command)
         case RegisterNode():
             return nodes.register(draft, command)
         case UpdateNodeStatus():

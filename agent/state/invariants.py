@@ -5,7 +5,8 @@ from collections.abc import Iterable, Mapping
 from typing import TypeVar
 
 from agent.model.base import JobKey
-from agent.state.draft import LIVE_FIELDS, index_jobs, summary_field
+from agent.state.draft import LIVE_FIELDS, summary_field
+from agent.state.indexes import index_jobs, index_records
 from agent.state.store import JOB_VERSIONS_MAX, REQUESTS_MAX, Ids, State
 from agent.state.usage import NOTHING, Usage, alloc_usage
 
@@ -25,6 +26,8 @@ def check(state: State) -> None:
     assert dict(state.live_allocs) == dict(live), "live allocations by job"
     waiting = Counter(item.job_key for item in evals if not item.terminal)
     assert dict(state.open_evals) == dict(waiting), "open evaluations by job"
+    records = [record for table in state.records.values() for record in table.values()]
+    assert (state.records, state.owners) == index_records(records), "records by key and by owner"
     _check_usage(state)
     _check_jobs(state)
     _check_summaries(state)
@@ -57,12 +60,15 @@ def _check_jobs(state: State) -> None:
         assert 1 <= len(versions) <= JOB_VERSIONS_MAX, f"number of versions of {key}"
         assert versions[0] == state.jobs_by_key[key], f"the newest version of {key} is the job"
         numbers = [job.version for job in versions]
-        assert numbers == list(range(numbers[0], numbers[0] - len(numbers), -1)), f"versions of {key}: {numbers}"
+        assert numbers == sorted(set(numbers), reverse=True), f"versions of {key}: {numbers}"
 
 
 def _check_summaries(state: State) -> None:
     counts: Counter[tuple[JobKey, str, str]] = Counter()
     for alloc in state.allocs_by_id.values():
+        job = state.job(alloc.namespace, alloc.job_id)
+        if alloc.client_terminal and job is not None and alloc.create_index < job.create_index:
+            continue
         counts[(alloc.namespace, alloc.job_id), alloc.task_group, summary_field(alloc.client_status)] += 1
     for key, summary in state.summaries_by_key.items():
         groups = set(summary.summary) | {group for job, group, _ in counts if job == key}

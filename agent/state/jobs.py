@@ -2,9 +2,10 @@
 
 import msgspec
 
-from agent.model.command import DeregisterJob, RegisterJob, Result
+from agent.model.command import DeregisterJob, MarkJobStable, RegisterJob, Result
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job, JobStatus
+from agent.model.records import Deployment, DeploymentStatus, Launch, scoped
 from agent.state.draft import Draft
 
 
@@ -18,6 +19,10 @@ def register(draft: Draft, command: RegisterJob) -> Result:
     if old is not None and not spec_changed(old, job):
         _put_eval(draft, command.eval, old.job_modify_index)
         return Result(index=draft.index)
+    _cancel_deployment(draft, old, "Cancelled due to newer version of job")
+    parent = draft.jobs.get((job.namespace, job.parent_id))
+    if old is None and parent is not None and parent.periodic is not None:
+        draft.put(Launch(namespace=parent.namespace, id=parent.id, at=draft.at))
     draft.put_job(
         msgspec.structs.replace(
             job,
@@ -42,15 +47,41 @@ def deregister(draft: Draft, command: DeregisterJob) -> Result:
     if command.if_dead and (old is None or old.status != JobStatus.DEAD or draft.open_evals.get(key)):
         # It was run again since the leader looked.
         return Result(index=draft.index)
+    _cancel_deployment(draft, old, "Cancelled because job is stopped")
     if old is not None and command.purge:
+        for record in (*draft.state.owned(Deployment, scoped(*key)), Launch(namespace=old.namespace, id=old.id)):
+            draft.remove(record)
         draft.remove_job(key)
     elif old is not None and not old.stop:
         stopped = msgspec.structs.replace(
-            old, stop=True, version=old.version + 1, modify_index=draft.index, job_modify_index=draft.index
+            old,
+            stop=True,
+            stable=False,
+            version=old.version + 1,
+            modify_index=draft.index,
+            job_modify_index=draft.index,
         )
         draft.put_job(stopped, new_version=True)
     _put_eval(draft, command.eval, draft.index)
     return Result(index=draft.index)
+
+
+def mark_stable(draft: Draft, command: MarkJobStable) -> Result:
+    """Mark a kept version of a job as stable, or as not."""
+    if draft.state.job_version(command.namespace, command.job_id, command.version) is None:
+        return Result(index=draft.index, error=f'job "{command.job_id}" has no version {command.version}', status=404)
+    draft.set_stable((command.namespace, command.job_id), command.version, stable=command.stable)
+    return Result(index=draft.index)
+
+
+def _cancel_deployment(draft: Draft, job: Job | None, description: str) -> None:
+    known = draft.state.deployment_of(job) if job is not None else None
+    found = draft.get(Deployment, known.id) if known is not None else None
+    if found is not None and found.active:
+        cancelled = DeploymentStatus.CANCELLED
+        draft.put(
+            msgspec.structs.replace(found, status=cancelled, status_description=description, modify_time=draft.at)
+        )
 
 
 def spec_changed(old: Job, new: Job) -> bool:

@@ -6,6 +6,7 @@ import msgspec
 
 from agent.model.command import RegisterNode, Result, UpdateNodeEligibility, UpdateNodeStatus
 from agent.model.node import NODE_EVENTS_MAX, Eligibility, Node, NodeEvent, NodeStatus
+from agent.model.records import NodePool
 from agent.state.draft import Draft
 
 DRAINING = "can not set node's scheduling eligibility to eligible while it is draining"
@@ -28,6 +29,8 @@ def register(draft: Draft, command: RegisterNode) -> Result:
     """
     old, new = draft.nodes.get(command.node.id), command.node
     at_seconds = command.at // _SECOND_NS
+    if draft.upgraded and draft.get(NodePool, new.node_pool) is None:
+        draft.put(NodePool(name=new.node_pool))
     if old is None:
         event = NodeEvent(message="Node registered", timestamp=rfc3339(command.at))
         draft.put_node(

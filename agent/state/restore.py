@@ -15,6 +15,7 @@ from immutables import Map
 
 from agent.model.alloc import Allocation
 from agent.model.command import RestoreSnapshot, StageSnapshot
+from agent.model.records import KINDS
 from agent.state.snapshot import load
 from agent.state.store import Staged, State, Table
 
@@ -98,7 +99,7 @@ def restored(state: State, index: int, command: RestoreSnapshot, prepared: State
     return msgspec.structs.replace(
         found,
         index=after,
-        table_indexes=Map(dict.fromkeys(Table, after)),
+        table_indexes=Map({table: after for table in Table if found.upgraded or table not in KINDS}),
         allocs_by_id=Map({id_: _touched(alloc, after) for id_, alloc in found.allocs_by_id.items()}),
         results=state.results,
         request_order=state.request_order,

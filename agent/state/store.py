@@ -7,7 +7,7 @@ import heapq
 from collections.abc import Iterable, Iterator
 from enum import StrEnum
 from itertools import islice
-from typing import TypeVar
+from typing import TypeVar, cast
 
 import msgspec
 from immutables import Map
@@ -18,6 +18,7 @@ from agent.model.base import AllocID, EvalID, JobKey, NodeID
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job, JobSummary
 from agent.model.node import Node
+from agent.model.records import Deployment, HostVolume, Record, scoped
 from agent.state.usage import NOTHING, Usage
 
 JOB_VERSIONS_MAX = 6
@@ -32,10 +33,12 @@ _SORTED_AT_ONCE = 5_000
 
 T = TypeVar("T")
 K = TypeVar("K", str, JobKey)
+R = TypeVar("R", bound=Record)
 Ids = Map[str, bool]
 """A persistent set of ids."""
 
 NO_IDS: Ids = Map()
+NO_RECORDS: Map[str, Record] = Map()
 
 
 class Table(StrEnum):
@@ -46,6 +49,14 @@ class Table(StrEnum):
     JOB_SUMMARIES = "job_summary"
     EVALS = "evals"
     ALLOCS = "allocs"
+    DEPLOYMENTS = "deployment"
+    SERVICES = "service_registrations"
+    HOST_VOLUMES = "host_volumes"
+    LAUNCHES = "periodic_launch"
+    NAMESPACES = "namespaces"
+    NODE_POOLS = "node_pools"
+    VARIABLES = "variables"
+    ROOT_KEYS = "root_keys"
 
 
 class Staged(msgspec.Struct, frozen=True, gc=False):
@@ -107,6 +118,41 @@ class State(msgspec.Struct, frozen=True, gc=False):
     restored_at: int = 0
     """The index at which an operator's snapshot replaced the state; 0 if none did."""
     staged: Staged | None = None
+    records: Map[str, Map[str, Record]] = msgspec.field(default_factory=Map)
+    """By table and key; absent for an empty table."""
+    owners: Map[tuple[str, str], Ids] = msgspec.field(default_factory=Map)
+    """The keys of records, by table and owner."""
+    upgraded: bool = False
+    """Whether `Upgrade` was applied. Until then, every command has the effect that it has in release 0.1.0."""
+
+    def get(self, kind: type[R], key: str) -> R | None:
+        """Return one record, or None."""
+        return cast("R | None", self.records.get(kind.table, NO_RECORDS).get(key))
+
+    def all(self, kind: type[R], prefix: str = "") -> list[R]:
+        """Return the records of a kind whose key begins with *prefix*."""
+        return cast("list[R]", _sorted(self.records.get(kind.table, NO_RECORDS), prefix))
+
+    def owned(self, kind: type[R], owner: str) -> list[R]:
+        """Return the records of a kind that belong to *owner*."""
+        keys = sorted(self.owners.get((kind.table, owner), NO_IDS))
+        return cast("list[R]", [self.records[kind.table][key] for key in keys])
+
+    def deployments_of(self, job: Job) -> list[Deployment]:
+        """Return the deployments of *job*, newest first, without those of a purged job of its name."""
+        found = [each for each in self.owned(Deployment, scoped(*job.key)) if each.job_create_index == job.create_index]
+        return sorted(found, key=lambda each: -each.create_index)
+
+    def deployment_of(self, job: Job) -> Deployment | None:
+        """Return the deployment of this version of *job*, or None."""
+        return next((each for each in self.deployments_of(job) if each.job_version == job.version), None)
+
+    def is_healthy(self, alloc: Allocation) -> bool:
+        """Return whether *alloc* runs and became healthy. Where its client reports no health, running is enough."""
+        if not alloc.serves or alloc.healthy is not None:
+            return alloc.serves and bool(alloc.healthy)
+        node = self.node(alloc.node_id)
+        return not alloc.deployment_id and node is not None and not node.is_current
 
     def table_index(self, *tables: Table) -> int:
         """Return the index of the last change of any of *tables*, 0 when there was none."""
@@ -142,6 +188,16 @@ class State(msgspec.Struct, frozen=True, gc=False):
         """Return the system and sysbatch jobs that are not stopped, in no order."""
         return [self.jobs_by_key[key] for key in self.system_keys]
 
+    def periodic_jobs(self) -> list[Job]:
+        """Return the periodic jobs, in no order."""
+        return [job for job in self.jobs_by_key.values() if job.periodic is not None]
+
+    def children_of(self, parent: Job) -> list[Job]:
+        """Return the jobs that *parent* started, in no order; reads all jobs."""
+        return [
+            job for job in self.jobs_by_key.values() if job.parent_id == parent.id and job.namespace == parent.namespace
+        ]
+
     def count_jobs(self, status: str) -> int:
         """Return how many jobs have *status*."""
         return self.job_statuses.get(status, 0)
@@ -175,9 +231,10 @@ class State(msgspec.Struct, frozen=True, gc=False):
         return self._allocs_of(self.node_allocs.get(node_id, NO_IDS))
 
     def work_index(self, node_id: str) -> int:
-        """Return the index at which the servers changed an allocation of a node last; a client's reports do not count."""
+        """Return the index at which the servers last changed an allocation or volume of a node; a client's reports do not count."""
         by_id = self.allocs_by_id
-        return max((by_id[id_].alloc_modify_index for id_ in self.node_allocs.get(node_id, NO_IDS)), default=0)
+        allocs = [by_id[id_].alloc_modify_index for id_ in self.node_allocs.get(node_id, NO_IDS)]
+        return max([0, *allocs, *(volume.modify_index for volume in self.owned(HostVolume, node_id))])
 
     def allocs_by_job(self, namespace: str, job_id: str) -> list[Allocation]:
         """Return all allocations of a job, of every version and status."""
@@ -234,6 +291,8 @@ class Changes(msgspec.Struct, frozen=True, gc=False):
     """Another state came in the place of all there was; the other fields name none of it."""
     restored: bool = False
     """It is an older one, which an operator chose."""
+    records: tuple[Record, ...] = ()
+    """As they were written, or before they were removed."""
 
 
 def in_order(keys: Iterable[K]) -> Iterator[K]:

@@ -156,14 +156,13 @@ ALLOCS_MEMORY_MAX_ALLOCATED = _task_use(
     "Memory a task may use while its client has some to spare: `memory_max`, where the scheduler allows it.",
     Unit.BYTES,
     dots=4,
-    absent=Absent.ISOLATION,
+    absent=Absent.SCHEDULING,
 )
 ALLOCS_MEMORY_RSS = _task_use("nomad_client_allocs_memory_rss", "Memory a task holds.", Unit.BYTES)
 ALLOCS_MEMORY_USAGE = _task_use(
     "nomad_client_allocs_memory_usage",
     "Memory the kernel counts for a task, files it has cached included. Only of drivers that limit tasks by cgroups.",
     Unit.BYTES,
-    absent=Absent.ISOLATION,
 )
 ALLOCS_MEMORY_SWAP = _task_use("nomad_client_allocs_memory_swap", "Swap a task holds.", Unit.BYTES)
 

@@ -24,7 +24,7 @@ ALLOC_UPDATE_DESIRED_TRANSITION = _apply(
     "nomad_nomad_fsm_alloc_update_desired_transition", "asks for allocations to be moved or rescheduled"
 )
 APPLY_DEPLOYMENT_STATUS_UPDATE = _apply(
-    "nomad_nomad_fsm_apply_deployment_status_update", "changes the status of a deployment", Absent.SCHEDULING
+    "nomad_nomad_fsm_apply_deployment_status_update", "changes the status of a deployment"
 )
 APPLY_SCHEDULER_CONFIG = _apply(
     "nomad_nomad_fsm_apply_scheduler_config", "changes the configuration of the schedulers", Absent.CALL

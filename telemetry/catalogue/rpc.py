@@ -68,8 +68,8 @@ JOB_GET_JOB = _latency("nomad_nomad_job_get_job", "Job.GetJob")
 JOB_LIST = _latency("nomad_nomad_job_list", "Job.List")
 JOB_ALLOCATIONS = _latency("nomad_nomad_job_allocations", "Job.Allocations")
 JOB_EVALUATIONS = _latency("nomad_nomad_job_evaluations", "Job.Evaluations")
-JOB_DEPLOYMENTS = _latency("nomad_nomad_job_deployments", "Job.Deployments", Absent.SCHEDULING)
-JOB_LATEST_DEPLOYMENT = _latency("nomad_nomad_job_latest_deployment", "Job.LatestDeployment", Absent.SCHEDULING)
+JOB_DEPLOYMENTS = _latency("nomad_nomad_job_deployments", "Job.Deployments")
+JOB_LATEST_DEPLOYMENT = _latency("nomad_nomad_job_latest_deployment", "Job.LatestDeployment")
 JOB_GET_JOB_VERSIONS = _latency("nomad_nomad_job_get_job_versions", "Job.GetJobVersions")
 JOB_PLAN = _latency("nomad_nomad_job_plan", "Job.Plan")
 JOB_VALIDATE = _latency("nomad_nomad_job_validate", "Job.Validate")
@@ -78,10 +78,8 @@ JOB_SUMMARY_GET_JOB_SUMMARY = _latency(
     "nomad_nomad_job_summary_get_job_summary", "Job.Summary", key="nomad.nomad.job_summary.get_job_summary"
 )
 JOBS_STATUSES = _latency("nomad_nomad_jobs_statuses", "Job.Statuses", Absent.CALL)
-DEPLOYMENT_GET_DEPLOYMENT = _latency(
-    "nomad_nomad_deployment_get_deployment", "Deployment.GetDeployment", Absent.SCHEDULING
-)
-DEPLOYMENT_LIST = _latency("nomad_nomad_deployment_list", "Deployment.List", Absent.SCHEDULING)
+DEPLOYMENT_GET_DEPLOYMENT = _latency("nomad_nomad_deployment_get_deployment", "Deployment.GetDeployment")
+DEPLOYMENT_LIST = _latency("nomad_nomad_deployment_list", "Deployment.List")
 CLIENT_ALLOCATIONS_CHECKS = _latency(
     "nomad_nomad_client_allocations_checks",
     "ClientAllocations.Checks",
@@ -101,7 +99,7 @@ FILE_SYSTEM_LIST = _latency(
     "nomad_nomad_file_system_list", "FileSystem.List", Absent.CALL, key="nomad.nomad.file_system.list"
 )
 KEYRING_GET = _latency("nomad_nomad_keyring_get", "Keyring.Get", Absent.OUTSIDE)
-KEYRING_LIST = _latency("nomad_nomad_keyring_list", "Keyring.List", Absent.OUTSIDE)
+KEYRING_LIST = _latency("nomad_nomad_keyring_list", "Keyring.List")
 NAMESPACE_LIST_NAMESPACE = _latency("nomad_nomad_namespace_list_namespace", "Namespace.ListNamespaces")
 NODE_POOL_LIST = _latency("nomad_nomad_node_pool_list", "NodePool.List", key="nomad.nomad.node_pool.list")
 SCALING_LIST_POLICIES = _latency("nomad_nomad_scaling_list_policies", "Scaling.ListPolicies", Absent.CALL)
@@ -109,10 +107,9 @@ SEARCH_PREFIX_SEARCH = _latency("nomad_nomad_search_prefix_search", "Search.Pref
 SERVICE_REGISTRATION_LIST = _latency(
     "nomad_nomad_service_registration_list",
     "ServiceRegistration.List",
-    Absent.CALL,
     key="nomad.nomad.service_registration.list",
 )
-VARIABLES_LIST = _latency("nomad_nomad_variables_list", "Variables.List", Absent.OUTSIDE)
+VARIABLES_LIST = _latency("nomad_nomad_variables_list", "Variables.List")
 
 RPC_REQUEST = _arrived("nomad_nomad_rpc_request", "Calls that arrived over the network.")
 RPC_QUERY = _arrived("nomad_nomad_rpc_query", "Reads that this server answered.")
@@ -129,8 +126,8 @@ RPC_ALLOC_READ = _asked("nomad_nomad_rpc_alloc_read")
 RPC_ALLOC_WRITE = _asked("nomad_nomad_rpc_alloc_write", further=", and each time that a client fetched its allocations")
 RPC_CLIENT_ALLOCATIONS_READ = _asked("nomad_nomad_rpc_client_allocations_read", Absent.CALL)
 RPC_CLIENT_STATS_READ = _asked("nomad_nomad_rpc_client_stats_read", Absent.CALL)
-RPC_DEPLOYMENT_LIST = _asked("nomad_nomad_rpc_deployment_list", Absent.SCHEDULING)
-RPC_DEPLOYMENT_READ = _asked("nomad_nomad_rpc_deployment_read", Absent.SCHEDULING)
+RPC_DEPLOYMENT_LIST = _asked("nomad_nomad_rpc_deployment_list")
+RPC_DEPLOYMENT_READ = _asked("nomad_nomad_rpc_deployment_read")
 RPC_EVAL_LIST = _asked("nomad_nomad_rpc_eval_list")
 RPC_EVAL_READ = _asked("nomad_nomad_rpc_eval_read")
 RPC_EVAL_WRITE = _asked("nomad_nomad_rpc_eval_write")
@@ -141,7 +138,7 @@ RPC_FILE_SYSTEM_LIST = _asked("nomad_nomad_rpc_file_system_list", Absent.CALL)
 RPC_JOB_LIST = _asked("nomad_nomad_rpc_job_list")
 RPC_JOB_READ = _asked("nomad_nomad_rpc_job_read")
 RPC_JOB_WRITE = _asked("nomad_nomad_rpc_job_write")
-RPC_KEYRING_LIST = _asked("nomad_nomad_rpc_keyring_list", Absent.OUTSIDE)
+RPC_KEYRING_LIST = _asked("nomad_nomad_rpc_keyring_list")
 RPC_KEYRING_READ = _asked("nomad_nomad_rpc_keyring_read", Absent.OUTSIDE)
 RPC_NAMESPACE_LIST = _asked("nomad_nomad_rpc_namespace_list")
 RPC_NODE_LIST = _asked("nomad_nomad_rpc_node_list")
@@ -158,7 +155,7 @@ RPC_PLAN_WRITE = _asked("nomad_nomad_rpc_plan_write")
 RPC_REGION_LIST = _asked("nomad_nomad_rpc_region_list", Absent.CALL)
 RPC_SCALING_LIST = _asked("nomad_nomad_rpc_scaling_list", Absent.CALL)
 RPC_SEARCH_LIST = _asked("nomad_nomad_rpc_search_list")
-RPC_SERVICE_REGISTRATION_LIST = _asked("nomad_nomad_rpc_service_registration_list", Absent.CALL)
+RPC_SERVICE_REGISTRATION_LIST = _asked("nomad_nomad_rpc_service_registration_list")
 RPC_STATUS_LIST = _asked("nomad_nomad_rpc_status_list")
 RPC_STATUS_READ = _asked("nomad_nomad_rpc_status_read")
 RPC_SYSTEM_WRITE = _asked(
@@ -166,4 +163,14 @@ RPC_SYSTEM_WRITE = _asked(
     further=": collections of garbage that an operator asked for",
     source="nomad/system_endpoint.go",
 )
-RPC_VARIABLES_LIST = _asked("nomad_nomad_rpc_variables_list", Absent.OUTSIDE)
+RPC_VARIABLES_LIST = _asked("nomad_nomad_rpc_variables_list")
+RPC_DEPLOYMENT_WRITE = _asked("nomad_nomad_rpc_deployment_write")
+RPC_HOST_VOLUME_LIST = _asked("nomad_nomad_rpc_host_volume_list")
+RPC_HOST_VOLUME_WRITE = _asked("nomad_nomad_rpc_host_volume_write")
+RPC_KEYRING_WRITE = _asked("nomad_nomad_rpc_keyring_write")
+RPC_NAMESPACE_WRITE = _asked("nomad_nomad_rpc_namespace_write")
+RPC_NODE_POOL_WRITE = _asked("nomad_nomad_rpc_node_pool_write")
+RPC_SERVICE_REGISTRATION_READ = _asked("nomad_nomad_rpc_service_registration_read")
+RPC_SERVICE_REGISTRATION_WRITE = _asked("nomad_nomad_rpc_service_registration_write")
+RPC_VARIABLES_READ = _asked("nomad_nomad_rpc_variables_read")
+RPC_VARIABLES_WRITE = _asked("nomad_nomad_rpc_variables_write")

@@ -239,9 +239,13 @@ class ClusterClient(Agent):
         world, logger = self.world, logging.getLogger("sim.client")
         pool = ServerPool(tuple(world.names), SimWire(world, self), world.clock, self.rng, logger)
         settings = ClientSettings(
-            node_name=self.name, alloc_dir=world.folder / self.name / "alloc", state_dir=world.folder / self.name
+            node_name=self.name,
+            alloc_dir=world.folder / self.name / "alloc",
+            state_dir=world.folder / self.name,
+            mock_enabled=True,
         )
         self.agent = SimClient(settings, pool, self.registry, world.clock, logger, self.rng)
+        self.agent.node_fields = getattr(world, "node_fields", {})
         await self.agent.start()
         if (sampler := getattr(self.agent, "sample", None)) is not None:
             self.registry.register_sampler(sampler, "client")
@@ -256,4 +260,4 @@ class SimClient(ClientAgent):
         return Identity(NodeID(f"node-{name}"), f"secret-{name}")
 
     def _fingerprint(self, who):
-        return Node(id=who.node_id, name=self._settings.node_name, secret_id=who.secret_id)
+        return Node(id=who.node_id, name=self._settings.node_name, secret_id=who.secret_id, **self.node_fields)

@@ -3,12 +3,18 @@
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Protocol
+from typing import Any, Protocol, TypeVar
 
 import msgspec
 
 from agent.errors import OutriderError
+from agent.model.alloc import PortMapping
 from agent.model.node import DriverInfo
+
+C = TypeVar("C", bound=msgspec.Struct)
+
+Command = tuple[list[str], dict[str, Any]]
+"""The words of a command, and the options of `subprocess.Popen` that it needs."""
 
 
 class DriverError(OutriderError):
@@ -62,6 +68,20 @@ class TaskSpec:
     status_file: Path
     stdout: Path
     stderr: Path
+    cpu_mhz: int = 0
+    cpu_share: float = 0.0
+    """Of the whole host."""
+    memory_mb: int = 0
+    ports: Sequence[PortMapping] = ()
+    mounts: Sequence[tuple[Path, str, bool]] = ()
+    """Volumes: the host's directory, where the task sees it, and whether it is read-only."""
+    network: str = ""
+    """The file of the network namespace; empty for the host's."""
+
+    @property
+    def shared_dir(self) -> Path:
+        """The directory that the tasks of the allocation share."""
+        return self.task_dir.parent / "alloc"
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,12 +92,29 @@ class TaskUsage:
     system_seconds: float = 0.0
     rss_bytes: int = 0
     swap_bytes: int = 0
+    counted_bytes: int | None = None
+    """What counts against the limit, cached files included; None without a limit."""
+    throttled_periods: int = 0
+    throttled_ns: int = 0
 
 
 class Driver(Protocol):
     """Runs tasks. Every method belongs to the event loop, except `fingerprint` and `usages`."""
 
     name: str
+    isolated: bool = False
+    """Whether a task sees its directories as /alloc, /local and /secrets."""
+    inherits_env: bool = True
+    default_user: str = ""
+
+    async def fetch(self, spec: TaskSpec) -> None:
+        """Download what the task needs, which can be cancelled; raises DriverError."""
+        del spec
+
+    def command(self, handle: TaskHandle, spec: TaskSpec, words: Sequence[str], *, terminal: bool) -> Command:
+        """Return how to run *words* inside a running task; raises DriverError."""
+        del handle, spec, words, terminal
+        raise DriverError(f"the {self.name} driver runs no commands")
 
     def fingerprint(self, now_text: str) -> DriverInfo:
         """Return whether the driver can run tasks here; *now_text* is RFC 3339."""
@@ -96,3 +133,21 @@ class Driver(Protocol):
 
     def usages(self, handles: Sequence[TaskHandle]) -> dict[str, TaskUsage]:
         """Return the resource use of running tasks, by task id. May block for a moment."""
+
+
+def config_of(kind: type[C], spec: TaskSpec) -> C:
+    """Return the task's `config`; raises DriverError that names a key that is unknown or wrong."""
+    known = kind.__struct_fields__
+    try:
+        if not (unknown := sorted(spec.config.keys() - set(known))):
+            return msgspec.convert(spec.config, kind, strict=False)
+        problem = f'"{unknown[0]}" is no key of this driver here; it has {", ".join(sorted(known))}'
+    except msgspec.ValidationError as error:
+        problem = str(error)
+    raise DriverError(f"config of task {spec.name!r}: {problem}", recoverable=False)
+
+
+def status_of(name: str, now_text: str, problem: str = "") -> DriverInfo:
+    """Return the fingerprint of a driver that works, or that has a *problem*."""
+    attributes = {} if problem else {f"driver.{name}": "true"}
+    return DriverInfo(attributes, not problem, problem or "Healthy", not problem, now_text)

@@ -9,7 +9,16 @@ from collections.abc import Sequence
 
 import msgspec
 
-from agent.client.drivers.base import DriverError, ExitResult, TaskHandle, TaskSpec, TaskUsage
+from agent.client.drivers.base import (
+    Driver,
+    DriverError,
+    ExitResult,
+    TaskHandle,
+    TaskSpec,
+    TaskUsage,
+    config_of,
+    status_of,
+)
 from agent.config.units import parse_duration
 from agent.model.node import DriverInfo
 
@@ -28,7 +37,7 @@ class MockConfig(msgspec.Struct, frozen=True):
     kill_after: str | int = "0s"
 
 
-class MockDriver:
+class MockDriver(Driver):
     """A `Driver` without processes."""
 
     name = NAME
@@ -39,21 +48,15 @@ class MockDriver:
 
     def fingerprint(self, now_text: str) -> DriverInfo:
         """Report a healthy driver."""
-        return DriverInfo(
-            attributes={"driver.mock_driver": "true"},
-            detected=True,
-            healthy=True,
-            health_description="Healthy",
-            update_time=now_text,
-        )
+        return status_of(NAME, now_text)
 
     async def start(self, spec: TaskSpec) -> TaskHandle:
         """Start a task that runs nothing; raises DriverError if configured to."""
+        config = config_of(MockConfig, spec)
         try:
-            config = msgspec.convert(spec.config, MockConfig)
             block = parse_duration(config.start_block_for)
             run_for = parse_duration(config.run_for) if config.run_for else None
-        except (msgspec.ValidationError, ValueError) as error:
+        except ValueError as error:
             raise DriverError(f"config of task {spec.name!r}: {error}", recoverable=False) from error
         if block:
             await asyncio.sleep(block)

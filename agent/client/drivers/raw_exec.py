@@ -20,12 +20,24 @@ import shutil
 import signal
 import subprocess
 from collections.abc import Sequence
+from dataclasses import replace
 from pathlib import Path
 from typing import IO, Any
 
 import msgspec
+import psutil
 
-from agent.client.drivers.base import DriverError, ExitResult, TaskHandle, TaskSpec, TaskUsage
+from agent.client.drivers.base import (
+    Command,
+    Driver,
+    DriverError,
+    ExitResult,
+    TaskHandle,
+    TaskSpec,
+    TaskUsage,
+    config_of,
+    status_of,
+)
 from agent.client.proc import environ_of, stat_of, usage_by_session
 from agent.model.node import DriverInfo
 
@@ -49,14 +61,15 @@ exit $code
 EXIT_POLL_SECONDS = 0.2
 """Time between checks of a task on kernels without pidfd (before 5.3)."""
 
-LOG_MODE = 0o640
+LOG_MODE = 0o644
+"""A sidecar that ships logs may run as another user."""
 
 
 class RawExecConfig(msgspec.Struct, frozen=True):
     """The driver's block in a task."""
 
     command: str
-    args: list[str] = []
+    args: list[str | int] = []
     work_dir: str = ""
 
 
@@ -67,7 +80,7 @@ class Status(msgspec.Struct, frozen=True):
     exit_code: int | None = None
 
 
-class RawExec:
+class RawExec(Driver):
     """A `Driver` for plain processes."""
 
     name = NAME
@@ -80,34 +93,42 @@ class RawExec:
 
     def fingerprint(self, now_text: str) -> DriverInfo:
         """Return whether commands may be run here."""
-        if not self._enabled:
-            return DriverInfo(detected=False, health_description="disabled", update_time=now_text)
-        if not Path(SHELL).exists():
-            return DriverInfo(detected=False, health_description=f"{SHELL} is missing", update_time=now_text)
-        return DriverInfo(
-            attributes={"driver.raw_exec": "true"},
-            detected=True,
-            healthy=True,
-            health_description="Healthy",
-            update_time=now_text,
-        )
+        problem = "" if Path(SHELL).exists() else f"{SHELL} is missing"
+        return status_of(NAME, now_text, problem if self._enabled else "disabled")
 
     async def start(self, spec: TaskSpec) -> TaskHandle:
         """Start the command of *spec*; raises DriverError if it cannot be started."""
         if not self._enabled:
             raise DriverError('the raw_exec driver is disabled: enable it with plugin "raw_exec"', recoverable=False)
-        try:
-            config = msgspec.convert(spec.config, RawExecConfig)
-        except msgspec.ValidationError as error:
-            raise DriverError(f"config of task {spec.name!r}: {error}", recoverable=False) from error
+        config = config_of(RawExecConfig, spec)
         work_dir = config.work_dir or str(spec.task_dir)
-        command = _found(config.command, spec.env.get("PATH", os.defpath), work_dir)
+        command = [_found(config.command, spec, work_dir), *map(str, config.args)]
+        return await self.launch(
+            replace(spec, user="") if spec.network else spec, command, work_dir, _into_network(spec)
+        )
+
+    def command(self, handle: TaskHandle, spec: TaskSpec, words: Sequence[str], *, terminal: bool) -> Command:
+        """Return how to run *words* as the task's user, in its directory and environment."""
+        del handle, terminal
+        identity = {} if spec.network else _identity(spec.user)
+        return [*_into_network(spec), *words], {"env": dict(spec.env), "cwd": spec.task_dir, **identity}
+
+    def first_child(self, handle: TaskHandle) -> int:
+        """Return the pid of the shell's command, or 0."""
+        with contextlib.suppress(psutil.Error):
+            return (
+                next((child.pid for child in psutil.Process(handle.pid).children()), 0) if self.is_alive(handle) else 0
+            )
+        return 0
+
+    async def launch(self, spec: TaskSpec, command: list[str], work_dir: str, before: Sequence[str] = ()) -> TaskHandle:
+        """Start *command* under the shell, and the shell under the command *before*; raises DriverError."""
         # Forking a process with much memory takes milliseconds, so not on the event loop.
-        child = await asyncio.to_thread(_spawn, spec, [command, *config.args], work_dir)
+        child = await asyncio.to_thread(_spawn, spec, command, work_dir, before)
         self._children[child.pid] = child
         stat = stat_of(child.pid)
         return TaskHandle(
-            driver=NAME,
+            driver=self.name,
             task_id=spec.task_id,
             pid=child.pid,
             started_ticks=stat.started_ticks if stat else 0,
@@ -165,17 +186,18 @@ class RawExec:
             return
         except OSError as error:
             self._logger.debug("no pidfd, polling: pid=%d reason=%s", handle.pid, error)
-            while self._alive(handle):  # noqa: ASYNC110 - such a kernel has no event to wait for
+            while self.is_alive(handle):  # noqa: ASYNC110 - such a kernel has no event to wait for
                 await asyncio.sleep(EXIT_POLL_SECONDS)
             return
         try:
             # The pid may have been reused before the descriptor was opened, so check it now.
-            if self._alive(handle):
+            if self.is_alive(handle):
                 await _readable(descriptor)
         finally:
             os.close(descriptor)
 
-    def _alive(self, handle: TaskHandle) -> bool:
+    def is_alive(self, handle: TaskHandle) -> bool:
+        """Return whether the task's shell runs."""
         stat = stat_of(handle.pid)
         return stat is not None and stat.started_ticks == handle.started_ticks and stat.state not in {"Z", "X"}
 
@@ -223,16 +245,35 @@ def exit_result(code: int) -> ExitResult:
     return ExitResult(exit_code=code, signal=number if 0 < number < signal.NSIG else 0)
 
 
-def _found(command: str, path: str, work_dir: str) -> str:
-    """Return the full path of *command*; raises DriverError if it cannot be run."""
+def plain_env(spec: TaskSpec) -> dict[str, str]:
+    """Return the environment for a helper that runs as the agent's user; the job must not choose it."""
+    return {"PATH": os.environ.get("PATH", os.defpath), "NOMAD_ALLOC_ID": spec.task_id.partition("/")[0]}
+
+
+def _into_network(spec: TaskSpec) -> list[str]:
+    """Return the command that enters the task's network namespace, and only then becomes its user."""
+    if not spec.network:
+        return []
+    who = _identity(spec.user)
+    user = [f"--setuid={who['user']}", f"--setgid={who['group']}"] if who else []
+    return [shutil.which("nsenter") or "nsenter", f"--net={spec.network}", *user]
+
+
+def _found(command: str, spec: TaskSpec, work_dir: str) -> str:
+    """Return the full path of *command*: in local/, the task's directory or the PATH. Raises DriverError."""
+    for own in (spec.task_dir / "local" / command, spec.task_dir / command):
+        if own.is_file() and own.resolve().is_relative_to(spec.task_dir.parent.resolve()):
+            if not os.access(own, os.X_OK):
+                own.chmod(own.stat().st_mode | 0o111)  # a downloaded file
+            return str(own)
     where = os.path.join(work_dir, command) if os.sep in command else command  # noqa: PTH118 - an absolute one stays
-    found = shutil.which(where, path=path)
+    found = shutil.which(where, path=spec.env.get("PATH", os.defpath))
     if found is None:
         raise DriverError(f"command {command!r} is not found or not executable")
     return found
 
 
-def _spawn(spec: TaskSpec, command: list[str], work_dir: str) -> subprocess.Popen[bytes]:
+def _spawn(spec: TaskSpec, command: list[str], work_dir: str, before: Sequence[str]) -> subprocess.Popen[bytes]:
     """Start the shell; raises DriverError."""
     with contextlib.ExitStack() as stack:
         try:
@@ -240,7 +281,7 @@ def _spawn(spec: TaskSpec, command: list[str], work_dir: str) -> subprocess.Pope
             stdout = stack.enter_context(_opened(spec.stdout, os.O_WRONLY | os.O_APPEND))
             stderr = stack.enter_context(_opened(spec.stderr, os.O_WRONLY | os.O_APPEND))
             return subprocess.Popen(
-                [SHELL, "-c", WRAPPER, "task", *command],
+                [*before, SHELL, "-c", WRAPPER, "task", *command],
                 stdin=status,
                 stdout=stdout,
                 stderr=stderr,

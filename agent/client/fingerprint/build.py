@@ -9,6 +9,7 @@ from collections.abc import Mapping
 import msgspec
 import psutil
 
+from agent.client import bridge
 from agent.client.fingerprint import cpu, host, memory, network, nomad, storage
 from agent.client.fingerprint.base import Finding, HostFiles
 from agent.client.settings import ClientSettings
@@ -16,7 +17,6 @@ from agent.model.base import NodeID
 from agent.model.node import (
     DriverInfo,
     Node,
-    NodeCpu,
     NodeDisk,
     NodeMemory,
     NodeResources,
@@ -49,6 +49,7 @@ def findings(settings: ClientSettings, files: HostFiles) -> list[Finding]:
             files, system=uname.sysname, release=uname.release, machine=uname.machine, hostname=uname.nodename
         ),
         nomad.fingerprint(version(), settings.http_addr),
+        Finding(attributes={"network.bridge": "true"} if bridge.is_possible() else {}),
     ]
 
 
@@ -61,7 +62,7 @@ def node_of(
 ) -> Node:
     """Return the node that this client registers; later results override earlier ones."""
     attributes: dict[str, str] = {}
-    resources = NodeResources(cpu=NodeCpu(), memory=NodeMemory(), disk=NodeDisk())
+    resources = NodeResources(min_dynamic_port=settings.dynamic_ports[0], max_dynamic_port=settings.dynamic_ports[1])
     for finding in found:
         attributes.update(finding.attributes)
         resources = msgspec.structs.replace(
@@ -86,6 +87,11 @@ def node_of(
         node_resources=resources,
         reserved_resources=_reserved(settings),
         secret_id=secret_id,
+        host_networks=network.host_networks(settings.host_networks, _addresses()) or None,
+        host_volumes={
+            name: {"Name": name, "Path": str(each.path), "ReadOnly": each.read_only}
+            for name, each in settings.host_volumes.items()
+        },
     )
     return msgspec.structs.replace(node, computed_class=computed_class(node))
 

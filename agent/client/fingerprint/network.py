@@ -4,6 +4,7 @@ import ipaddress
 from collections.abc import Mapping, Sequence
 
 from agent.client.fingerprint.base import Finding, HostFiles, whole
+from agent.config.schema import HostNetwork
 from agent.model.node import NodeNetwork
 
 SPEED_FALLBACK_MBITS = 1000
@@ -49,3 +50,24 @@ def fingerprint(files: HostFiles, addresses: Addresses, wanted: str) -> Finding:
     networks = networks_of(device, addresses.get(device, ()), speed if speed > 0 else SPEED_FALLBACK_MBITS)
     attributes = {"unique.network.ip-address": networks[0].ip} if networks else {}
     return Finding(attributes=attributes, networks=networks)
+
+
+def host_networks(wanted: Mapping[str, HostNetwork], addresses: Addresses) -> dict[str, dict[str, str]]:
+    """Return each `host_network` with its address, which is empty if the host has none that matches."""
+    own = [each for device, pairs in addresses.items() for each in networks_of(device, pairs, 0)]
+    found = {}
+    for name, network in wanted.items():
+        matching = (
+            each.ip
+            for each in own
+            if network.interface in {"", each.device}
+            and ipaddress.ip_address(each.ip) in ipaddress.ip_network(network.cidr or each.cidr, strict=False)
+        )
+        given = {
+            "Name": name,
+            "CIDR": network.cidr,
+            "Interface": network.interface,
+            "ReservedPorts": network.reserved_ports,
+        }
+        found[name] = given | {"Address": next(matching, "")}
+    return found

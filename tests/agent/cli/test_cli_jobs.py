@@ -20,6 +20,8 @@ def serve_run(agent, body, turns):
     pending = {name: value for name, value in complete.items() if name != "DeploymentID"} | {"Status": "pending"}
     agent.serve("/v1/jobs", REGISTERED, method="PUT")
     agent.serve(f"/v1/evaluation/{EVAL_ID}", turns(pending, complete))
+    done = next(found for found in body("deployments") if found["ID"] == complete["DeploymentID"])
+    agent.serve(f"/v1/deployment/{done['ID']}", done | {"Status": "successful", "StatusDescription": "Done"})
     agent.serve("/v1/job/web/allocations", turns([], list(reversed(body("job-web-allocations")))))
 
 
@@ -29,14 +31,15 @@ def without_times(text):
 
 def test_run_is_followed(agent, run, golden, serve_run, spec):
     """
-    A job that is placed is told as Nomad tells it, up to where deployments would begin; lines have their own times.
+    A job that is placed is told as Nomad tells it, and then its deployment; lines have their own times.
     """
     result = run(job, "run", spec, now=AT)
 
     first = golden("job-run").text.partition("\n$ nomad")[0]
     wanted = "".join(first.partition('finished with status "complete"\n')[:2])
-    # Nomad's first lines are the blank ones around its hint; our agent makes no deployments.
+    # Nomad's first lines are the blank ones around its hint.
     wanted = re.sub(r".*Evaluation within deployment.*\n", "", wanted.lstrip("\n"))
+    wanted += '==> T: Monitoring deployment "ff7d3894"\n    T: Done: app 2/2 healthy\n'
     assert (without_times(wanted), 0) == (without_times(result.stdout), result.exit_code)
     assert result.stdout.startswith('==> 2026-11-22T19:26:06Z: Monitoring evaluation "a9f70e66"\n')
 
@@ -137,7 +140,7 @@ def test_stop(agent, run, body, serve_run):
 
     result = run(job, "stop", "-purge", "web", now=AT)
 
-    assert (0, 'finished with status "complete"') == (result.exit_code, result.stdout.splitlines()[-1][-31:])
+    assert (0, True) == (result.exit_code, 'finished with status "complete"' in result.stdout)
     assert ("DELETE", "/v1/job/web", {"namespace": "default", "purge": "true"}) == agent.seen[1][:3]
 
 

@@ -10,9 +10,10 @@ import msgspec
 
 from agent.client.alloc_dir import Hook
 from agent.client.allocs import AllocSync
+from agent.client.context import RunnerContext
 from agent.client.drivers.mock import MockDriver
-from agent.client.runner import RunnerContext
 from agent.client.state import StateStore
+from agent.client.volumes import Volumes
 from agent.errors import NoClusterLeader, UnknownOutcome
 from agent.model.node import Node
 from agent.rpc.methods import ALLOC_GET_ALLOCS, NODE_GET_CLIENT_ALLOCS, NODE_UPDATE_ALLOC, NodeClientAllocsResponse
@@ -55,6 +56,8 @@ async def syncing(tmp_path, leader, hooks=None):
         rng=random.Random(5),
         logger=LOGGER,
         background=background,
+        caller=leader,
+        volumes=Volumes(settings_for(tmp_path), leader, LOGGER),
         on_change=lambda alloc: sync.queue(alloc),  # noqa: PLW0108 - sync is made below, of this
         on_tally=lambda alloc, name, tally: None,
         on_hook=lambda alloc, hook, seconds: None if hooks is None else hooks.append((hook, seconds)),
@@ -122,7 +125,7 @@ def test_directories_are_made_once_for_an_allocation_and_once_for_each_task(tmp_
     assert {Hook.ALLOC_DIR: 1, Hook.TASK_DIR: 2} == Counter(hook for hook, _ in hooks)
     assert Hook.ALLOC_DIR is hooks[0][0]
     assert all(0 < seconds < 5 for _, seconds in hooks)
-    assert [] == asyncio.run(run(alloc_id="22222222-0000-4000-8000-000000000001", vault={"Policies": ["x"]}))
+    assert [] == asyncio.run(run(alloc_id="22222222-0000-4000-8000-000000000001", driver="java"))
 
 
 async def test_only_changed_allocations_are_fetched(tmp_path):
@@ -209,14 +212,14 @@ async def test_a_task_that_cannot_be_given_what_it_asks_for_fails_and_says_so(tm
             told = await leader.until_status(alloc.id, "failed")
             return next(event for event in told.task_states["main"].events if event.type.endswith("Failure"))
 
-    templates, driver, config, start = [
-        await reason(1, templates=[{}]),
+    volume, driver, config, start = [
+        await reason(1, volume_mounts=[{"Volume": "v"}]),
         await reason(2, driver="docker"),
         await reason(3, config={"run_for": "soon"}),
         await reason(4, config={"start_error": "no room"}),
     ]
 
-    assert ("Setup Failure", "this client has no support for: templates") == (templates.type, templates.message)
+    assert ("Setup Failure", True) == (volume.type, "does not support host volumes" in volume.message)
     assert ("Setup Failure", "this client has no driver 'docker'") == (driver.type, driver.message)
     assert '"soon" is no duration' in config.driver_error
     assert ("Driver Failure", "no room") == (start.type, start.driver_error)

@@ -155,7 +155,12 @@ def test_small_parts(tmp_path):
     """
     assert (-1, 12, 5) == (whole("-1\n"), whole(" 12 "), whole("x", 5))
     found = nomad.fingerprint("1.2.3", "127.0.0.1:4646").attributes
-    assert {"nomad.version": "1.2.3", "unique.advertise.address": "127.0.0.1:4646"} == found
+    assert {
+        "nomad.version": "1.11.3",
+        "outrider.version": "1.2.3",
+        "nomad.service_discovery": "true",
+        "unique.advertise.address": "127.0.0.1:4646",
+    } == found
     assert "off" == host.cgroups_version(HostFiles(tmp_path))
     assert "1" == host.cgroups_version(host_with(tmp_path, proc__cgroups=""))
     assert "2" == host.cgroups_version(host_with(tmp_path, **{"sys__fs__cgroup__cgroup.controllers": ""}))

@@ -104,7 +104,7 @@ async def test_a_client_registers_again_only_if_the_servers_do_not_know_it(monke
     clock = ManualClock()
     sync = NodeSync(lambda: Node(id=NodeID("n")), "global", Busy(clock, fine), clock, random.Random(1), LOGGER, len)
     task = asyncio.create_task(sync.run())
-    while len(asked) < 5 and not task.done():
+    for _ in range(5):
         await asyncio.sleep(0)
     task.cancel()
 

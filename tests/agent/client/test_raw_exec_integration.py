@@ -101,7 +101,7 @@ def test_a_task_runs_as_its_user_with_that_users_groups(tmp_path):
     """A task of another user has neither the agent's user nor its groups."""
     (tmp_path / "out").touch()
 
-    asyncio.run(ran(spec(tmp_path, "id -un; id -Gn", user="nobody", task_dir="/")))
+    asyncio.run(ran(spec(tmp_path, "id -un; id -Gn", user="nobody", task_dir=tmp_path.parents[-1])))
 
     assert "nobody\nnogroup\n" == (tmp_path / "out").read_text()
 

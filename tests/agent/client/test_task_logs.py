@@ -27,4 +27,4 @@ def test_a_log_within_its_size_is_left_alone(tmp_path):
 
     rotate_all([TaskLog(whole, 3, 10), TaskLog(tmp_path / "gone.stdout.0", 3, 10), TaskLog(alone, 3, 1)])
 
-    assert {whole: b"abc", alone: b""} == {file: file.read_bytes() for file in tmp_path.iterdir()}
+    assert {whole: b"abc", alone: b"d"} == {file: file.read_bytes() for file in tmp_path.iterdir()}

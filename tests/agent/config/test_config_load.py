@@ -97,7 +97,8 @@ def test_a_json_client_with_lists_of_blocks_loads():
     assert {"rack": "r1", "disk": "ssd"} == client.meta
     assert loaded.config.raw_exec_enabled
     assert ("10.1.2.3:4647", "10.1.2.4:4647") == client_servers(loaded.config)
-    assert [True] * 3 == [
+    assert loaded.config.client.host_volumes
+    assert [False, True, False] == [
         key in loaded.warnings[0] for key in ("client.host_volume", "client.gc_max_allocs", 'plugin "docker"')
     ]
 

@@ -4,7 +4,19 @@ from pathlib import Path
 
 import pytest
 
-from agent.config.schema import AgentConfig, AutopilotSettings, ClientConfig, Ports, Reserved, ServerConfig, ServerJoin
+from agent.config.schema import (
+    AgentConfig,
+    ArtifactLimits,
+    AutopilotSettings,
+    ClientConfig,
+    DockerSettings,
+    HostNetwork,
+    Ports,
+    Reserved,
+    ServerConfig,
+    ServerJoin,
+    StaticVolume,
+)
 from agent.config.schema_agent import AGENT
 from agent.config.schema_keys import BlockSpec, Key, Kind, State
 from agent.config.schema_telemetry import TELEMETRY
@@ -21,6 +33,11 @@ HOLDERS = {
     "client": ClientConfig,
     "client.server_join": ServerJoin,
     "client.reserved": Reserved,
+    "client.host_volume": StaticVolume,
+    "client.host_network": HostNetwork,
+    "client.artifact": ArtifactLimits,
+    "plugin.docker.config": DockerSettings,
+    "plugin.docker.config.volumes": DockerSettings,
     "telemetry": TelemetryConfig,
     "tls": TlsSettings,
     "plugin.raw_exec.config": AgentConfig,
@@ -30,6 +47,7 @@ PYTHON_TYPES = {
     Kind.STRING: (str,),
     Kind.BOOL: (bool,),
     Kind.INT: (int, type(None)),
+    Kind.SIZE: (int,),
     Kind.FLOAT: (float,),
     Kind.DURATION: (float,),
     Kind.STRINGS: (tuple,),
@@ -73,7 +91,8 @@ def test_every_field_can_be_set_from_a_file():
         for field in dataclasses.fields(holder)
         if (holder, field.name) not in reachable
     }
-    assert {"ServerConfig.server_join", "ClientConfig.server_join", "ClientConfig.reserved"} == unreachable
+    blocks = ("server_join", "reserved", "artifact", "host_volumes", "host_networks")
+    assert {"ServerConfig.server_join", *(f"ClientConfig.{name}" for name in blocks)} == unreachable
 
 
 def test_names_are_unique_in_their_block():

@@ -132,9 +132,9 @@ async def test_what_has_no_effect_is_told(start_server):
             await call(server, m.JOB_VALIDATE, m.JobValidateRequest(job=told)),
             await call(server, changes.JOB_PLAN, changes.JobPlanRequest(job=told)),
         ]
-        task = msgspec.structs.replace(group.tasks[0], templates=[{"DestPath": "x"}])
+        task = msgspec.structs.replace(group.tasks[0], vault={})
         refused = msgspec.structs.replace(job(), task_groups=[msgspec.structs.replace(group, tasks=[task])])
-        with pytest.raises(RequestRefused, match="templates"):
+        with pytest.raises(RequestRefused, match="vault"):
             await call(server, m.JOB_REGISTER, m.JobRegisterRequest(job=refused))
         found = [answer.warnings for answer in answers]
 

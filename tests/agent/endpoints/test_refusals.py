@@ -16,7 +16,7 @@ pytestmark = pytest.mark.integration
 WEB = {"job_id": "web"}
 NODE = node("1")
 LOST = Plan(eval_id="gone", eval_token="old", priority=50, snapshot_index=1)
-PERIODIC = msgspec.structs.replace(job(), periodic={"Spec": "* * * * *"}, type="batch")
+PERIODIC = msgspec.structs.replace(job(), periodic={"Spec": 5}, type="batch")
 BOUNDED = msgspec.structs.replace(job(count=0).task_groups[0], scaling={"Min": 0, "Max": 5})
 
 
@@ -40,7 +40,7 @@ REFUSED = [
     (m.NODE_UPDATE_DRAIN, m.NodeUpdateDrainRequest(node_id=""), 500, "missing node ID for drain update"),
     (m.NODE_LIST, m.Request(region="mars"), 500, "No path to region"),
     (m.JOB_REGISTER, m.JobRegisterRequest(job=Job(id="bad")), 500, "1 error occurred:\n\t* Missing job task groups\n\n"),
-    (m.JOB_REGISTER, m.JobRegisterRequest(job=PERIODIC), 500, 'job "web": '),
+    (m.JOB_REGISTER, m.JobRegisterRequest(job=PERIODIC), 400, 'job "web": periodic is malformed'),
     (m.JOB_SUMMARY, m.JobSpecificRequest(job_id="bad"), 404, "job not found"),
     (m.PLAN_SUBMIT, m.PlanSubmitRequest(plan=LOST), 500, "comes with an outdated token"),
     (m.SEARCH_PREFIX, m.SearchRequest(context="moons"), 400, "'moons' cannot be searched; name one of all, allocs"),

@@ -7,13 +7,14 @@ import time
 import msgspec
 import pytest
 
-from agent.endpoints.names import CONTEXTS
+from agent.endpoints.search import CONTEXTS
 from agent.errors import NoClusterLeader, NotLeader, RequestRefused
 from agent.model.autopilot import AutopilotConfig
 from agent.model.base import NodeID
 from agent.model.job import Job, Task, TaskGroup
 from agent.model.node import DriverInfo, Node, NodeCpu, NodeDisk, NodeMemory, NodeResources
 from agent.rpc import methods as m
+from agent.rpc import records
 
 pytestmark = pytest.mark.integration
 
@@ -166,9 +167,9 @@ async def test_a_blocking_query_returns_when_its_table_changes(start_server):
     """
     async with start_server() as server:
         await call(server, m.NODE_REGISTER, m.NodeRegisterRequest(node=node("1")))
-        seen = await call(server, m.NODE_LIST, m.Request())
+        seen = await call(server, m.NODE_LIST, m.NodeListRequest())
         given = _unsure(server, [None])
-        query = m.Request(min_query_index=seen.index, max_query_time_seconds=10)
+        query = m.NodeListRequest(min_query_index=seen.index, max_query_time_seconds=10)
         waiting = asyncio.create_task(server.caller.call(m.NODE_LIST, query, 20))
         await call(server, m.JOB_REGISTER, m.JobRegisterRequest(job=job(count=0)))
         await asyncio.sleep(0.2)
@@ -201,12 +202,12 @@ async def test_a_read_is_answered_only_once_the_lead_is_confirmed(start_server):
     """
     async with start_server() as server:
         given = _unsure(server, [NotLeader(), None])
-        second = await call(server, m.NODE_LIST, m.Request())
+        second = await call(server, m.NODE_LIST, m.NodeListRequest())
         tries = len(given)
         with pytest.raises(NoClusterLeader):
-            await server.caller.call(m.NODE_LIST, m.Request(), 0.5)
+            await server.caller.call(m.NODE_LIST, m.NodeListRequest(), 0.5)
         asked = len(given)
-        await call(server, m.NODE_LIST, m.Request(allow_stale=True))
+        await call(server, m.NODE_LIST, m.NodeListRequest(allow_stale=True))
         await call(server, m.OPERATOR_SERVER_HEALTH, m.Request(allow_stale=True))
         await call(server, m.NODE_REGISTER, m.NodeRegisterRequest(node=node("1")))
         assert ([], 2, 0) == (second.nodes, tries, len(given) - asked)
@@ -231,8 +232,8 @@ async def test_a_blocking_query_without_news_is_confirmed_again(start_server):
     A leader that was deposed meanwhile does not say that nothing changed; the next one is asked for the time that is left.
     """
     async with start_server() as server:
-        seen = await call(server, m.NODE_LIST, m.Request())
-        query = m.Request(min_query_index=seen.index, max_query_time_seconds=1.0)
+        seen = await call(server, m.NODE_LIST, m.NodeListRequest())
+        query = m.NodeListRequest(min_query_index=seen.index, max_query_time_seconds=1.0)
         given = _unsure(server, [None, None])
         await server.caller.call(m.NODE_LIST, query, 5)
         whole = len(given)
@@ -281,8 +282,8 @@ async def test_what_there_is_can_be_counted_listed_and_found(start_server):
             "allocs": {each.id for each in of_job.allocs if each.eval_id == placer},
             "of_eval": {each.id for each in (await call(server, m.EVAL_ALLOCATIONS, asked)).allocs},
             "versions": (await call(server, m.JOB_GET_JOB_VERSIONS, question)).versions,
-            "pools": (await call(server, m.NODE_POOL_LIST, m.Request())).names,
-            "namespaces": (await call(server, m.NAMESPACE_LIST, m.Request())).names,
+            "pools": (await call(server, records.NODE_POOL_LIST, records.Asked())).names,
+            "namespaces": (await call(server, records.NAMESPACE_LIST, records.Asked())).names,
             "found": await call(server, m.SEARCH_PREFIX, m.SearchRequest(prefix="w")),
             "nodes": await call(server, m.SEARCH_PREFIX, m.SearchRequest(prefix="0000", context="nodes")),
             "other": await call(server, m.JOB_SCALE_STATUS, m.JobSpecificRequest(job_id="db")),

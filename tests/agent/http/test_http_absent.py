@@ -8,10 +8,6 @@ from agent.rpc import methods as rpc
 @pytest.mark.parametrize(
     ("path", "recording"),
     [
-        ("/v1/job/once/deployments", "job-once-deployments"),
-        ("/v1/job/once/deployment", "job-once-deployment"),
-        ("/v1/services", "services"),
-        ("/v1/vars", "vars"),
         ("/v1/plugins?type=csi", "vars"),
         ("/v1/scaling/policies", "scaling-policies"),
     ],
@@ -27,20 +23,19 @@ def test_none(agent, ask, body, path, recording):
 
 
 def test_blocking_query_is_handed_on(agent, ask):
-    """Who waits for a first deployment is not answered at once, again and again."""
+    """Who waits for a first plugin is not answered at once, again and again."""
     agent.answer(rpc.STATUS_ABSENT, rpc.Response(index=1))
 
-    ask("GET", "/v1/deployments?index=1&wait=2s")
+    ask("GET", "/v1/plugins?index=1&wait=2s")
 
     (asked,) = agent.requests()
     assert asked.min_query_index == 1
     assert 2 <= asked.max_query_time_seconds < 3
 
 
-def test_unknown_deployment(agent, ask):
-    """One deployment is looked for in vain."""
-    agent.answer(rpc.STATUS_ABSENT, rpc.Response(index=1))
+def test_an_unknown_path_below_a_job_stops_nothing(agent, ask):
+    """It is not taken for the name of a job."""
+    agent.answer(rpc.JOB_GET_JOB, rpc.JobResponse(index=1))
 
-    answer = ask("GET", "/v1/deployment/12345678-1234-1234-1234-123456789abc")
-
-    assert (404, "deployment not found") == (answer.status, answer.text)
+    assert [501, 404] == [ask("DELETE", f"/v1/job/web/{rest}").status for rest in ("versions/old/tag", "anything")]
+    assert [rpc.JobSpecificRequest] == list(map(type, agent.requests()))

@@ -23,8 +23,9 @@ META = {"X-Nomad-Index": "83", "X-Nomad-Knownleader": "true", "X-Nomad-Lastconta
             "Expect `true` or `false` for `stale` query string parameter, got maybe",
         ),
         ("GET", "/v1/jobs?region=mars", None, 500, "No path to region"),
-        ("GET", "/v1/nothing", None, 404, ""),
-        ("POST", "/v1/job/web/dispatch", None, 501, "parameterized jobs are not supported by this version of Outrider"),
+        ("GET", "/v1/nothing", None, 404, "there is no such endpoint"),
+        ("GET", "/v1/agent/pprof/heap", None, 501, "this endpoint is not supported"),
+        ("POST", "/v1/job/web/action", None, 501, "actions are not supported by this version of Outrider"),
         ("DELETE", "/v1/jobs", None, 405, "Invalid method"),
         ("POST", "/v1/job/web/allocations", None, 405, "Invalid method"),
         ("GET", "/v1/jobs/parse", None, 405, "Invalid method"),
@@ -170,8 +171,6 @@ async def test_headers_on_the_wire(agent, serve):
     assert b"\r\nVary: Accept-Encoding\r\n" in raw
     assert b"Server:" not in raw
     assert empty.startswith(b"HTTP/1.1 404 ")
-    assert b"Content-Type" not in empty
-    assert b"\r\nContent-Length: 0\r\n" in empty
 
 
 async def exchange(port, path):

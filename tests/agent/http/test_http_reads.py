@@ -11,7 +11,9 @@ from agent.model.alloc import Allocation, AllocStub
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job, JobSummary
 from agent.model.node import Node, NodeStub
+from agent.model.records import BUILT_IN
 from agent.rpc import methods as rpc
+from agent.rpc import records
 
 EVAL_ID = "9e3f5229-88ed-4ccf-6d8e-d8d55f9de6f0"
 NODE_ID = "cfef12ce-ddcc-3d83-e15c-c30de4b45557"
@@ -285,15 +287,24 @@ def test_allocations_of_an_evaluation(agent, ask, body):
 @pytest.mark.parametrize(
     ("recorded", "path", "one", "method", "names", "ours"),
     [
-        ("node-pools", "/v1/node/pools", "/v1/node/pool", rpc.NODE_POOL_LIST, ["all", "default"], {"NodeIdentityTTL"}),
-        ("namespaces", "/v1/namespaces", "/v1/namespace", rpc.NAMESPACE_LIST, ["default"], {"Hash"}),
+        ("node-pools", "/v1/node/pools", "/v1/node/pool", records.NODE_POOL_LIST, BUILT_IN[1:], {"NodeIdentityTTL"}),
+        ("namespaces", "/v1/namespaces", "/v1/namespace", records.NAMESPACE_LIST, BUILT_IN[:1], {"Hash"}),
     ],
 )
 def test_names(agent, ask, body, recorded, path, one, method, names, ours):
     """
-    Each as a Nomad has it that nobody changed, in the list and alone; nobody makes one, and an unknown one is not found.
+    Each as a Nomad has it that nobody changed, in the list and alone; an unknown one is not found.
     """
-    agent.answer(method, rpc.NamesResponse(index=1, names=[*names, "gpu"]))
+    agent.answer(
+        method,
+        records.Found(
+            index=1,
+            records=[
+                msgspec.structs.replace(each, create_index=1, modify_index=1)
+                for each in (*names, type(names[0])(name="gpu"))
+            ],
+        ),
+    )
 
     listed = ask("GET", path).json
 
@@ -302,8 +313,6 @@ def test_names(agent, ask, body, recorded, path, one, method, names, ours):
     assert ("gpu", "") == (listed[-1]["Name"], listed[-1]["Description"])
     assert listed[-1] == ask("GET", f"{one}/gpu").json
     assert 404 == ask("GET", f"{one}/nope").status
-    refused = ask("PUT", f"{one}/new", data="{}")
-    assert (501, True) == (refused.status, "cannot be made or removed" in refused.text)
 
 
 def test_a_search(agent, ask, body):

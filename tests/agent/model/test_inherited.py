@@ -7,10 +7,10 @@ import msgspec
 import pytest
 
 from agent.config.jobspec import parse_job
+from agent.model.blocks import rolling
 from agent.model.canonical import canonicalize
 from agent.model.inherited import with_shared_blocks
 from agent.model.job import SECOND_NS, Job
-from agent.scheduler.updates import max_parallel, min_healthy_ns
 
 RECORDED = Path(__file__).parents[2] / "golden" / "nomad-2.0.5" / "api"
 
@@ -63,8 +63,8 @@ def test_what_the_job_says_holds_for_its_groups():
     """An update block in the job is every group's, and a group's own words are stronger."""
     own, none = groups()
 
-    assert (3, 4 * SECOND_NS) == (max_parallel(own), min_healthy_ns(own))
-    assert (3, 2 * SECOND_NS) == (max_parallel(none), min_healthy_ns(none))
+    assert (3, 4 * SECOND_NS) == (rolling(own).max_parallel, rolling(own).min_healthy_time)
+    assert (3, 2 * SECOND_NS) == (rolling(none).max_parallel, rolling(none).min_healthy_time)
     assert (4, "checks") == (none.migrate["MaxParallel"], none.migrate["HealthCheck"])
     assert (7, False, 30 * SECOND_NS) == (
         none.reschedule_policy.attempts, none.reschedule_policy.unlimited, none.reschedule_policy.delay

@@ -45,13 +45,11 @@ def test_what_a_nomad_fills_in_is_no_wish(name):
 @pytest.mark.parametrize(
     ("place", "text", "wanted"),
     [
-        ("of_task", 'template {\n data = "x"\n destination = "local/x"\n }', "templates"),
-        ("of_task", 'artifact {\n source = "http://127.0.0.1/x"\n }', "artifacts"),
-        ("of_task", 'lifecycle {\n hook = "prestart"\n }', "lifecycle"),
+        ("of_task", "vault {}", "vault"),
+        ("of_group", 'network {\n mode = "cni/mine"\n }', "cni/mine"),
+        ("of_group", 'volume "v" {\n type = "csi"\n }', "csi"),
         ("of_task", "resources {\n cores = 2\n }", "cores"),
         ("of_task", 'resources {\n device "nvidia/gpu" {}\n }', "devices"),
-        ("of_job", 'periodic {\n crons = ["@daily"]\n }', "periodic jobs"),
-        ("of_job", "parameterized {}", "parameterized jobs"),
     ],
 )
 def test_refused(place, text, wanted):
@@ -66,14 +64,10 @@ def test_refused(place, text, wanted):
 @pytest.mark.parametrize(
     ("place", "text", "wanted"),
     [
-        ("of_group", 'network {\n port "http" {}\n }', "ports are not allocated"),
-        ("of_group", 'network {\n port "http" {\n static = 80\n }\n }', "ports are not allocated"),
-        ("of_group", 'service {\n name = "x"\n provider = "nomad"\n }', "services are not registered"),
-        ("of_job", 'spread {\n attribute = "${node.datacenter}"\n }', "affinity and spread"),
-        ("of_job", "update {\n canary = 1\n auto_revert = true\n }", "update.canary, update.auto_revert"),
-        ("of_group", 'shutdown_delay = "5s"', "shutdown_delay"),
+        ("of_group", 'service {\n name = "x"\n }', "Consul services are not registered"),
+        ("of_job", 'type = "system"\n update {\n canary = 1\n }', "update.canary"),
         ("of_group", "ephemeral_disk {\n sticky = true\n }", "ephemeral_disk.sticky"),
-        ("of_task", 'shutdown_delay = "5s"', "t.shutdown_delay"),
+        ("of_task", "identity {\n env = true\n file = true\n }", "t.identity.env, t.identity.file"),
     ],
 )
 def test_told(place, text, wanted):

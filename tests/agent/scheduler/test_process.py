@@ -61,7 +61,13 @@ class World:
         result = evaluate_plan(self.state, plan)
         assert [] == result.rejected_nodes
         updated = [a for part in (plan.node_update, plan.node_allocation) for allocs in part.values() for a in allocs]
-        self.commit(ApplyPlanResults, eval_id=plan.eval_id, updated=updated, snapshot_index=plan.snapshot_index)
+        self.commit(
+            ApplyPlanResults,
+            eval_id=plan.eval_id,
+            updated=updated,
+            snapshot_index=plan.snapshot_index,
+            deployment=plan.deployment,
+        )
         self.commit(UpdateEvals, evals=outcome.evals)
         return outcome
 
@@ -358,11 +364,6 @@ def test_a_failed_system_allocation_waits_for_a_reason():
     ("kind", "constraints", "description"),
     [
         ("_core", [], 'no scheduler for evaluations of type "_core"'),
-        (
-            JobType.SERVICE,
-            [Constraint(operand="distinct_property")],
-            'constraint operand "distinct_property" is not supported by this scheduler',
-        ),
     ],
 )
 def test_what_cannot_be_judged_fails_with_a_sentence(kind, constraints, description):

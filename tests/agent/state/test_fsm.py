@@ -378,7 +378,7 @@ def test_changes_name_the_tables_and_things(log):
     [
         (lambda data: b"", "not a snapshot of the state: it begins with nothing"),
         (lambda data: b"XX" + data[2:], "not a snapshot of the state"),
-        (lambda data: data[:4] + b"\x09" + data[5:], "snapshot version 9, this server knows 1"),
+        (lambda data: data[:4] + b"\x09" + data[5:], "snapshot version 9, this server knows 2"),
         (lambda data: data[:-1], "the checksum"),
         (lambda data: data[:20] + bytes((data[20] ^ 1,)) + data[21:], "the checksum"),
     ],

@@ -83,7 +83,9 @@ def test_the_restored_state_is_the_saved_one_at_a_later_index(log):
 
     assert ["kept"] == names(log.state)
     assert before + 1 == applied.result.index == log.state.index == log.state.restored_at
-    assert {before + 1} == {log.state.table_index(table) for table in Table}
+    assert {before + 1} == {
+        log.state.table_index(table) for table in (Table.NODES, Table.JOBS, Table.EVALS, Table.ALLOCS)
+    }
     assert (True, frozenset(Table)) == (applied.changes.restored, applied.changes.tables)
     assert log.state.staged is None
 

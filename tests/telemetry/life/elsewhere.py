@@ -3,8 +3,10 @@
 from telemetry.catalogue import (
     Metric,
     broker,
+    client,
     discovery,
     exporter,
+    fsm,
     memberlist,
     metrics_of,
     outrider,
@@ -36,7 +38,27 @@ _SATURATION = Proven(
     "against the clock that the test moves",
 )
 _CSI = Proven(f"{_READERS}::test_a_csi_plugin_that_fails_is_told_with_its_volumes", "against the lists of the test")
+OF_RECORDS = (
+    fsm.APPLY_DEPLOYMENT_STATUS_UPDATE, rpc.JOB_DEPLOYMENTS, rpc.JOB_LATEST_DEPLOYMENT, rpc.DEPLOYMENT_GET_DEPLOYMENT,
+    rpc.DEPLOYMENT_LIST, rpc.KEYRING_LIST, rpc.SERVICE_REGISTRATION_LIST, rpc.VARIABLES_LIST, rpc.RPC_NAMESPACE_WRITE,
+    rpc.RPC_NODE_POOL_WRITE,
+    *(
+        metric
+        for (endpoint, _), metric in rpc.RATES.items()
+        if metric.exported and endpoint in {"deployment", "host_volume", "keyring", "service_registration", "variables"}
+    ),
+)  # fmt: skip
 PROVEN: dict[Metric, Proven] = {
+    **dict.fromkeys(
+        OF_RECORDS,
+        Proven(
+            "tests/sim/test_deployments.py::test_calls_about_records_are_counted",
+            "against the calls that the test makes",
+        ),
+    ),
+    client.ALLOCS_MEMORY_USAGE: Proven(
+        "tests/jobs/test_commands.py::test_an_isolated_task_is_measured", "against the limit of its task"
+    ),
     **dict.fromkeys(
         metrics_of("workload").values(),
         Proven(

@@ -3,7 +3,8 @@
 A step is named that brings the name about, so that it is there on a slow machine, too; it may have been there before.
 """
 
-from telemetry.catalogue import CATALOGUE, Metric, Presence, Role, exporter, metrics_of, tls
+from telemetry.catalogue import CATALOGUE, Metric, Presence, Role, client, exporter, metrics_of, tls
+from tests.telemetry.life.elsewhere import OF_RECORDS
 
 AFTER_EVENTS: dict[str, tuple[str, ...]] = {
     "start": (
@@ -209,8 +210,8 @@ ELSEWHERE = frozenset(
     metric.name
     for module in (tls, exporter)
     for metric in (module.CERT_EXPIRATION_SECONDS, module.CA_EXPIRATION_SECONDS)
-) | {metric.name for metric in metrics_of("workload").values()}
-"""The cluster of the life speaks no TLS and has no stream of events; the tests that see these names are those of `elsewhere.PROVEN`."""
+) | {metric.name for metric in (*metrics_of("workload").values(), *OF_RECORDS, client.ALLOCS_MEMORY_USAGE)}
+"""The cluster of the life has no TLS, stream of events, variables or isolated tasks; the tests that see these names are those of `elsewhere.PROVEN`."""
 
 
 def _step_of(metric: Metric) -> str:

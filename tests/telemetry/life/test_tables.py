@@ -20,7 +20,7 @@ def test_every_name_that_needs_an_event_has_one_step():
     """None is missing, none is too much, none stands twice; what is seen elsewhere is proven there."""
     needed = [name for each in EXPORTED if each.present is Presence.AFTER_FIRST_EVENT for name in each.exported_names]
 
-    assert sorted(needed) == sorted(name for names in AFTER_EVENTS.values() for name in names)
+    assert sorted(set(needed) - ELSEWHERE) == sorted(name for names in AFTER_EVENTS.values() for name in names)
     assert {metric.name for metric in PROVEN} >= ELSEWHERE
 
 

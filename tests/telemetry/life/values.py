@@ -218,7 +218,7 @@ CHECKS: dict[Metric, Check] = {
     runtime.MALLOC_COUNT: Rose(lambda record, place: (1.0, 1e9)),
     # Commands, as each server applies them.
     fsm.REGISTER_NODE: _counted(c.grown_with("nomad_nomad_client_register_count"), each=True),
-    fsm.NODE_STATUS_UPDATE: Counted(c.in_step("client-lost", (2, 4)), each=True),
+    fsm.NODE_STATUS_UPDATE: Counted(c.in_step("client-lost", (1, 3)), each=True),
     fsm.NODE_ELIGIBILITY_UPDATE: _counted(c.asked("Node.UpdateEligibility"), each=True),
     fsm.NODE_DRAIN_UPDATE: _counted(c.asked("Node.UpdateDrain"), each=True),
     fsm.BATCH_NODE_DRAIN_UPDATE: _counted(c.in_step("drain", 1), each=True),

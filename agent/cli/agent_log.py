@@ -1,0 +1,31 @@
+"""`outrider monitor`."""
+
+import base64
+import json
+
+import click
+
+from agent.cli.dashes import DashedCommand
+from agent.cli.node_choice import found
+from agent.cli.session import World, told, uses_api
+from telemetry.nomad_api import NomadApi
+
+
+@click.command(cls=DashedCommand)
+@click.option("--log-level", default="INFO", metavar="LEVEL", help="Show this level and above. [INFO]")
+@click.option("--node-id", metavar="NODE", help="Follow this client instead of the agent that is asked.")
+@click.option("--json", "as_json", is_flag=True, help="Print each line as JSON.")
+@uses_api
+def monitor(api: NomadApi, _world: World, *, log_level: str, node_id: str | None, as_json: bool) -> None:
+    """Follow an agent's log."""
+    with told("Error monitoring logs"):
+        params = {
+            "log_level": log_level,
+            "log_json": str(as_json),
+            "node_id": found(api, node_id)["ID"] if node_id else "",
+        }
+        rest = b""
+        for part in api.follow("/v1/agent/monitor", params):
+            *frames, rest = (rest + part).split(b"}")
+            for frame in frames:
+                click.echo(base64.b64decode(json.loads(frame + b"}").get("Data", "")), nl=False)

@@ -1,0 +1,115 @@
+"""`outrider var`: put, get, list and purge."""
+
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Any
+from urllib.parse import quote
+
+import click
+
+from agent.cli.dashes import DashedGroup
+from agent.cli.formats import wall_time
+from agent.cli.session import World, fail, pairs, show, told, uses_api
+from agent.cli.tables import columns, key_values
+from telemetry.nomad_api import ApiError, NomadApi
+
+_CHECK = click.option("--check-index", type=int, metavar="N", help="Only if the variable's modify index is N.")
+_OUT = click.option("--out", type=click.Choice(["table", "json"]), default="table", help="The format. [table]")
+
+
+@click.group(cls=DashedGroup)
+def var() -> None:
+    """Write and read encrypted variables."""
+
+
+@var.command()
+@click.argument("path")
+@click.argument("items", metavar="KEY=VALUE...", nargs=-1, required=True)
+@click.option("--force", is_flag=True, help="Replace a variable that exists.")
+@_CHECK
+@uses_api
+def put(
+    api: NomadApi, _world: World, *, path: str, items: tuple[str, ...], force: bool, check_index: int | None
+) -> None:
+    """Create a variable. A value @FILE is read from that file."""
+    try:
+        values = {
+            key: Path(value[1:]).read_bytes().decode() if value.startswith("@") else value
+            for key, value in pairs(items).items()
+        }
+    except (OSError, UnicodeError) as error:
+        fail(f"Error reading a value: {error}")
+    with _writing("Error creating variable"):
+        found = api.put(_path(path), {"Items": values}, {} if force else {"cas": check_index or 0}).value
+    click.echo(f'Wrote variable "{path}" with modify index {found["ModifyIndex"]}')
+
+
+@var.command()
+@click.argument("path")
+@click.option("--item", metavar="KEY", help="Print only this value.")
+@_OUT
+@uses_api
+def get(api: NomadApi, _world: World, *, path: str, item: str | None, out: str) -> None:
+    """Show a variable."""
+    with told("Error retrieving variable"):
+        found = api.get(_path(path)).value
+    if item is None:
+        show(found, _variable, as_json=out == "json")
+    elif item in found["Items"]:
+        click.echo(found["Items"][item], nl=False)
+    else:
+        fail(f'Variable does not contain "{item}" item')
+
+
+@var.command("list")
+@click.argument("prefix", default="")
+@_OUT
+@uses_api
+def list_all(api: NomadApi, _world: World, *, prefix: str, out: str) -> None:
+    """List the variables whose path begins with PREFIX."""
+    with told("Error retrieving vars"):
+        found = api.get("/v1/vars", {"prefix": prefix}).value
+    rows = [(each["Namespace"], each["Path"], wall_time(each["ModifyTime"])) for each in found]
+    show(
+        found,
+        lambda _: columns([("Namespace", "Path", "Last Updated"), *rows]) if rows else "No variables found",
+        as_json=out == "json",
+    )
+
+
+@var.command()
+@click.argument("path")
+@_CHECK
+@uses_api
+def purge(api: NomadApi, _world: World, *, path: str, check_index: int | None) -> None:
+    """Remove a variable."""
+    with _writing("Error purging variable"):
+        api.delete(_path(path), {} if check_index is None else {"cas": check_index})
+    click.echo(f'Successfully purged variable "{path}"!')
+
+
+@contextmanager
+def _writing(doing: str) -> Iterator[None]:
+    """As `told`, but without the body of a conflict, which has the variable's values."""
+    with told(doing):
+        try:
+            yield
+        except ApiError as error:
+            if error.status != 409 or not error.body.startswith("{"):
+                raise
+            fail(f"{doing}: it is locked, or not at the expected index. `var get` shows the value for -check-index")
+
+
+def _path(path: str) -> str:
+    return f"/v1/var/{quote(path.strip('/'))}"
+
+
+def _variable(found: Mapping[str, Any]) -> str:
+    head = [
+        ("Namespace", found["Namespace"]),
+        ("Path", found["Path"]),
+        ("Create Time", wall_time(found["CreateTime"])),
+        ("Check Index", found["ModifyIndex"]),
+    ]
+    return f"{key_values(head)}\n\nItems\n{key_values(sorted(found['Items'].items()))}"

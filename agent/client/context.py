@@ -1,0 +1,39 @@
+"""What all runners of a client share."""
+
+import logging
+import random
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass, field
+
+from agent.client.alloc_dir import Hook
+from agent.client.bridge import Bridge
+from agent.client.drivers.base import Driver
+from agent.client.settings import ClientSettings
+from agent.client.state import StateStore
+from agent.client.task_runner import Tally
+from agent.client.volumes import Volumes
+from agent.model.alloc import Allocation
+from agent.model.node import Node
+from agent.rpc.caller import Caller
+from agent.tasks import Tasks
+from telemetry.clock import Clock
+
+
+@dataclass(frozen=True, slots=True)
+class RunnerContext:
+    """`on_change`, `on_tally` and `on_hook` are called on the event loop; the last gets the seconds of a successful hook."""
+
+    settings: ClientSettings
+    drivers: Mapping[str, Driver]
+    store: StateStore
+    node: Callable[[], Node]
+    clock: Clock
+    rng: random.Random
+    logger: logging.Logger
+    background: Tasks
+    on_change: Callable[[Allocation], None]
+    on_tally: Callable[[Allocation, str, Tally], None]
+    on_hook: Callable[[Allocation, Hook, float], None]
+    caller: Caller
+    volumes: Volumes
+    bridge: Bridge = field(default_factory=Bridge)

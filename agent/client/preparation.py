@@ -1,0 +1,146 @@
+"""What the tasks of an allocation need before they start: directories, network, payload, artifacts, templates, volumes."""
+
+import asyncio
+import base64
+import io
+import os
+from collections.abc import Callable
+from functools import partial
+from pathlib import Path
+
+from agent.client import bridge
+from agent.client.alloc_dir import AllocDir, Hook, owner_of
+from agent.client.artifacts import fetch
+from agent.client.context import RunnerContext
+from agent.client.drivers.base import Driver, TaskSpec
+from agent.client.drivers.docker import Docker
+from agent.client.environment import TaskPaths, Words, task_env
+from agent.client.task_files import TaskFiles
+from agent.client.template.files import TemplateFiles, read_env
+from agent.client.template.functions import SIZE_MAX
+from agent.client.template.sources import Sources
+from agent.model import blocks
+from agent.model.alloc import Allocation
+from agent.model.job import Resources, Task, TaskGroup
+
+
+class Preparation:
+    """Prepares one allocation. Its methods raise OSError, ValueError and KeyError for what another attempt cannot mend."""
+
+    def __init__(self, context: RunnerContext, alloc: Allocation, group: TaskGroup) -> None:
+        self.directory = AllocDir.of(context.settings.alloc_dir, alloc.id)
+        self.network = blocks.network_of(group)
+        self._context = context
+        self._alloc = alloc
+        self._group = group
+        self._shared_made = False
+        self._making_shared = asyncio.Lock()
+        docker = context.drivers.get(Docker.name) if any(task.driver == Docker.name for task in group.tasks) else None
+        self._docker = docker if isinstance(docker, Docker) else None
+
+    def driver(self, task: Task) -> Driver:
+        """Return the driver of *task*."""
+        driver = self._context.drivers.get(task.driver)
+        if driver is None:
+            raise ValueError(f"this client has no driver {task.driver!r}")
+        return driver
+
+    async def make_directories(self, task: Task) -> None:
+        """Make the task's directories, and once what the tasks share; also raises DriverError."""
+        user, is_container = self._user(task), task.driver == Docker.name
+        async with self._making_shared:
+            if not self._shared_made:
+                await self._hook(Hook.ALLOC_DIR, self.directory.build_shared)
+                if self.network.is_isolated:
+                    pid = await self._docker.start_sandbox(self._alloc.id) if self._docker else 0
+                    await self._context.bridge.make(
+                        self._alloc.id, self._alloc.ports, connected=self.network.mode == blocks.BRIDGE, pid=pid
+                    )
+                self._shared_made = True
+        await self._hook(Hook.TASK_DIR, partial(self.directory.build, task.name, user, for_any_user=is_container))
+
+    async def remove_network(self) -> None:
+        """Remove the allocation's network namespace."""
+        await self._context.bridge.remove(self._alloc.id, self._alloc.ports)
+        if self._docker is not None:
+            await self._docker.stop_sandbox(self._alloc.id)
+
+    async def fetch_inputs(self, task: Task) -> None:
+        """Write the payload and the artifacts; also raises ArtifactError."""
+        job = self._alloc.job
+        if task.dispatch_payload and job is not None and job.payload:
+            name = blocks.read(blocks.DispatchPayload, task.dispatch_payload).file
+            await asyncio.to_thread(
+                self._files(task).write, f"local/{name}", io.BytesIO(base64.b64decode(str(job.payload)))
+            )
+        for artifact in blocks.read_all(blocks.Artifact, task.artifacts):
+            await fetch(artifact, self._files(task), self._context.settings.artifact)
+
+    def templates(self, task: Task) -> TemplateFiles:
+        """Return what writes the templates of *task*."""
+        sources = Sources(self._context.caller, self._context.settings.region, self._alloc.namespace)
+        return TemplateFiles(
+            blocks.read_all(blocks.Template, task.templates), self._files(task), self.words(task), sources
+        )
+
+    def words(self, task: Task, more: dict[str, str] | None = None) -> Words:
+        """Return the environment of *task*, with the variables *more* from its templates."""
+        context, directory, driver = self._context, self.directory, self._context.drivers.get(task.driver)
+        paths = TaskPaths("/alloc", "/local", "/secrets")
+        if driver is None or not driver.isolated:
+            paths = TaskPaths(str(directory.shared), str(directory.local(task.name)), str(directory.secrets(task.name)))
+        inherited = os.environ if driver is not None and driver.inherits_env else {}
+        node, region = context.node(), context.settings.region
+        return Words(task_env(self._alloc, task, node, region, paths, inherited, more), node, region)
+
+    async def spec(self, task: Task, run: int) -> TaskSpec:
+        """Return the driver's specification of one run."""
+        words = self.words(task, await asyncio.to_thread(self._template_env, task) if task.templates else None)
+        resources, volumes, mounts = task.resources or Resources(), blocks.volumes_of(self._group), []
+        for mount in blocks.read_all(blocks.VolumeMount, task.volume_mounts):
+            if not self.driver(task).isolated:
+                raise ValueError(f'task driver "{task.driver}" does not support host volumes; use exec or docker')
+            path, read_only = await self._context.volumes.find(volumes[mount.volume].source)
+            mounts.append(
+                (path, words.fill(mount.destination), read_only or mount.read_only or volumes[mount.volume].read_only)
+            )
+        is_quiet = task.log_config is not None and task.log_config.disabled
+        stdout, stderr = (
+            Path(os.devnull) if is_quiet else self.directory.log(task.name, name) for name in ("stdout", "stderr")
+        )
+        return TaskSpec(
+            task_id=f"{self._alloc.id}/{task.name}/{run}", name=task.name, config=words.fill_all(task.config or {}),
+            env=words.env, user=task.user or self.driver(task).default_user, task_dir=self.directory.task(task.name),
+            status_file=self._context.store.status_file(self._alloc.id, task.name, run), stdout=stdout, stderr=stderr,
+            cpu_mhz=resources.cpu, cpu_share=resources.cpu / max(1, self._context.node().node_resources.cpu.cpu_shares),
+            memory_mb=resources.memory_mb, ports=self._alloc.ports, mounts=mounts,
+            network=str(bridge.namespace_of(self._alloc.id)) if self.network.is_isolated else "",
+        )  # fmt: skip
+
+    def _template_env(self, task: Task) -> dict[str, str]:
+        env: dict[str, str] = {}
+        for each in blocks.read_all(blocks.Template, task.templates):
+            if each.envvars:
+                env |= read_env(
+                    self._files(task).read(each.dest_path, SIZE_MAX).decode(errors="replace"), each.dest_path
+                )
+        return env
+
+    def _user(self, task: Task) -> str:
+        """Return the host's user who owns the task's files; a container's user is not one of the host."""
+        return "" if task.driver == Docker.name else task.user or self.driver(task).default_user
+
+    def _files(self, task: Task) -> TaskFiles:
+        return TaskFiles(
+            self.directory, task.name, self.words(task).fill, owner_of(self._user(task)), self.driver(task).isolated
+        )
+
+    async def _hook(self, hook: Hook, run: Callable[[], None]) -> None:
+        clock = self._context.clock
+
+        def timed() -> float:
+            began = clock.monotonic()
+            run()
+            return clock.monotonic() - began
+
+        self._context.on_hook(self._alloc, hook, await asyncio.to_thread(timed))

@@ -1,0 +1,144 @@
+"""The services of an allocation, and their http and tcp checks. Source: Nomad, client/serviceregistration."""
+
+import asyncio
+import hashlib
+from collections.abc import Callable
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+import aiohttp
+import msgspec
+
+from agent.client.environment import Words
+from agent.model import blocks
+from agent.model.alloc import Allocation
+from agent.model.job import SECOND_NS, TaskGroup
+from agent.model.records import ServiceRegistration
+from agent.tasks import Tasks
+from telemetry.clock import Clock
+from telemetry.scrape.address import join_host_port
+
+OUTPUT_BYTES_MAX = 3 * 1024
+
+
+@dataclass(frozen=True, slots=True)
+class Offer:
+    """A service of a task, or with "" of the group, with all references filled in."""
+
+    task: str
+    registration: ServiceRegistration
+    checks: tuple[tuple[blocks.Check, str, int], ...]
+    """Each with the address and port that it asks."""
+
+
+def offers(alloc: Allocation, group: TaskGroup, datacenter: str, words_of: Callable[[str], Words]) -> list[Offer]:
+    """Return the services of *alloc* that Nomad's own discovery lists."""
+    found = []
+    for task, written in blocks.services_of(group):
+        if written.provider != blocks.NOMAD_PROVIDER:
+            continue
+        service = blocks.read(blocks.Service, words_of(task).fill_all(msgspec.to_builtins(written)))
+        address, port = _place(alloc, service.port_label)
+        registration = ServiceRegistration(
+            id=f"_nomad-task-{alloc.id}-{task or f'group-{group.name}'}-{service.name}-{service.port_label}",
+            namespace=alloc.namespace, service_name=service.name, node_id=alloc.node_id, datacenter=datacenter,
+            job_id=alloc.job_id, alloc_id=alloc.id, address=service.address or address, port=port,
+            tags=(service.canary_tags if alloc.canary else None) or service.tags or [],
+        )  # fmt: skip
+        places = [(check, *_place(alloc, check.port_label or service.port_label)) for check in service.checks or ()]
+        found.append(
+            Offer(task, registration, tuple((check, host or service.address, at) for check, host, at in places))
+        )
+    return found
+
+
+def _place(alloc: Allocation, label: str) -> tuple[str, int]:
+    named = ((port.host_ip, port.value) for port in alloc.ports if port.label == label)
+    return next(named, ("", int(label) if label.isdecimal() else 0))
+
+
+class Checks:
+    """Runs the checks of one allocation. *on_failure* gets a check, and when each of its last failures in a row was."""
+
+    def __init__(
+        self, clock: Clock, background: Tasks, on_failure: Callable[[blocks.Check, list[float]], None]
+    ) -> None:
+        self.results: dict[str, dict[str, Any]] = {}
+        """As `/v1/client/allocation/:id/checks` shows them."""
+        self._clock = clock
+        self._background = background
+        self._on_failure = on_failure
+        self._running: dict[str, asyncio.Task[None]] = {}
+        self._passing: dict[str, int] = {}
+
+    @property
+    def passing_since(self) -> int | None:
+        """Since when all checks that count for health have passed, in Unix nanoseconds; None while one does not."""
+        counted = [self._passing.get(key, 0) for key, result in self.results.items() if result["Mode"] == "healthiness"]
+        return max(counted, default=0) if all(counted) else None
+
+    def run(self, alloc_name: str, offered: list[Offer]) -> None:
+        """Run the checks of *offered* and no others."""
+        wanted = {_key(offer, each): (offer, each) for offer in offered for each in offer.checks}
+        for key in self._running.keys() - wanted.keys():
+            self._running.pop(key).cancel()
+            self._passing.pop(key, None)
+            del self.results[key]
+        for key in wanted.keys() - self._running.keys():
+            offer, (check, host, port) = wanted[key]
+            self.results[key] = {
+                "ID": key, "Check": check.name, "Group": alloc_name, "Task": offer.task,
+                "Service": offer.registration.service_name, "Status": "pending", "Output": "nomad: waiting to run",
+                "Mode": "readiness" if check.on_update == "ignore" else "healthiness", "Timestamp": int(self._clock.wall()),
+            }  # fmt: skip
+            self._running[key] = self._background.spawn("client-check", partial(self._repeat, key, check, host, port))
+
+    async def _repeat(self, key: str, check: blocks.Check, host: str, port: int) -> None:
+        failures: list[float] = []
+        limit = check.check_restart.limit if check.check_restart else 0
+        while True:
+            passes, code, output = await probe(check, host, port)
+            now = self._clock.wall()
+            self.results[key] |= {
+                "Status": "success" if passes else "failure",
+                "StatusCode": code,
+                "Output": output,
+                "Timestamp": int(now),
+            }
+            self._passing[key] = (self._passing.get(key) or int(now * SECOND_NS)) if passes else 0
+            failures = [] if passes or limit <= 0 else [*failures, now][-limit:]
+            if failures and len(failures) == limit:
+                self._on_failure(check, failures)
+            await asyncio.sleep(max(1.0, check.interval / SECOND_NS))
+
+
+def _key(offer: Offer, check: tuple[blocks.Check, str, int]) -> str:
+    return hashlib.sha256(msgspec.json.encode((offer.registration.id, check))).hexdigest()[:32]
+
+
+async def probe(check: blocks.Check, host: str, port: int) -> tuple[bool, int, str]:
+    """Ask once; return whether the check passes, the HTTP status, and the output."""
+    try:
+        async with asyncio.timeout(check.timeout / SECOND_NS):
+            if check.type == "http":
+                return await _http(check, join_host_port(host, port))
+            _, writer = await asyncio.open_connection(host, port)
+            writer.close()
+    except (OSError, ValueError, OverflowError, aiohttp.ClientError) as error:
+        return False, 0, f"nomad: {str(error) or 'no answer within the timeout'}"
+    return True, 0, "nomad: tcp ok"
+
+
+async def _http(check: blocks.Check, address: str) -> tuple[bool, int, str]:
+    url = f"{check.protocol or 'http'}://{address}/{check.path.removeprefix('/')}"
+    headers = [(name, value) for name, values in (check.header or {}).items() for value in values]
+    async with (
+        aiohttp.ClientSession(headers=headers) as session,
+        session.request(
+            check.method or "GET", url, data=check.body or None, ssl=not check.tls_skip_verify, allow_redirects=False
+        ) as answer,
+    ):
+        if answer.status < 400:
+            return True, answer.status, "nomad: http ok"
+        return False, answer.status, (await answer.content.read(OUTPUT_BYTES_MAX)).decode(errors="replace")

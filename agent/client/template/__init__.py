@@ -1,0 +1,1 @@
+"""Go's template language, with the functions that Nomad gives to `template` blocks."""

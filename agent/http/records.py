@@ -1,0 +1,54 @@
+"""Handlers that list, show and remove records of any kind. A path names its record as `{key}`."""
+
+from collections.abc import Callable
+from typing import Any
+from urllib.parse import quote
+
+from aiohttp import web
+
+from agent.http.api import AgentApi
+from agent.http.query import R, ask, read_query
+from agent.http.reply import Handler, Reply, json_reply, one_reply, paged, read_headers, write_reply
+from agent.rpc.methods import Method, Response
+from agent.rpc.records import Asked, Found
+
+Finds = Method[Asked, Found[Any]]
+Body = Callable[[Any], Any]
+
+
+async def about(api: AgentApi, request: web.Request, method: Method[Asked, R]) -> R:
+    """Ask the servers about what the path names."""
+    return await ask(api, method, read_query(api, request), key=request.match_info.get("key", ""))
+
+
+def listing(method: Finds, body: Body = lambda record: record, *, by_age: bool = False) -> Handler:
+    """Return a handler that answers with a page of the records; *by_age* puts the oldest first."""
+
+    async def handler(api: AgentApi, request: web.Request) -> Reply:
+        query = read_query(api, request, filters=True)
+        response = await ask(api, method, query, key=request.match_info.get("key", ""))
+        records = sorted(response.records, key=lambda record: record.create_index) if by_age else response.records
+        page = paged(records[::-1] if query.reverse else records, lambda record: quote(record.key), query, body)
+        return json_reply(list(map(body, page.items)), headers=read_headers(response) | page.headers())
+
+    return handler
+
+
+def showing(method: Finds, unknown: str, body: Body = lambda record: record) -> Handler:
+    """Return a handler that answers with the record in the path, or 404 with *unknown*."""
+
+    async def handler(api: AgentApi, request: web.Request) -> Reply:
+        response, key = await about(api, request, method), request.match_info["key"]
+        found = (record for record in response.records if record.key.rpartition("\0")[2] == key)
+        return one_reply(response, next(found, None), unknown, body)
+
+    return handler
+
+
+def removing(method: Method[Asked, Response]) -> Handler:
+    """Return a handler that removes the record in the path."""
+
+    async def handler(api: AgentApi, request: web.Request) -> Reply:
+        return write_reply(await about(api, request, method), None)
+
+    return handler

@@ -1,0 +1,90 @@
+"""Starts periodic jobs. A new leader makes up for missed starts with one. Source: Nomad, nomad/periodic.go."""
+
+import asyncio
+import math
+
+import msgspec
+
+from agent.errors import OutriderError, RequestRefused
+from agent.leader.surroundings import Surroundings
+from agent.model.base import JobID, JobKey
+from agent.model.block_problems import crons
+from agent.model.blocks import Periodic, read
+from agent.model.command import RegisterJob
+from agent.model.evaluation import Evaluation, Trigger
+from agent.model.job import Job
+from agent.model.records import Launch, scoped
+from agent.state.store import Changes
+from telemetry.exporting.cron import CronError
+
+PACE_SECONDS = 0.5
+
+
+def next_launch(job: Job | None, after: float) -> float:
+    """Return when *job* is due after a moment, in Unix seconds; infinite for never."""
+    if job is None or job.periodic is None or job.stop or (job.parameterized_job is not None and not job.dispatched):
+        return math.inf
+    periodic = read(Periodic, job.periodic)
+    return min(cron.next(after) for cron in crons(periodic)) if periodic.enabled else math.inf
+
+
+class Launcher:
+    """The periodic jobs of one leader. Belongs to one event loop."""
+
+    def __init__(self, around: Surroundings) -> None:
+        self._around = around
+        self._due: dict[JobKey, float] = {}
+
+    def on_changes(self, changes: Changes) -> None:
+        """Plan the next start of the jobs that changed."""
+        for key in changes.jobs:
+            self._plan(key, self._around.clock.wall())
+
+    async def run(self) -> None:
+        """Start jobs until cancelled."""
+        around, state = self._around, self._around.state()
+        self._due = {}
+        for job in state.periodic_jobs():
+            last = state.get(Launch, scoped(*job.key))
+            self._plan(job.key, max(job.submit_time, last.at if last else 0) / 1e9)
+        while True:
+            now = around.clock.wall()
+            for key, due in sorted(item for item in self._due.items() if item[1] <= now):
+                await self._start(key, due)
+            await asyncio.sleep(PACE_SECONDS)
+
+    async def launch(self, job: Job, due: float) -> tuple[str, int]:
+        """Register the child of *job* for the time *due*; return its evaluation and index. Raises as a write."""
+        around = self._around
+        name, now_ns = f"{job.id}/periodic-{int(due)}", around.now_ns()
+        child = msgspec.structs.replace(
+            job, id=JobID(name), name=name, parent_id=job.id, periodic=None, submit_time=now_ns
+        )
+        evaluation = Evaluation.of(child, Trigger.PERIODIC_JOB, around.new_id(), now_ns)
+        # The child must not exist, so that a repeated start runs once.
+        command = RegisterJob(request_id=around.new_id(), at=now_ns, job=child, eval=evaluation, enforce_index=True)
+        return evaluation.id, (await around.propose(command)).index
+
+    async def _start(self, key: JobKey, due: float) -> None:
+        state = self._around.state()
+        job, summary = state.job(*key), state.job_summary(*key)
+        if job is not None and summary is not None and self._due.get(key) == due:
+            overlaps = summary.children.pending + summary.children.running > 0
+            try:
+                if not (overlaps and read(Periodic, job.periodic).prohibit_overlap):
+                    await self.launch(job, due)
+            except OutriderError as error:
+                self._around.logger.warning("periodic job not started: job=%s reason=%s", job.id, error)
+                if not isinstance(error, RequestRefused):
+                    return  # It stays due.
+        self._plan(key, self._around.clock.wall())
+
+    def _plan(self, key: JobKey, after: float) -> None:
+        self._due.pop(key, None)
+        try:
+            due = next_launch(self._around.state().job(*key), after)
+        except CronError as error:  # this server lacks a time zone that the last leader had
+            self._around.logger.warning("periodic job not planned: job=%s reason=%s", key[1], error)
+            return
+        if due < math.inf:
+            self._due[key] = due

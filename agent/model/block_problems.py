@@ -1,0 +1,155 @@
+"""What is wrong with the blocks of a job. Each problem names the block, the value and what is allowed."""
+
+import posixpath
+import re
+import signal
+from collections import Counter
+from collections.abc import Iterator
+from typing import Any
+
+from agent.model import blocks
+from agent.model.blocks import read, read_all
+from agent.model.job import SECOND_NS, Job, JobType, Task, TaskGroup
+from telemetry.exporting.cron import Cron, CronError
+
+PORT_MAX = 65_535
+_SERVICE_NAME = re.compile(r"[a-zA-Z0-9]([a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?")
+_REFERENCE = re.compile(r"\$\{[^}]*\}")
+
+
+def crons(periodic: blocks.Periodic) -> list[Cron]:
+    """Return the schedules of a periodic job; raises CronError."""
+    return [Cron(text, periodic.time_zone) for text in periodic.specs or [periodic.spec]]
+
+
+def of_job(job: Job) -> Iterator[str]:
+    """Yield the problems of the job's own blocks."""
+    for name, block in (("Periodic", job.periodic), ("Parameterized job", job.parameterized_job)):
+        if block is not None and job.type not in {JobType.BATCH, JobType.SYSBATCH}:
+            yield f'{name} can only be used with "batch" or "sysbatch" scheduler'
+    if job.periodic is not None:
+        try:
+            crons(read(blocks.Periodic, job.periodic))
+        except CronError as error:
+            yield f'Invalid cron spec: {error}; write five fields such as "*/15 * * * *", without L, W and #'
+    if job.parameterized_job is not None:
+        payload = read(blocks.Parameterized, job.parameterized_job).payload
+        yield from _one_of("parameterized.payload", payload, "optional", "required", "forbidden")
+    yield from _preferences(job.affinities, job.spreads)
+
+
+def of_group(group: TaskGroup) -> Iterator[str]:
+    """Yield the problems of the group's own blocks, and of all its ports and services."""
+    if group.update:
+        yield from _update(read(blocks.Update, group.update))
+    yield from _preferences(group.affinities, group.spreads)
+    ports = blocks.network_of(group).ports
+    yield from _ports(ports)
+    labels = {port.label for port in ports}
+    for _, service in blocks.services_of(group):
+        if service.provider == blocks.NOMAD_PROVIDER:
+            yield from (f'Service "{service.name}": {text}' for text in _service(service, labels))
+    for name, volume in blocks.volumes_of(group).items():
+        if not volume.source:
+            yield f'Volume "{name}" has no source'
+    if group.tasks and all(task.lifecycle for task in group.tasks):
+        yield "Every task has a lifecycle block; a group needs at least one main task"
+
+
+def of_task(task: Task, group: TaskGroup) -> Iterator[str]:
+    """Yield the problems of the task's blocks."""
+    if task.lifecycle:
+        hook = read(blocks.Lifecycle, task.lifecycle).hook
+        yield from _one_of("lifecycle.hook", hook, "prestart", "poststart", "poststop")
+    yield from _preferences(task.affinities, None)
+    for template in read_all(blocks.Template, task.templates):
+        yield from (f'Template "{template.dest_path}": {text}' for text in _template(template))
+    for artifact in read_all(blocks.Artifact, task.artifacts):
+        if not artifact.getter_source:
+            yield "An artifact has no source"
+        yield from _one_of("artifact.mode", artifact.getter_mode, "any", "file", "dir")
+        yield from _inside("artifact.destination", artifact.relative_dest)
+    if task.dispatch_payload:
+        yield from _inside("dispatch_payload.file", f"local/{read(blocks.DispatchPayload, task.dispatch_payload).file}")
+    for mount in read_all(blocks.VolumeMount, task.volume_mounts):
+        if mount.volume not in blocks.volumes_of(group):
+            yield f'volume_mount names the volume "{mount.volume}", which its group does not have'
+
+
+def _update(update: blocks.Update) -> Iterator[str]:
+    yield from _one_of("update.health_check", update.health_check, "checks", "task_states", "manual")
+    for name in ("max_parallel", "canary", "min_healthy_time", "progress_deadline"):
+        if getattr(update, name) < 0:
+            yield f"update.{name} is {getattr(update, name)}; it must not be negative"
+    if update.auto_promote and not update.canary:
+        yield "update.auto_promote needs a canary count above zero"
+    if update.max_parallel and update.min_healthy_time >= update.healthy_deadline:
+        yield "update.min_healthy_time must be less than healthy_deadline"
+    if update.max_parallel and 0 < update.progress_deadline <= update.healthy_deadline:
+        yield "update.healthy_deadline must be less than progress_deadline"
+
+
+def _ports(ports: list[blocks.Port]) -> Iterator[str]:
+    if not ports:
+        return
+    for label, count in Counter(port.label for port in ports).items():
+        if count > 1:
+            yield f'Port label "{label}" is used {count} times; each port of a group needs another label'
+    for (_, value), count in Counter((port.host_network, port.value) for port in ports if port.value).items():
+        if count > 1:
+            yield f"Static port {value} is reserved {count} times"
+    for port in ports:
+        if not (0 <= port.value <= PORT_MAX and -1 <= port.to <= PORT_MAX):
+            yield f'Port "{port.label}" has static = {port.value} and to = {port.to}; ports go up to {PORT_MAX}'
+
+
+def _service(service: blocks.Service, labels: set[str]) -> Iterator[str]:
+    if not _SERVICE_NAME.fullmatch(_REFERENCE.sub("x", service.name)):
+        yield "a name has at most 63 letters, digits and dashes"
+    checks = service.checks or []
+    for label in sorted({service.port_label, *(check.port_label for check in checks)} - {""} - labels):
+        if not label.isdecimal():
+            yield f'port "{label}" is not in the network block of the group'
+    for check in checks:
+        if check.type not in {"http", "tcp"}:
+            yield f'invalid check type ("{check.type}"), must be one of tcp, http'
+        elif not check.port_label and not service.port_label:
+            yield "a check needs a port, in the check or in the service"
+        if check.type == "http" and not check.path:
+            yield "an http check needs a path"
+        if min(check.interval, check.timeout) < SECOND_NS:
+            yield "a check needs an interval and a timeout of at least 1s"
+
+
+def _template(template: blocks.Template) -> Iterator[str]:
+    if not template.dest_path or not (template.source_path or template.embedded_tmpl):
+        yield "it needs a destination, and data or a source"
+    yield from _inside("destination", template.dest_path)
+    yield from _one_of("change_mode", template.change_mode, "restart", "signal", "script", "noop")
+    if template.change_mode == "signal" and template.change_signal.upper() not in signal.Signals.__members__:
+        yield f'change_signal is "{template.change_signal}"; name a signal such as "SIGHUP"'
+    if template.change_mode == "script" and not (template.change_script and template.change_script.command):
+        yield 'change_mode "script" needs a change_script with a command'
+    if not re.fullmatch(r"0?[0-7]{3}", template.perms):
+        yield f'perms is "{template.perms}"; write three octal digits such as "644"'
+
+
+def _preferences(affinities: Any, spreads: Any) -> Iterator[str]:
+    for affinity in read_all(blocks.Affinity, affinities):
+        if not 0 < abs(affinity.weight) <= 100:
+            yield f"affinity.weight is {affinity.weight}; it goes from -100 to 100, without 0"
+    for spread in read_all(blocks.Spread, spreads):
+        if not spread.attribute or not 0 < spread.weight <= 100:
+            yield "A spread needs an attribute, and a weight from 1 to 100"
+        if (total := sum(target.percent for target in spread.spread_target or ())) > 100:
+            yield f"The targets of a spread add up to {total} percent; 100 is the most"
+
+
+def _inside(name: str, path: str) -> Iterator[str]:
+    if posixpath.normpath(f"task/{path}").startswith(".."):
+        yield f'{name} "{path}" escapes the allocation directory'
+
+
+def _one_of(name: str, value: str, *allowed: str) -> Iterator[str]:
+    if value not in allowed:
+        yield f'{name} is "{value}"; it must be one of {", ".join(allowed)}'

@@ -1,0 +1,305 @@
+"""The blocks of a job with their defaults: update, networks, services, templates and the others. Durations are nanoseconds.
+
+A job keeps them as plain data, because release 0.1.0 stored whatever was posted. Registration checks and completes
+them; `read` and `read_all` give them types. Source: Nomad, job specification.
+"""
+
+from typing import Any, TypeVar
+
+import msgspec
+
+from agent.model.base import Model
+from agent.model.job import SECOND_NS, Constraint, TaskGroup
+
+B = TypeVar("B", bound=Model)
+
+NOMAD_PROVIDER = "nomad"
+BRIDGE = "bridge"
+DEFAULT_NETWORK = "default"
+
+
+class Update(Model, frozen=True):
+    """How a group gets a new version. A `migrate` block has four of these fields."""
+
+    max_parallel: int = 1
+    health_check: str = "checks"
+    min_healthy_time: int = 10 * SECOND_NS
+    healthy_deadline: int = 300 * SECOND_NS
+    progress_deadline: int = 600 * SECOND_NS
+    stagger: int = 30 * SECOND_NS
+    canary: int = 0
+    auto_promote: bool = False
+    auto_revert: bool = False
+
+
+class Port(Model, frozen=True):
+    """A port that a group asks for; with a `value` of 0, any free one. `to` is the port inside, -1 for the same."""
+
+    label: str = ""
+    value: int = 0
+    to: int = 0
+    host_network: str = DEFAULT_NETWORK
+    ignore_collision: bool = False
+
+
+class Dns(Model, frozen=True):
+    """The contents of a task's resolv.conf."""
+
+    servers: list[str] | None = None
+    searches: list[str] | None = None
+    options: list[str] | None = None
+
+
+class Network(Model, frozen=True):
+    """The network of a group."""
+
+    mode: str = ""
+    reserved_ports: list[Port] | None = None
+    dynamic_ports: list[Port] | None = None
+    hostname: str = ""
+    dns: Dns | None = None
+
+    @property
+    def ports(self) -> list[Port]:
+        """Static ports, then dynamic ones."""
+        return [*(self.reserved_ports or ()), *(self.dynamic_ports or ())]
+
+    @property
+    def is_isolated(self) -> bool:
+        """Whether the tasks share a network namespace that is not the host's."""
+        return self.mode in {BRIDGE, "none"}
+
+
+class CheckRestart(Model, frozen=True):
+    """Restarts a task after `limit` failed checks in a row, but not within `grace` of its start."""
+
+    limit: int = 0
+    grace: int = SECOND_NS
+    ignore_warnings: bool = False
+
+
+class Check(Model, frozen=True):
+    """A health check of a service."""
+
+    name: str = ""
+    type: str = ""
+    path: str = ""
+    protocol: str = ""
+    method: str = ""
+    header: dict[str, list[str]] | None = None
+    body: str = ""
+    port_label: str = ""
+    address_mode: str = ""
+    interval: int = 0
+    timeout: int = 0
+    tls_skip_verify: bool = False
+    task_name: str = ""
+    on_update: str = ""
+    check_restart: CheckRestart | None = None
+
+
+class Service(Model, frozen=True):
+    """A name under which others find a port of an allocation."""
+
+    name: str = ""
+    provider: str = "consul"
+    namespace: str = "default"
+    port_label: str = ""
+    address: str = ""
+    address_mode: str = "auto"
+    tags: list[str] | None = None
+    canary_tags: list[str] | None = None
+    checks: list[Check] | None = None
+    check_restart: CheckRestart | None = None
+    on_update: str = "require_healthy"
+    task_name: str = ""
+    connect: Any = None
+
+
+class ChangeScript(Model, frozen=True):
+    """A command that runs in the task when its template has changed."""
+
+    command: str = ""
+    args: list[str] | None = None
+    timeout: int = 5 * SECOND_NS
+    fail_on_error: bool = False
+
+
+class Template(Model, frozen=True):
+    """A file that the client writes for a task, and writes again when its data changes."""
+
+    source_path: str = ""
+    dest_path: str = ""
+    embedded_tmpl: str = ""
+    change_mode: str = "restart"
+    change_signal: str = ""
+    change_script: ChangeScript | None = None
+    once: bool = False
+    splay: int = 5 * SECOND_NS
+    perms: str = "0644"
+    uid: int | None = None
+    gid: int | None = None
+    left_delim: str = "{{"
+    right_delim: str = "}}"
+    envvars: bool = False
+    err_missing_key: bool = False
+    wait: Any = None
+
+
+class Artifact(Model, frozen=True):
+    """Something to download before a task starts."""
+
+    getter_source: str = ""
+    relative_dest: str = ""
+    getter_mode: str = "any"
+    getter_options: dict[str, str] | None = None
+    getter_headers: dict[str, str] | None = None
+    getter_insecure: bool = False
+    chown: bool = False
+
+
+class Lifecycle(Model, frozen=True):
+    """When a task runs: "prestart", "poststart", "poststop", or empty for a main task."""
+
+    hook: str = ""
+    sidecar: bool = False
+
+
+class DispatchPayload(Model, frozen=True):
+    """The file below local/ that gets the payload of a dispatched job."""
+
+    file: str = ""
+
+
+class Volume(Model, frozen=True):
+    """A volume that a group needs on its node."""
+
+    name: str = ""
+    type: str = "host"
+    source: str = ""
+    read_only: bool = False
+    per_alloc: bool = False
+    sticky: bool = False
+    access_mode: str = ""
+
+
+class VolumeMount(Model, frozen=True):
+    """Where a task sees a volume of its group."""
+
+    volume: str = ""
+    destination: str = ""
+    read_only: bool = False
+    propagation_mode: str = "private"
+
+
+class Periodic(Model, frozen=True):
+    """When a job starts."""
+
+    enabled: bool = True
+    spec: str = ""
+    specs: list[str] | None = None
+    spec_type: str = "cron"
+    time_zone: str = "UTC"
+    prohibit_overlap: bool = False
+
+
+class Parameterized(Model, frozen=True):
+    """What a dispatch may and must bring."""
+
+    payload: str = "optional"
+    meta_required: list[str] | None = None
+    meta_optional: list[str] | None = None
+
+
+class Affinity(Constraint, frozen=True):
+    """A preference for nodes that meet a condition; against them with a negative weight."""
+
+    weight: int = 50
+
+
+class SpreadTarget(Model, frozen=True):
+    """The share of a group that should be on nodes with one value."""
+
+    value: str = ""
+    percent: int = 0
+
+
+class Spread(Model, frozen=True):
+    """Distributes a group over the values of an attribute; evenly without targets."""
+
+    attribute: str = ""
+    weight: int = 50
+    spread_target: list[SpreadTarget] | None = None
+
+
+def read(kind: type[B], value: Any) -> B:
+    """Return a stored block; its defaults if it is missing, or was stored unchecked and is malformed."""
+    try:
+        return msgspec.convert(value, kind) if value else kind()
+    except msgspec.ValidationError:
+        return kind()
+
+
+def read_all(kind: type[B], values: Any) -> list[B]:
+    """Return a stored list of blocks."""
+    return [read(kind, value) for value in values] if isinstance(values, list) else []
+
+
+def completed(kind: type[Model], value: Any, where: str) -> Any:
+    """Return a posted block with its defaults; raises ValueError that names *where* it is malformed."""
+    if value is None:
+        return None
+    try:
+        return msgspec.to_builtins(msgspec.convert(_given(value), kind)) | {
+            key: each for key, each in value.items() if key not in kind.__struct_encode_fields__
+        }
+    except msgspec.ValidationError as error:
+        raise ValueError(f"{where} is malformed: {error}") from None
+
+
+def completed_all(kind: type[Model], values: Any, where: str) -> list[Any] | None:
+    """Return a posted list of blocks with their defaults; raises as `completed`."""
+    if not values:
+        return None
+    if not isinstance(values, list) or None in values:
+        raise ValueError(f"{where} is malformed: expected a list of objects")
+    return [completed(kind, value, where) for value in values]
+
+
+def _given(value: Any) -> Any:
+    """Return *value* without the empty members that Go's encoder writes for what a file leaves out."""
+    if isinstance(value, list):
+        return [_given(each) for each in value]
+    if isinstance(value, dict):
+        return {key: _given(each) for key, each in value.items() if each is not None and each != ""}
+    return value
+
+
+def rolling(group: TaskGroup) -> Update | None:
+    """Return the update block of *group*; None if all its allocations are replaced at once."""
+    update = read(Update, group.update) if group.update else None
+    return update if update is not None and update.max_parallel > 0 else None
+
+
+def network_of(group: TaskGroup) -> Network:
+    """Return the network of *group*, with the ports that its tasks ask for in their `resources`."""
+    of_tasks = [each for task in group.tasks if task.resources for each in read_all(Network, task.resources.networks)]
+    first, *others = [*read_all(Network, group.networks), *of_tasks] or [Network()]
+    if not others:
+        return first
+    return msgspec.structs.replace(
+        first,
+        reserved_ports=[port for each in (first, *others) for port in each.reserved_ports or ()],
+        dynamic_ports=[port for each in (first, *others) for port in each.dynamic_ports or ()],
+    )
+
+
+def services_of(group: TaskGroup) -> list[tuple[str, Service]]:
+    """Return all services of *group*, each with the name of its task; "" for the group's own."""
+    owners = [("", group.services), *((task.name, task.services) for task in group.tasks)]
+    return [(owner, service) for owner, services in owners for service in read_all(Service, services)]
+
+
+def volumes_of(group: TaskGroup) -> dict[str, Volume]:
+    """Return the volumes of *group*, by the names that its tasks use."""
+    return {name: read(Volume, each) for name, each in group.volumes.items()} if isinstance(group.volumes, dict) else {}
