@@ -30,7 +30,8 @@ def code_of(commit, folder):
         sys.exit(f"--from {commit}: git has no such commit here: {packed.stderr.decode().strip()}")
     folder.mkdir()
     subprocess.run(["tar", "x", "-C", str(folder)], input=packed.stdout, check=True)
-    return ("env", f"PYTHONPATH={folder}", sys.executable, "-c", "from compose.cli import main; main()")
+    # Without -P the working directory would come first, and with it today's code.
+    return ("env", f"PYTHONPATH={folder}", sys.executable, "-P", "-c", "from compose.cli import main; main()")
 
 
 def client_of(folder, servers):
@@ -62,10 +63,34 @@ def end(task):
         psutil.Process(task).kill()
 
 
-def upgrade(servers, client):
-    """Restart each agent with today's code: followers, then the leader, then the client."""
+def deployed(server, version):
+    """Run a version of a service in a namespace that nobody created, and wait until it has replaced the last one."""
+    body = batch_job("web", 2, "/bin/sleep", str(300 + version))
+    body["Job"] |= {"Namespace": "team", "Update": {"MinHealthyTime": 10**9}}
+    assert server.put("/v1/jobs", body).ok
+
+    def running():
+        return [
+            each["JobVersion"]
+            for each in server.get("/v1/job/web/allocations?namespace=team").json()
+            if each["ClientStatus"] == "running"
+        ]
+
+    wait_until(lambda: running() == [version] * 2, HEALTHY_SECONDS, f"version {version} runs")
+
+
+def upgrade(servers, client, *, released):
+    """Restart each agent with today's code: a follower, the leader, the other follower, the client. Deploy between them."""
     leader = wait_until(lambda: leader_of(servers), HEALTHY_SECONDS, "a leader")[1]
-    for agent in [*(each for each in servers if each is not leader), leader, client]:
+    first, last = (each for each in servers if each is not leader)
+    if not released:
+        first.put("/v1/namespace/team", {})
+    for version, agent in enumerate([first, leader, last, client]):
+        if agent is client:
+            wait_until(lambda: first.put("/v1/var/x", {"Items": {"a": "b"}}).ok, HEALTHY_SECONDS, "a variable is taken")
+        elif released:
+            assert not first.put("/v1/var/x", {"Items": {"a": "b"}}).ok, "an old server would lose this write"
+        deployed(first, version)
         agent.kill(signal.SIGINT)
         agent.wait(30)
         del agent.command
@@ -93,7 +118,12 @@ def main():
         ends.callback(end, task)
 
         with Writer(servers) as writer:
-            upgrade(servers, client)
+            upgrade(servers, client, released=options.commit == RELEASED)
+        deployed(servers[0], 4)
+        assert [4, 3] == [
+            each["JobVersion"] for each in servers[0].get("/v1/job/web/deployments?namespace=team").json()
+        ][:2]
+        servers[0].put("/v1/jobs?namespace=team", batch_job("web"))
         lost = set(writer.acknowledged) - {id_ for id_, _ in agreed(servers)}
         ran_on = psutil.pid_exists(task) and task_of(folder) == task
         servers[0].put("/v1/jobs", batch_job("task"))
