@@ -18,7 +18,7 @@ export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help venv tools up up-docker up-local down ps test unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade bench rules-test replay catalogue main-job drill drill-nomad nomad churn dashboards-live dashboards-shots build generated lock
+.PHONY: help venv tools up up-docker up-local down ps test unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus bench rules-test replay catalogue main-job drill drill-nomad nomad churn dashboards-live dashboards-shots build generated lock
 
 help: ## List the commands.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -95,6 +95,9 @@ histories: $(TESTS) ## Write and read registers on real servers under faults, an
 
 upgrade: $(TESTS) ## Upgrade a running cluster of the release, one agent at a time, under writes: make upgrade FROM=COMMIT
 	@$(BIN)/python -m tests.integration.upgrade --from $(FROM)
+
+corpus: $(TESTS) nomad ## Run the job files of tests/jobs/corpus on this agent and on a real Nomad, and compare.
+	@WITH_NOMAD=1 $(BIN)/pytest -rs tests/jobs/test_corpus.py
 
 crash-points: $(TESTS) ## Cut, tear and damage a server's log, vote and snapshot at every byte, and open what is left. Minutes.
 	@$(BIN)/python -m tests.sim.crash_points $(ARGS)

@@ -57,7 +57,6 @@ CAPACITY_FAULTS = (
         arrives=on(_SMALL, one("NomadJobOutOfMemory", needs_seconds=_START_SECONDS)),
         setup=Setup.LIMITS,
         lasts_seconds=45.0,
-        lacks="exec driver",
     ),
     Fault(
         name="memory-leak",
@@ -68,7 +67,6 @@ CAPACITY_FAULTS = (
             one("NomadTaskMemoryFilling", needs_seconds=_TREND_SECONDS + MEMORY_FILLING.hold_seconds + _START_SECONDS),
         ),
         setup=Setup.LIMITS,
-        lacks="exec driver",
     ),
     Fault(
         name="client-disk-filling",
@@ -79,7 +77,6 @@ CAPACITY_FAULTS = (
         ),
         arrives=on(_SMALL, one("NomadClientDiskFilling", needs_seconds=_TREND_SECONDS)),
         setup=Setup.LIMITS,
-        lacks="way to be given a small disk",
     ),
     Fault(
         name="client-out-of-inodes",
@@ -87,7 +84,6 @@ CAPACITY_FAULTS = (
         action=WriteToDisk(f"touch $(seq {DISK_INODES}); exec sleep 86400"),
         arrives=on(_SMALL, one("NomadClientExhausted", needs_seconds=5.0)),
         setup=Setup.LIMITS,
-        lacks="way to be given a small disk",
     ),
     Fault(
         name="no-spare-client",
@@ -101,7 +97,6 @@ CAPACITY_FAULTS = (
         action=Register(job_at_maximum),
         arrives=on(_SMALL, one("NomadJobAtMaximum", needs_seconds=3_600.0)),
         setup=Setup.EXPORTER,
-        lacks="scaling policies",
     ),
     Fault(
         name="csi-plugin-silent",

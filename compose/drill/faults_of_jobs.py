@@ -136,7 +136,6 @@ JOB_FAULTS = (
         arrives=on(_SMALL, one("NomadDeploymentFailed", needs_seconds=_DEPLOYMENT_SECONDS)),
         setup=Setup.EXPORTER,
         lasts_seconds=_PATIENCE_SECONDS,
-        lacks="deployments",
     ),
     Fault(
         name="deployment-stuck",
@@ -144,7 +143,6 @@ JOB_FAULTS = (
         action=Register(unjudged_job),
         arrives=on(_SMALL, one("NomadDeploymentStuck", needs_seconds=_QUARTER_SECONDS)),
         setup=Setup.EXPORTER,
-        lacks="deployments",
     ),
     Fault(
         name="canary-forgotten",
@@ -152,7 +150,6 @@ JOB_FAULTS = (
         action=Deploy(canary_job("canary", cpu_mhz=20), canary_job("canary", cpu_mhz=21, promotes=False)),
         arrives=on(_SMALL, one("NomadDeploymentStuck", needs_seconds=3_600.0 + _DEPLOYMENT_SECONDS)),
         setup=Setup.EXPORTER,
-        lacks="deployments",
     ),
     Fault(
         name="batch-job-failed",
@@ -177,7 +174,6 @@ JOB_FAULTS = (
         arrives=on(_SMALL, one("NomadBatchJobFailed", needs_seconds=60.0)),
         setup=Setup.EXPORTER,
         lasts_seconds=_PATIENCE_SECONDS,
-        lacks="periodic jobs",
     ),
     Fault(
         name="periodic-job-missed",
@@ -186,7 +182,6 @@ JOB_FAULTS = (
         # The second start is due within two minutes, and may be two minutes late.
         arrives=on(_SMALL, one("NomadPeriodicJobMissed", needs_seconds=240.0)),
         setup=Setup.EXPORTER,
-        lacks="periodic jobs",
     ),
     Fault(
         name="system-job-missing",
@@ -203,7 +198,6 @@ JOB_FAULTS = (
         # For so long an image may take, as the alert says itself.
         arrives=on(_SMALL, one("NomadAllocationNotStarting", needs_seconds=240.0)),
         setup=Setup.EXPORTER,
-        lacks="templates",
         nomad_since="1.4.0",
     ),
     Fault(

@@ -297,6 +297,7 @@ def _client_blocks(settings: LocalSettings) -> str:
     return f"""client {{
   enabled = true
   servers = [{servers}]
+  network_interface = "lo"
 {"" if settings.nomad is None else _alone(settings)}}}
 
 plugin "raw_exec" {{
@@ -326,8 +327,7 @@ def _alone(settings: LocalSettings) -> str:
     """
     files = "".join(f"    {_quote(here)} = {_quote(there)}\n" for here, there in settings.chroot_files.items())
     chroot = f"  chroot_env {{\n{files}  }}\n" if files else ""
-    return f"""  network_interface = "lo"
-  options = {{
+    return f"""  options = {{
     "driver.allowlist"     = "{"raw_exec,exec" if files else "raw_exec"}"
     "fingerprint.denylist" = "consul,env_aws,env_azure,env_digitalocean,env_gce,vault"
   }}

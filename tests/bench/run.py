@@ -15,6 +15,7 @@ BENCHES = {
     "raft": "tests.bench.raft_bench",
     "register": "tests.bench.register_bench",
     "scheduler": "tests.bench.scheduler_bench",
+    "batch": "tests.bench.batch_bench",
     "rules": "tests.bench.rules_bench",
     "dashboards": "tests.bench.dashboards_bench",
     "exporter": "tests.bench.exporter_bench",

@@ -15,7 +15,7 @@ from agent.model.canonical import canonicalize
 from agent.model.command import RegisterJob, RegisterNode
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job, JobType, Resources, Task, TaskGroup
-from agent.model.node import DriverInfo, Node, NodeCpu, NodeDisk, NodeMemory, NodeResources, NodeStatus
+from agent.model.node import DriverInfo, Node, NodeCpu, NodeDisk, NodeMemory, NodeNetwork, NodeResources, NodeStatus
 from agent.scheduler.process import process
 from agent.state.fsm import apply
 from agent.state.store import State
@@ -34,10 +34,16 @@ CASES = {
 }
 """Nomad's placements a second by job type, nodes and allocations."""
 
+SPREAD_AND_PORTS = {
+    "spreads": [{"Attribute": "${node.datacenter}"}],
+    "networks": [{"DynamicPorts": [{"Label": "http"}]}],
+}
+"""Services are also measured with these, against Nomad's figure without them."""
+
 
 def cluster(nodes: int) -> State:
     """Return a state with so many ready nodes in three datacenters."""
-    state = State()
+    state = State(upgraded=True)
     for number in range(nodes):
         node = Node(
             id=NodeID(f"node-{number:05}"),
@@ -46,17 +52,22 @@ def cluster(nodes: int) -> State:
             status=NodeStatus.READY,
             drivers={"exec": DriverInfo(detected=True, healthy=True)},
             node_resources=NodeResources(
-                cpu=NodeCpu(cpu_shares=14_000), memory=NodeMemory(memory_mb=32_000), disk=NodeDisk(disk_mb=100_000)
+                cpu=NodeCpu(cpu_shares=14_000),
+                memory=NodeMemory(memory_mb=32_000),
+                disk=NodeDisk(disk_mb=100_000),
+                networks=[NodeNetwork(ip="10.0.0.1")],
             ),
         )
         state = apply(state, state.index + 1, RegisterNode(request_id="", at=0, node=node)).state
     return state
 
 
-def seconds_of(state: State, kind: str, allocs: int, seed: int) -> float:
+def seconds_of(state: State, kind: str, allocs: int, seed: int, **blocks: object) -> float:
     """Return how many seconds of CPU one evaluation takes that places *allocs*; raises RuntimeError if it places fewer."""
     task = Task(name="t", driver="exec", resources=Resources(cpu=100, memory_mb=100))
-    job = canonicalize(Job(id=JobID("bench"), type=kind, task_groups=[TaskGroup(name="g", count=allocs, tasks=[task])]))
+    job = canonicalize(
+        Job(id=JobID("bench"), type=kind, task_groups=[TaskGroup(name="g", count=allocs, tasks=[task], **blocks)])
+    )
     state = apply(state, state.index + 1, RegisterJob(request_id="", at=0, job=job)).state
     evaluation = Evaluation(id=EvalID("e"), job_id=job.id, type=kind, triggered_by="job-register")
     ids = itertools.count()
@@ -73,10 +84,11 @@ def main() -> None:
     """Print one figure for each case, the median of the rounds."""
     states = {nodes: cluster(nodes) for nodes in {nodes for _, nodes, _ in CASES}}
     for (kind, nodes, allocs), baseline in CASES.items():
-        times = [seconds_of(states[nodes], kind, allocs, seed) for seed in range(ROUNDS)]
-        rate = allocs / statistics.median(times)
-        name = f"scheduler.{kind}.{nodes}x{allocs}"
-        sys.stdout.write(f"{name} {rate:.0f} placements/s {baseline:.0f} {rate / baseline:.2f}\n")
+        for blocks in ({}, SPREAD_AND_PORTS) if kind == JobType.SERVICE else ({},):
+            times = [seconds_of(states[nodes], kind, allocs, seed, **blocks) for seed in range(ROUNDS)]
+            rate = allocs / statistics.median(times)
+            name = f"scheduler.{kind}{'_spread_ports' if blocks else ''}.{nodes}x{allocs}"
+            sys.stdout.write(f"{name} {rate:.0f} placements/s {baseline:.0f} {rate / baseline:.2f}\n")
 
 
 if __name__ == "__main__":

@@ -1,0 +1,70 @@
+"""One batch job of 500 allocations on two clients: until all are placed, and until all have finished.
+
+The baseline is a real Nomad in the same run, where there is one.
+"""
+
+import contextlib
+import re
+import tempfile
+import time
+from pathlib import Path
+
+from tests.bench.figures import figure
+from tests.integration.agents import batch_job, server_agents
+from tests.integration.test_real_nomad import newest_nomad
+from tests.integration.upgrade import client_of
+from tests.integration.watch import wait_until
+
+COUNT = 500
+_ALONE = """
+disable_update_check = true
+consul { auto_advertise = false server_auto_join = false client_auto_join = false }
+client {
+  gc_max_allocs = 1000
+  options {
+    "fingerprint.denylist" = "env_aws,env_gce,env_azure,env_digitalocean,consul,vault"
+    "driver.allowlist"     = "raw_exec"
+  }
+}
+"""
+
+
+def measure(nomad=None):
+    """Return both times in seconds."""
+    with contextlib.ExitStack() as stack:
+        folders = [Path(stack.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True))) for _ in range(2)]
+        [server] = server_agents(folders[0], 1)
+        (folders[0] / "alone.hcl").write_text(_ALONE)
+        for agent in (server, *(client_of(folder, [server]) for folder in folders)):
+            agent.flags = ("-config", str(folders[0] / "alone.hcl"))
+            if nomad:
+                # Its tasks have mounts, which end with the namespace.
+                agent.command = lambda: ["unshare", "--mount", str(nomad)]
+                agent.file.write_text(re.sub(r" raft = \S+", "", agent.file.read_text()))
+            stack.callback(agent.close)
+            agent.start().ready().leads()
+        wait_until(
+            lambda: [node["Status"] for node in server.get("/v1/nodes").json()] == ["ready"] * 2, 60, "two nodes"
+        )
+        body = batch_job("many", COUNT)
+        body["Job"]["Type"] = "batch"
+        [group] = body["Job"]["TaskGroups"]
+        group["EphemeralDisk"] = {"SizeMB": 10}
+        group["Tasks"][0] |= {"Resources": {"CPU": 5, "MemoryMB": 32}, "LogConfig": {"MaxFiles": 1, "MaxFileSizeMB": 1}}
+
+        def have(*states):
+            counts = server.get("/v1/job/many/summary", 120).json()["Summary"]["g"]
+            return sum(counts[state] for state in states) >= COUNT
+
+        began = time.monotonic()
+        server.put("/v1/jobs", body).raise_for_status()
+        wait_until(lambda: have("Starting", "Running", "Complete"), 120, "all are placed")
+        placed = time.monotonic() - began
+        wait_until(lambda: have("Complete"), 400, "all have finished")
+        return placed, time.monotonic() - began
+
+
+if __name__ == "__main__":
+    ours, theirs = measure(), measure(newest_nomad()) if newest_nomad() else (None, None)
+    for name, seconds, baseline in zip(("placed", "finished"), ours, theirs, strict=True):
+        print(figure(f"batch.{name}", seconds, "s", baseline))

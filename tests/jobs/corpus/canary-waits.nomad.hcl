@@ -1,0 +1,34 @@
+# A canary runs beside the old version.
+# step: run
+# step: until deployment successful
+# step: run v="2"
+# step: until healthy 1
+variable "v" { default = "1" }
+job "canary-waits" {
+  type = "service"
+  group "g" {
+    count = 2
+    network {
+      port "http" {}
+    }
+    service {
+      name        = "bird"
+      provider    = "nomad"
+      port        = "http"
+      tags        = ["live"]
+      canary_tags = ["canary"]
+    }
+    update {
+      min_healthy_time = "2s"
+      healthy_deadline = "40s"
+      canary           = 1
+    }
+    task "t" {
+      driver = "raw_exec"
+      config {
+        command = "/bin/sh"
+        args    = ["-c", "echo up ${var.v}; [ ${var.v} != bad ] && exec sleep 600"]
+      }
+    }
+  }
+}

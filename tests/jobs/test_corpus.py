@@ -1,0 +1,37 @@
+"""Every job file of the corpus has the result that it has on a real Nomad."""
+
+import contextlib
+import json
+import os
+
+import pytest
+
+from tests.integration.test_real_nomad import newest_nomad
+from tests.integration.watch import wait_until
+from tests.jobs.runs import CORPUS, RECORDED, started
+from tests.jobs.stage import stage
+
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
+
+EXPECTED = json.loads(RECORDED.read_text())
+
+
+@pytest.fixture(scope="module", params=["outrider", "nomad"] if os.environ.get("WITH_NOMAD") else ["outrider"])
+def runs(request):
+    """All files, run side by side. `make corpus` also runs them on a real Nomad, which checks the recording."""
+    nomad = (newest_nomad() or pytest.fail("`make nomad` fetches a Nomad")) if request.param == "nomad" else None
+    with stage(nomad) as agent:
+        yield started(agent)
+        assert "Traceback" not in agent.text() + agent.errors()
+
+
+@pytest.mark.parametrize("name", CORPUS)
+def test_a_file_has_the_recorded_result(runs, name):
+    """The stored job, its deployments and services, and each allocation's states, exit codes, logs and ports."""
+    if name not in runs:
+        pytest.skip("its driver does not work here")
+    run = runs[name].result()
+    with contextlib.suppress(AssertionError):
+        wait_until(lambda: run.result() == EXPECTED[name], 10, "the last reports")
+
+    assert EXPECTED[name] == run.result()
