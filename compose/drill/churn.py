@@ -57,25 +57,20 @@ class Deed(Enum):
         return 1 if self in {Deed.FAIL_OVER, Deed.TRANSFER, Deed.ROLLING_RESTART} else 0
 
 
-OF_A_NOMAD = frozenset({Deed.CANARY, Deed.PERIODIC})
-"""What our own agent cannot do."""
-
-
 @dataclass(slots=True)
 class ChurnPlan:
-    """Draws one of *deeds* after the other; pure, time is handed in.
+    """Draws one deed after the other; pure, time is handed in.
 
     As many elections in ten minutes as restarting every server makes are healthy, more are not, and so are not drawn.
     """
 
     rng: random.Random
-    deeds: tuple[Deed, ...] = tuple(Deed)
     elections: list[float] = field(default_factory=list)
 
     def draw(self, now: float) -> Deed:
         """Return the next deed, begun at *now* in seconds."""
         recent = sum(moment > now - MEMORY_SECONDS for moment in self.elections)
-        deed = self.rng.choice([deed for deed in self.deeds if recent + deed.elections <= ELECTIONS_MAX])
+        deed = self.rng.choice([deed for deed in Deed if recent + deed.elections <= ELECTIONS_MAX])
         self.elections += [now] * deed.elections
         return deed
 
@@ -102,8 +97,7 @@ class Churn:
     def __init__(self, stage: LocalStage, rng: random.Random, say: Callable[[str], None], clock: Clock) -> None:
         self._stage = stage
         self._rng = rng
-        is_nomad = stage.settings.nomad is not None
-        self._plan = ChurnPlan(rng, tuple(deed for deed in Deed if is_nomad or deed not in OF_A_NOMAD))
+        self._plan = ChurnPlan(rng)
         self._say = say
         self._clock = clock
         self._told = 0
