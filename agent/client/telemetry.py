@@ -2,8 +2,10 @@
 
 import asyncio
 import os
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 
 import psutil
 
@@ -21,6 +23,7 @@ from telemetry.clock import Clock
 from telemetry.recorder import Recorder
 
 MB = 1 << 20
+_MOUNT_OF_DEVICE = re.compile(r"^(?:\S+ ){4}(?P<path>\S+) .* - \S+ (?P<device>/\S+)", re.MULTILINE)
 
 _TALLIES = {
     Tally.RUNNING: catalogue.ALLOCS_RUNNING,
@@ -311,17 +314,26 @@ def _disks() -> list[Disk]:
     """Return the file systems on devices, each device once; none if the host does not list its mounts."""
     found: dict[str, Disk] = {}
     try:
-        partitions = psutil.disk_partitions(all=False)
+        mounts = _mounts()
     except OSError:
         return []
-    for partition in partitions:
-        if partition.device in found:
+    for device, path in mounts:
+        if device in found:
             continue
         try:
-            found[partition.device] = disk_at(partition.mountpoint, partition.device)
+            found[device] = disk_at(path, device)
         except OSError:  # unmounted meanwhile, or not readable for this user
             continue
     return list(found.values())
+
+
+def _mounts() -> list[tuple[str, str]]:
+    """Return device and path of each mount. As with Nomad, `HOST_PROC_MOUNTINFO` names another list than our own."""
+    listed = os.environ.get("HOST_PROC_MOUNTINFO")
+    if not listed:
+        return [(partition.device, partition.mountpoint) for partition in psutil.disk_partitions(all=False)]
+    found = _MOUNT_OF_DEVICE.finditer(Path(listed).read_text("utf-8", "replace"))
+    return [(line["device"], line["path"].replace(r"\040", " ")) for line in found]
 
 
 def _inodes_percent(path: str) -> float:
