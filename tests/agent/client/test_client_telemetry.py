@@ -7,7 +7,7 @@ import pytest
 from agent.client.alloc_dir import Hook
 from agent.client.drivers.base import TaskHandle, TaskUsage
 from agent.client.task_runner import Tally
-from agent.client.telemetry import ClientTelemetry, Sample, core_shares, promised_to, task_shares
+from agent.client.telemetry import ClientTelemetry, Sample, core_shares, host_sample, promised_to, task_shares
 from agent.model.alloc import TaskStateInfo
 from agent.model.node import (
     Node,
@@ -205,3 +205,13 @@ def test_metadata_is_a_label_on_request(tmp_path, settings, labels):
     (row,) = registry.in_memory()["Counters"]
     own = {"alloc_id": alloc.id, "job": "web", "namespace": "default", "task": "main", "task_group": "app"}
     assert own | dict(zip(labels[::2], labels[1::2], strict=True)) == row["Labels"]
+
+
+def test_the_disks_are_those_of_the_mount_list_that_the_environment_names(tmp_path, monkeypatch):
+    (tmp_path / "a b").mkdir()
+    (tmp_path / "mounts").write_text(
+        f"1 1 0:1 / {tmp_path}/a\\040b rw shared:1 - ext4 /dev/small rw\n2 1 0:2 / /proc rw - proc proc rw\n"
+    )
+    monkeypatch.setenv("HOST_PROC_MOUNTINFO", str(tmp_path / "mounts"))
+
+    assert [disk.device for disk in host_sample(ManualClock()).disks] == ["/dev/small"]
