@@ -14,8 +14,7 @@ import msgspec
 from agent.client.files import write_atomically
 from agent.config.addresses import expected_servers, lists_all_servers, server_addresses
 from agent.config.schema import AgentConfig
-from agent.consensus.deferred import DeferredReplicator
-from agent.consensus.replicator import Peer
+from agent.consensus.replicator import Peer, Replicator
 from agent.errors import ConfigError
 from agent.gossip.bootstrap import TAG, Choice, Waiting, agreed, choose, joinable
 from agent.gossip.service import Gossip
@@ -65,7 +64,7 @@ class Bootstrap:
         if self._choice is not None and self._choice.peers:
             gossip.add_tags({TAG: self._choice.tag})
 
-    async def run(self, gossip: Gossip, replicator: DeferredReplicator) -> None:
+    async def run(self, gossip: Gossip, replicator: Replicator) -> None:
         """Return once Raft has started; raises ConfigError if it cannot."""
         self.tell(gossip)
         while self._choice is None or not self._choice.formed:

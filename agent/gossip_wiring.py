@@ -8,7 +8,7 @@ from pathlib import Path
 from agent.config.addresses import expected_servers, server_addresses
 from agent.config.schema import AgentConfig
 from agent.consensus.replicator import Peer
-from agent.consensus.wal import cluster_of
+from agent.consensus.wal_replay import read_vote
 from agent.gossip.bootstrap import CLUSTER_TAG
 from agent.gossip.service import Gossip, GossipSettings
 from agent.gossip.timings import PROFILES, WAN
@@ -72,5 +72,5 @@ def _cluster_tag(folder: Path | None) -> dict[str, str]:
     It is sent from the first message on. Otherwise the leader could add a server of another cluster in the moment
     before.
     """
-    cluster_id = "" if folder is None else cluster_of(folder / "raft")
+    cluster_id = "" if folder is None else read_vote(folder / "raft").cluster_id
     return {CLUSTER_TAG: cluster_id} if cluster_id else {}

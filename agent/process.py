@@ -11,8 +11,7 @@ import signal
 import ssl
 import sys
 import threading
-from collections.abc import Callable, Mapping, Sequence
-from dataclasses import replace
+from collections.abc import Callable, Sequence
 from importlib.metadata import version as distribution_version
 from typing import TYPE_CHECKING, Any
 
@@ -20,7 +19,7 @@ from agent import banner, certificates, logs, pauses
 from agent.client.alloc_files import AllocFiles
 from agent.collection import Collection
 from agent.config.load import LoadedConfig
-from agent.config.schema import ALL_SCHEDULERS, AgentConfig
+from agent.config.schema import AgentConfig
 from agent.data_dir import DataDir
 from agent.errors import ConfigError, NoClusterLeader, OutriderError
 from agent.http.api import AgentHealth, AllocTasks, HealthCheck
@@ -43,8 +42,6 @@ from telemetry.sinks.choose import check_datadog, lost, senders
 from telemetry.sinks.sender import Sender
 
 if TYPE_CHECKING:
-    from agent.bootstrap import Bootstrap
-    from agent.consensus.deferred import DeferredReplicator
     from agent.gossip.service import Gossip
     from agent.node import ClientAgent
     from agent.server import ServerAgent
@@ -156,75 +153,20 @@ class AgentProcess:
             self.failed.set_result(reason)
 
     async def _start_server(self) -> None:
-        from agent.bootstrap import bootstrap_of  # noqa: PLC0415 - a client needs no Raft
-        from agent.consensus.deferred import DeferredReplicator  # noqa: PLC0415
-        from agent.consensus.engine_parts import Compaction  # noqa: PLC0415
-        from agent.consensus.pysyncobj_replicator import PysyncobjReplicator, RaftSettings  # noqa: PLC0415
-        from agent.consensus.replicator import Fsm, Observer, Peer, Replicator  # noqa: PLC0415
-        from agent.gossip_wiring import gossip_of  # noqa: PLC0415
-        from agent.observe import Observed, ServerObserver  # noqa: PLC0415
-        from agent.server import ServerAgent, ServerIdentity  # noqa: PLC0415
+        from agent.server_wiring import ServerWiring  # noqa: PLC0415 - a client needs no Raft
 
-        config = self._config
-        advertise = config.advertise
-        peer = Peer(self.server_id, config.name, advertise.raft, advertise.rpc)
-        settings = RaftSettings(
-            me=peer,
-            bind_address=f"{config.addresses.raft}:{config.ports.raft}",
-            data_dir=self._data_dir.server,
-            raft_multiplier=float(config.server.raft_multiplier),
-            region=config.region,
-            compaction=Compaction(config.server.raft_snapshot_threshold, config.server.raft_trailing_logs),
-            tls=self._rpc_tls,
+        wiring = ServerWiring(
+            self._config,
+            self.server_id,
+            self.version,
+            self._data_dir,
+            self._rpc_tls,
+            self._clock,
+            self._registry,
+            self._fail,
         )
-
-        bootstrap = bootstrap_of(config, peer, self._data_dir.server)
-        deferred: list[DeferredReplicator] = []
-
-        def make(fsm: Fsm, observer: Observer) -> Replicator:
-            logger = logging.getLogger("nomad.raft")
-            loop = asyncio.get_running_loop()
-
-            def failed(reason: str) -> None:
-                loop.call_soon_threadsafe(self._fail, f"the Raft thread stopped: {reason}")
-
-            def with_peers(peers: Mapping[str, str] | None) -> Replicator:
-                known = replace(settings, peers=tuple(peers or ()), ids=peers or {}, joining=peers is None)
-                return PysyncobjReplicator(known, fsm, observer, self._registry, self._clock, logger, failed)
-
-            if bootstrap.has_begun:
-                return with_peers(bootstrap.peers)
-            deferred.append(DeferredReplicator(self._clock, with_peers))
-            return deferred[0]
-
-        identity = ServerIdentity(peer, advertise.serf, self.version)
-        gossip = self._gossip = gossip_of(
-            config, peer, self.version, self._data_dir.server, self._clock, self._registry, self._fail
-        )
-        server = self._server = ServerAgent(
-            config, identity, make, self._clock, self._registry, tls=self._rpc_tls, gossip=gossip
-        )
-        await server.start()
-        bootstrap.tell(gossip)
-        if deferred:
-            self._tasks.spawn("bootstrap", lambda: self._bootstrap(bootstrap, gossip, deferred[0]))
-        observed = Observed(
-            config.name, server.status, lambda: server.replicated.state, server.duties, server.workers,
-            float(config.server.raft_multiplier), not config.telemetry.disable_dispatched_job_summary_metrics,
-            config.telemetry.in_memory_collection_interval_seconds,
-        )  # fmt: skip
-        _declare_durations(self._registry, config.name)
-        observer = ServerObserver(observed, self._clock, self._registry)
-        self._registry.register_sampler(observer.sample, "server")
-        self._registry.register_sampler(lambda: gossip.sample(config.name), "gossip")
-        self._collection.parts += [observer.collect, server.health.collect, server.replicator.collect]
-
-    async def _bootstrap(self, bootstrap: "Bootstrap", gossip: "Gossip", replicator: "DeferredReplicator") -> None:
-        """Run *bootstrap*; stop the agent if Raft cannot begin."""
-        try:
-            await bootstrap.run(gossip, replicator)
-        except (ConfigError, OSError) as error:
-            self._fail(str(error))
+        self._server, self._gossip = wiring.server, wiring.gossip
+        await wiring.start(self._tasks, self._collection)
 
     async def _prepare_client(self) -> None:
         from agent.client.servers import ServerPool  # noqa: PLC0415 - a server needs no drivers
@@ -473,14 +415,6 @@ def _first_signal() -> asyncio.Future[signal.Signals]:
     # Until reloading is possible, ignore SIGHUP: by default it would end the process.
     loop.add_signal_handler(signal.SIGHUP, lambda: None)
     return received
-
-
-def _declare_durations(registry: Registry, server: str) -> None:
-    """Start a server's histograms at zero, so that the first observation shows as an increase."""
-    registry.declare(outrider.PLAN_DURATION_SECONDS, (server,))
-    registry.declare(outrider.RAFT_COMMIT_DURATION_SECONDS, (server,))
-    for scheduler in ALL_SCHEDULERS:
-        registry.declare(outrider.EVALUATION_DURATION_SECONDS, (server, scheduler))
 
 
 def _registry(config: AgentConfig, clock: SystemClock, sinks: Sequence[Sender]) -> Registry:

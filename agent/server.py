@@ -16,7 +16,7 @@ from typing import Any, Protocol
 
 from agent.config.schema import AgentConfig
 from agent.consensus.engine_parts import Timing
-from agent.consensus.replicator import Fsm, Observer, Peer, RaftState, Replicator, ReplicatorStatus, Standing
+from agent.consensus.replicator import Fsm, Observer, Peer, Replicator, ReplicatorStatus, Standing
 from agent.endpoints import search, services
 from agent.endpoints.alloc import AllocEndpoint
 from agent.endpoints.children import ChildrenEndpoint
@@ -41,6 +41,7 @@ from agent.gossip.service import Gossip
 from agent.leader.duties import LeaderDuties
 from agent.leader.heartbeats import HeartbeatSettings
 from agent.leader.surroundings import Surroundings
+from agent.leadership import Leadership, Phase
 from agent.members import STATE_TAG, Member, gossip_body, member_body, regions_of
 from agent.membership import Membership
 from agent.model.autopilot import initial_config
@@ -69,9 +70,6 @@ BARRIER_SECONDS = 30.0
 READ_LEASES = 2.0
 """How many leases a read waits for confirmation: one round may be under way already, and the read needs the next
 one."""
-
-RETRY_ESTABLISH_SECONDS = 0.2
-"""Pause before a leader tries a failed barrier again."""
 
 RPC_STOP_GRACE_SECONDS = 0.2
 
@@ -149,17 +147,11 @@ class ServerAgent:
         self._logger = logging.getLogger("nomad")
         self._rng = outside.rng
         self._tasks = Tasks(self._logger, recorder)
-        self._lead_changed = asyncio.Event()
-        self._leads_in: int | None = None
-        self._deposed = asyncio.Event()
-        self._leader_news = asyncio.Event()
-        self._established_in: int | None = None
-        self._restored = False
         self._lease_seconds = Timing().scaled(float(config.server.raft_multiplier)).lease_seconds
-        self._established = asyncio.Event()
         self.replicated = ReplicatedState(self._loop, clock, recorder)
-        self.replicator = make_replicator(self.replicated, _LoopObserver(self._loop, self._on_state, self._on_leader))
         self.duties = LeaderDuties(self._surroundings(), _heartbeat_settings(config), initial_config(config.autopilot))
+        self.leadership = Leadership(self.duties, config.region)
+        self.replicator = make_replicator(self.replicated, self.leadership)
         self.replicated.listen(self.duties.on_changes)
         self.replicated.listen(self._on_changes)
         self.health = HealthWatch(
@@ -189,7 +181,7 @@ class ServerAgent:
         if self.gossip is not None:
             await self.gossip.start()
         await self._loop.run_in_executor(None, self.replicator.start)
-        self._tasks.spawn("server-leadership", self._leadership_loop, restart=True)
+        self._tasks.spawn("server-leadership", self.leadership.run, restart=True)
         if self._membership is not None:
             self._tasks.spawn("server-membership", self._membership.run, restart=True)
         schedulers = self._config.server.enabled_schedulers
@@ -213,7 +205,7 @@ class ServerAgent:
     async def until_established(self, timeout_seconds: float) -> None:
         """Return once this server leads and its duties run; raises TimeoutError."""
         async with asyncio.timeout(timeout_seconds):
-            await self._established.wait()
+            await self.leadership.until(lambda: self.leadership.phase is Phase.LEADING)
 
     async def leave(self) -> None:
         """Leave the cluster: tell the members, hand over the leadership, and wait for the removal from Raft.
@@ -246,25 +238,24 @@ class ServerAgent:
         return status.standing is not Standing.NONE and bool(status.peers)
 
     async def _hand_over(self) -> None:
-        if self._leads_in is None:
+        if self.leadership.term is None:
             return
         if not await self.replicator.transfer_leadership():
             self._logger.warning("leadership not handed over: no follower has the whole log")
             return
         # Keep running until another server leads: the successor may need this server's vote.
-        await self._deposed.wait()
+        await self.leadership.until(lambda: self.leadership.term is None)
 
     async def _hand_over_surely(self) -> None:
         """Return once this server has stopped leading; raises RequestRefused if it cannot hand over."""
-        if self._leads_in is not None and not await self.replicator.transfer_leadership():
+        if self.leadership.term is not None and not await self.replicator.transfer_leadership():
             raise RequestRefused("the leadership cannot be handed over: no follower has the whole log; try again")
-        for _ in range(round(HAND_OVER_SECONDS / LEAVE_LOOK_SECONDS)):
-            # The duties run a moment longer than the leadership. Until they stop, a forwarded request would come back
-            # here.
-            if self._leads_in is None and not self.duties.established:
-                return
-            await asyncio.sleep(LEAVE_LOOK_SECONDS)
-        raise RequestRefused("the leadership was not taken over by another server; try again")
+        try:
+            async with asyncio.timeout(HAND_OVER_SECONDS):
+                # Until the duties have stopped too, a forwarded request would come back here.
+                await self.leadership.until(lambda: self.leadership.term is None and not self.duties.established)
+        except TimeoutError:
+            raise RequestRefused("the leadership was not taken over by another server; try again") from None
 
     async def _remove_peer(self, text: str, timeout_seconds: float) -> None:
         """Remove the server with the id or address *text*, and do not add it again before it has been away."""
@@ -350,7 +341,7 @@ class ServerAgent:
             server_addresses=self.servers,
             leads=self._surely_leads,
             confirm_read=lambda: self.replicator.confirm_read(READ_LEASES * self._lease_seconds),
-            leader_news=self._leader_news,
+            leader_news=self.leadership.leader_news,
             new_id=random_id,
             clock=self._clock,
             recorder=self._recorder,
@@ -429,56 +420,11 @@ class ServerAgent:
         age = self._clock.monotonic() - status.taken_at_seconds
         return status.has_quorum and age <= self._lease_seconds
 
-    def _on_state(self, old: RaftState, new: RaftState, term: int, reason: str) -> None:
-        logger = logging.getLogger("nomad.raft")
-        logger.info("entering %s state: term=%d reason=%r from=%s", new.value, term, reason, old.value)
-        # The Raft thread's status may be one tick older than this news.
-        if new is RaftState.LEADER:
-            self._leads_in = term
-            self._deposed.clear()
-        else:
-            self._leads_in = None
-            self._deposed.set()
-        self._lead_changed.set()
-
-    def _on_leader(self, leader: Peer | None) -> None:
-        self._leader_news.set()  # wakes everything that waits now
-        self._leader_news.clear()
-        logger = logging.getLogger("nomad.raft")
-        if leader is None:
-            logger.warning("no leader known")
-        else:
-            logger.info("leader known: leader=%s addr=%s", self._name(leader), leader.rpc_address)
-
-    async def _leadership_loop(self) -> None:
-        """Start the leader's duties when this server is elected, and stop them when it is deposed."""
-        while True:
-            self._lead_changed.clear()
-            if self._established_in not in {None, self._leads_in}:
-                # Also if it leads again in a later term: another server may have led in between.
-                self._logger.warning("cluster leadership lost")
-                await self._lay_down()
-            elif self._restored and self._established_in is not None:
-                # The leader's memory belongs to the state before the restore.
-                self._logger.info("leadership is taken up anew: a snapshot was restored")
-                await self._lay_down()
-            self._restored = False
-            if self._leads_in is not None and self._established_in is None:
-                await self._establish(self._leads_in)
-            if self._leads_in == self._established_in:
-                await self._lead_changed.wait()
-
-    async def _lay_down(self) -> None:
-        self._established.clear()
-        self._established_in = None
-        await self.duties.revoke()
-
     def _on_changes(self, changes: Changes) -> None:
         """Continue from a restored state: the leader restarts its duties, every server compacts its log."""
         if changes.restored:
             self._logger.info("restored a snapshot: index=%d", changes.index)
-            self._restored = True
-            self._lead_changed.set()
+            self.leadership.on_restored()
             self._tasks.spawn("snapshot-after-restore", self._snapshot_after_restore)
 
     async def _snapshot_after_restore(self) -> None:
@@ -486,20 +432,6 @@ class ServerAgent:
             await self.replicator.snapshot()
         except OutriderError as error:
             self._logger.warning("no snapshot of the log after a restore: reason=%s", error)
-
-    async def _establish(self, term: int) -> None:
-        self._logger.info("cluster leadership acquired: term=%d", term)
-        try:
-            await self.duties.establish()
-            self._established_in = term
-            self._established.set()
-        except OutriderError as error:
-            self._logger.warning("leadership not established: reason=%s", error)
-            await self.duties.revoke()
-            await asyncio.sleep(RETRY_ESTABLISH_SECONDS)
-
-    def _name(self, peer: Peer) -> str:
-        return f"{peer.name or peer.raft_address}.{self._config.region}"
 
     def _serf_status(self, peer: Peer) -> str:
         """Return the status of *peer* in gossip; empty if gossip does not know it."""
@@ -512,28 +444,6 @@ class ServerAgent:
             peer=peer, serf_address=serf, alive=alive, region=self._config.region, datacenter=self._config.datacenter,
             version=self._identity.version, expect=self._config.server.bootstrap_expect,
         )  # fmt: skip
-
-
-class _LoopObserver:
-    """Passes the Raft thread's events to the event loop; implements `consensus.replicator.Observer`."""
-
-    def __init__(
-        self,
-        loop: asyncio.AbstractEventLoop,
-        on_state: Callable[[RaftState, RaftState, int, str], None],
-        on_leader: Callable[[Peer | None], None],
-    ) -> None:
-        self._loop = loop
-        self._on_state = on_state
-        self._on_leader = on_leader
-
-    def state_changed(self, old: RaftState, new: RaftState, term: int, reason: str) -> None:
-        if not self._loop.is_closed():
-            self._loop.call_soon_threadsafe(self._on_state, old, new, term, reason)
-
-    def leader_changed(self, leader: Peer | None) -> None:
-        if not self._loop.is_closed():
-            self._loop.call_soon_threadsafe(self._on_leader, leader)
 
 
 def _outside(config: AgentConfig, recorder: Recorder, tls: TlsKeeper | None) -> Outside:

@@ -5,7 +5,7 @@ appended, committed or not, and is taken back when its entry is (Raft dissertati
 differ by one server, so that any majority of the one shares a server with any majority of the other.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from typing import Annotated
 
 import msgspec
@@ -29,6 +29,11 @@ class ConfiguredServer(msgspec.Struct, frozen=True, array_like=True, forbid_unkn
     raft_address: _Text
     rpc_address: _Text
     voter: bool
+
+    @classmethod
+    def of(cls, peer: Peer, *, voter: bool) -> "ConfiguredServer":
+        """Return *peer* as a configuration holds it."""
+        return cls(peer.server_id, peer.name, peer.raft_address, peer.rpc_address, voter)
 
     @property
     def peer(self) -> Peer:
@@ -86,8 +91,7 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True, forbid_unknown
             )
         if len(kept) >= SERVERS_MAX:
             raise RequestRefused(f"the Raft configuration holds {len(kept)} servers already")
-        added = ConfiguredServer(peer.server_id, peer.name, peer.raft_address, peer.rpc_address, voter)
-        return Configuration((*kept, added))
+        return Configuration((*kept, ConfiguredServer.of(peer, voter=voter)))
 
     def without(self, peer: Peer) -> "Configuration":
         """Return this configuration without *peer*; raises RequestRefused when no voter would be left."""
@@ -96,6 +100,15 @@ class Configuration(msgspec.Struct, frozen=True, array_like=True, forbid_unknown
         if not left.voters:
             raise RequestRefused("no server would be left that votes: a Raft configuration keeps at least one")
         return left
+
+
+def first_configuration(me: Peer, others: Mapping[str, str] | None) -> Configuration:
+    """Return the bootstrap's voters. *others* has ids by address, or is None for a server that waits to be added.
+
+    Where an id is empty, any server at that address has the vote, even one with a new disk.
+    """
+    servers = [ConfiguredServer(known, "", address, "", voter=True) for address, known in (others or {}).items()]
+    return Configuration(() if others is None else (ConfiguredServer.of(me, voter=True), *servers))
 
 
 def encode_configuration(configuration: Configuration) -> bytes:

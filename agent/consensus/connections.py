@@ -1,81 +1,186 @@
-"""What the transport keeps of each connection, dialled or accepted, and whom it reports to."""
+"""Connections that carry frames and never block, plain or TLS, and the selector that serves them all.
 
+With TLS, a connection first goes to `Handshakes`. No frame is sent or decoded before both sides have proved to be
+servers of the region.
+"""
+
+import errno
+import logging
+import selectors
+import socket
+import ssl
 from collections import Counter
-from collections.abc import Collection
-from dataclasses import dataclass, field
-from enum import Enum, auto
-from typing import Protocol
+from collections.abc import Callable
 
-from agent.consensus.codec import FrameReader, Hello, Message
-from agent.consensus.streams import Stream
+from agent.consensus.codec import CodecError, FrameReader
+from agent.consensus.handshakes import Handshakes, Outcome
+from agent.consensus.streams import TlsStream
+from agent.consensus.waker import Waker
+from agent.tls.contexts import TlsKeeper
+from agent.tls.reasons import reason_of
+from telemetry.clock import Clock
 
+_HANDSHAKE_SECONDS = 2.0
+_OUTCOME_SECONDS = 1.0
+"""How much longer we wait for the handshake thread, in case it is stuck."""
 
-class Listener(Protocol):
-    """Told by the transport what happens, in the thread that polls. A node is the address it is dialled at."""
+_UNREAD_TIMEOUT_MS = 4_000
+"""TCP gives up when sent bytes stay unacknowledged for this long. Else a mended network would wait for the
+retransmission timer, which grows to minutes."""
 
-    def on_message(self, node: str, message: Message) -> None:
-        """Take a message of *node*."""
-
-    def on_connected(self, node: str) -> None:
-        """Messages to *node* are sent from now on."""
-
-    def on_disconnected(self, node: str) -> None:
-        """Messages to *node* are dropped from now on."""
-
-    def on_silent(self, node: str) -> None:
-        """*node* closed the connection it sent on: its process may be gone."""
+_READ_BYTES = 256 * 1024
 
 
-class Dial(Enum):
-    """How far a connection that this server dials is."""
-
-    IDLE = auto()
-    CONNECTING = auto()
-    SECURING = auto()
-    GREETING = auto()
-    OPEN = auto()
+class NotProved(ConnectionError):
+    """The TLS handshake failed."""
 
 
-@dataclass(slots=True)
-class Outgoing:
-    """The connection that is sent on."""
+class Sockets:
+    """What all connections of a transport share."""
 
-    node: str
-    deadline: float
-    """When idle, the next attempt; else, until open, when the attempt is given up."""
-    state: Dial = Dial.IDLE
-    stream: Stream | None = None
-    handshake: int = 0
-    """Its number while it is secured: `stream` is then in other hands."""
-    reader: FrameReader = field(default_factory=FrameReader)
-    unsent: bytearray = field(default_factory=bytearray)
-    hello: Hello | None = None
-    complaint: str = ""
-    """What was logged last about this peer: each trouble is logged once, not at each attempt."""
+    def __init__(self, tls: TlsKeeper | None, clock: Clock, logger: logging.Logger) -> None:
+        self.now, self.selector, self.waker = clock.monotonic, selectors.DefaultSelector(), Waker()
+        self.handshakes = Handshakes(tls, clock, logger, self.waker.wake) if tls is not None else None
+        self.securing: dict[int, Callable[[Outcome], None]] = {}
+        self.counters: Counter[str] = Counter()
+        self.selector.register(self.waker.readable, selectors.EVENT_READ, lambda _mask: self.waker.drain())
 
+    def poll(self, timeout_seconds: float) -> None:
+        """Wait for the network or the waker, and serve what is ready."""
+        ready = self.selector.select(self.waker.before(timeout_seconds))
+        self.waker.after()
+        for key, mask in ready:
+            # An earlier handler may have closed this socket, and its number may be in use again.
+            current = self.selector.get_map().get(key.fd)
+            if current is not None and current.fileobj is key.fileobj:
+                current.data(mask)
+        for outcome in self.handshakes.take() if self.handshakes is not None else ():
+            self.securing.pop(outcome.number)(outcome)
 
-@dataclass(slots=True, eq=False)
-class Incoming:
-    """A connection that is listened on; `node` is None until it said who it is."""
-
-    stream: Stream | None
-    """None while it is secured."""
-    host: str
-    address: str
-    accepted_at: float
-    deadline: float
-    reader: FrameReader = field(default_factory=FrameReader)
-    node: str | None = None
-    handshake: int = 0
+    def close(self) -> None:
+        """Close the selector and end the handshakes; idempotent."""
+        if self.handshakes is not None:
+            self.handshakes.close()
+        self.selector.close()
+        self.waker.close()
 
 
-def first_to_go(incoming: Collection[Incoming]) -> Incoming | None:
-    """Return which connection gives way to a new one: of those that have not said who they are, none when all have.
+class Connection:
+    """One connection. *on_end* is called when it breaks, but not after `close`. *on_frame* may raise CodecError."""
 
-    It is the oldest of the host that has most of them. So no host can keep the others out, and a server that shares its
-    address with a flood has the time in which a whole set of new connections comes. A limit for each host would keep out
-    the rest of a cluster behind one address.
-    """
-    unknown = [peer for peer in incoming if peer.node is None]
-    hosts = Counter(peer.host for peer in unknown)
-    return min(unknown, key=lambda peer: (-hosts[peer.host], peer.accepted_at), default=None)
+    def __init__(
+        self,
+        sockets: Sockets,
+        on_open: Callable[[], None],
+        on_frame: Callable[[bytes], None],
+        on_end: Callable[[Exception], None],
+    ) -> None:
+        self._sockets, self._on_open, self._on_frame, self._on_end = sockets, on_open, on_frame, on_end
+        self.stream: socket.socket | TlsStream | None = None
+        self.reader, self.unsent = FrameReader(), bytearray()
+        self.deadline = sockets.now() + _HANDSHAKE_SECONDS  # by then the other side must have said who it is
+        self._handshake = 0
+
+    def dial(self, address: str, port: int) -> None:
+        """Connect to an IP address."""
+        plain = self.stream = socket.socket(socket.AF_INET6 if ":" in address else socket.AF_INET)
+        plain.setblocking(False)
+        plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, _UNREAD_TIMEOUT_MS)
+        self._sockets.selector.register(plain, selectors.EVENT_WRITE, lambda _mask: self._on_dialled(plain, 0))
+        if (status := plain.connect_ex((address, port))) != errno.EINPROGRESS:
+            self._on_dialled(plain, status)
+
+    def _on_dialled(self, plain: socket.socket, status: int) -> None:
+        if status := status or plain.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR):
+            self._end(ConnectionError(errno.errorcode.get(status, str(status))))
+        else:
+            self._sockets.selector.unregister(plain)
+            self.begin(plain, is_server=False)
+
+    def begin(self, plain: socket.socket, *, is_server: bool) -> None:
+        """Take a connected socket."""
+        plain.setblocking(False)
+        plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if self._sockets.handshakes is None:
+            self._open(plain)
+            return
+        self.stream = None
+        self._handshake = self._sockets.handshakes.begin(plain, is_server=is_server, deadline=self.deadline)
+        self._sockets.securing[self._handshake] = self._on_secured
+        self.deadline += _OUTCOME_SECONDS
+
+    def _on_secured(self, outcome: Outcome) -> None:
+        self.deadline = self._sockets.now() + _HANDSHAKE_SECONDS
+        if outcome.stream is None:
+            self._end(NotProved(outcome.reason))
+        else:
+            self._open(outcome.stream)
+
+    def _open(self, stream: socket.socket | TlsStream) -> None:
+        self.stream = stream
+        self._sockets.selector.register(stream, selectors.EVENT_READ, self._on_ready)
+        self._on_open()
+
+    def write(self, frame: bytes) -> None:
+        """Send *frame*, and keep what the socket does not take yet."""
+        assert self.stream is not None
+        was_waiting = bool(self.unsent)
+        self.unsent += frame
+        try:
+            sent = self.stream.send(self.unsent)
+        except BlockingIOError:
+            sent = 0
+        except OSError as error:
+            self._end(error)
+            return
+        del self.unsent[:sent]
+        self._sockets.counters["bytes_sent"] += sent
+        if was_waiting or self.unsent:
+            self._watch(self.stream)
+
+    def _on_ready(self, mask: int) -> None:
+        if mask & selectors.EVENT_WRITE and self.unsent:
+            self.write(b"")
+        if (stream := self.stream) is None:
+            return
+        try:
+            data = stream.recv(_READ_BYTES)
+        except BlockingIOError:
+            self._watch(stream)
+        except OSError as error:
+            self._end(error)
+        else:
+            self._take(data)
+
+    def _take(self, data: bytes) -> None:
+        if not data:
+            self._end(ConnectionError("it closed the connection"))
+            return
+        self._sockets.counters["bytes_received"] += len(data)
+        try:
+            for body in self.reader.feed(data):
+                self._on_frame(body)
+                if self.stream is None:
+                    return
+        except CodecError as error:
+            self._sockets.counters["frames_malformed"] += 1
+            self._end(error)
+
+    def _watch(self, stream: socket.socket | TlsStream) -> None:
+        waits = self.unsent or (isinstance(stream, TlsStream) and stream.wants_write)
+        events = selectors.EVENT_READ | (selectors.EVENT_WRITE if waits else 0)
+        self._sockets.selector.modify(stream, events, self._on_ready)
+
+    def _end(self, error: Exception) -> None:
+        self.close()
+        self._on_end(ConnectionError(reason_of(error)) if isinstance(error, ssl.SSLError) else error)
+
+    def close(self) -> None:
+        """Close it; idempotent."""
+        if self._sockets.handshakes is not None and self._handshake in self._sockets.securing:
+            del self._sockets.securing[self._handshake]
+            self._sockets.handshakes.abandon(self._handshake)
+        if self.stream is not None:
+            self._sockets.selector.unregister(self.stream)
+            self.stream.close()
+            self.stream = None

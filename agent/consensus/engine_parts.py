@@ -1,17 +1,22 @@
-"""What the Raft engine is made of besides itself: its times, its proposals, and what it needs of a transport.
+"""What the parts of the Raft engine share: settings, clock and metrics, and what they need of a transport."""
 
-Pure, but for the lock that a proposal is claimed with.
-"""
-
+import logging
 import math
+import random
+from collections import Counter
 from collections.abc import Callable, Collection
-from dataclasses import dataclass
-from enum import Enum, auto
-from threading import Lock
+from dataclasses import dataclass, field
 from typing import Protocol
 
-from agent.consensus.codec import CommandKind, Hello, Message
+from agent.consensus.codec import Hello, Message
+from agent.consensus.replicator import Peer
 from agent.errors import OutriderError
+from telemetry.catalogue.metric import Metric
+from telemetry.clock import Clock
+from telemetry.recorder import Recorder
+
+Finish = Callable[[bytes | OutriderError], None]
+"""Called once, in the Raft thread, with the result of a request or the reason why it failed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,6 +54,29 @@ class Compaction:
     def __post_init__(self) -> None:
         if self.threshold < 1 or self.trailing < 1:
             raise ValueError(f"threshold={self.threshold} and trailing={self.trailing} are at least 1")
+
+
+@dataclass
+class Context:
+    """This server's identity, settings and instruments. `now` reads the monotonic clock."""
+
+    me: Peer
+    timing: Timing
+    compaction: Compaction
+    clock: Clock
+    rng: random.Random
+    recorder: Recorder
+    logger: logging.Logger
+    totals: Counter[str] = field(default_factory=Counter)
+
+    def __post_init__(self) -> None:
+        self.now = self.clock.monotonic
+
+    def observe_since(self, metric: Metric, began: float, labels: tuple[str, ...] = ()) -> float:
+        """Record and return the milliseconds since *began*."""
+        took = (self.now() - began) * 1000
+        self.recorder.observe(metric, took, labels)
+        return took
 
 
 class RecentWorst:
@@ -102,37 +130,3 @@ class Links(Protocol):
 
     def wake(self) -> None:
         """Make the thread that steps look again; from any thread."""
-
-
-class _ProposalState(Enum):
-    QUEUED = auto()
-    ENTERED = auto()
-    CANCELLED = auto()
-
-
-class Proposal:
-    """A command on its way into the log. *finish* is called once, from the Raft thread, unless it was cancelled."""
-
-    __slots__ = ("_lock", "_state", "command", "finish")
-
-    def __init__(self, kind: CommandKind, command: bytes, finish: Callable[[bytes | OutriderError], None]) -> None:
-        self.command = bytes([kind]) + command
-        self.finish = finish
-        self._state = _ProposalState.QUEUED
-        self._lock = Lock()
-
-    def enter(self) -> bool:
-        """Claim it for the log; False when it was cancelled before."""
-        with self._lock:
-            if self._state is _ProposalState.CANCELLED:
-                return False
-            self._state = _ProposalState.ENTERED
-            return True
-
-    def cancel(self) -> bool:
-        """Withdraw it; False when it has entered the log, so that its outcome is unknown."""
-        with self._lock:
-            if self._state is _ProposalState.ENTERED:
-                return False
-            self._state = _ProposalState.CANCELLED
-            return True

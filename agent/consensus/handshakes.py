@@ -13,10 +13,11 @@ import socket
 import ssl
 import threading
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from agent.consensus.streams import TlsStream
+from agent.consensus.waker import Waker
 from agent.tls.contexts import Tls, TlsKeeper
 from agent.tls.reasons import reason_of
 from telemetry.clock import Clock
@@ -60,9 +61,7 @@ class Handshakes:
         self._outcomes: deque[Outcome] = deque()
         self._abandoned: set[int] = set()
         self._thread: threading.Thread | None = None
-        self._wake_out, self._wake_in = socket.socketpair()
-        self._wake_out.setblocking(False)
-        self._wake_in.setblocking(False)
+        self._waker = Waker()
         self._is_closed = False
 
     def begin(self, plain: socket.socket, *, is_server: bool, deadline: float) -> int:
@@ -75,17 +74,16 @@ class Handshakes:
         if self._thread is None or not self._thread.is_alive():
             self._thread = threading.Thread(target=self._run, name="raft-tls", daemon=True)
             self._thread.start()
-        self._wake()
+        self._waker.wake()
         return attempt.number
 
     def abandon(self, number: int) -> None:
         """Ask no more after the handshake *number*: its connection is closed."""
         self._abandoned.add(number)
-        self._wake()
+        self._waker.wake()
 
-    def take(self) -> list[Outcome]:
-        """Return what has ended since the last call."""
-        found: list[Outcome] = []
+    def take(self) -> Iterator[Outcome]:
+        """Yield the handshakes that have ended since the last call."""
         while self._outcomes:
             outcome = self._outcomes.popleft()
             if outcome.number in self._abandoned:
@@ -93,31 +91,24 @@ class Handshakes:
                 if outcome.stream is not None:
                     outcome.stream.close()
             else:
-                found.append(outcome)
-        return found
+                yield outcome
 
     def close(self) -> None:
         """End the thread and close what is in its hands; idempotent."""
         self._is_closed = True
-        self._wake()
+        self._waker.wake()
         if self._thread is not None:
             self._thread.join(1.0)
         for outcome in self.take():
             if outcome.stream is not None:
                 outcome.stream.close()
-        self._wake_out.close()
-        self._wake_in.close()
-
-    def _wake(self) -> None:
-        # Full: it wakes anyway. Closed: nobody is left to wake.
-        with contextlib.suppress(OSError):
-            self._wake_out.send(b"w")
+        self._waker.close()
 
     # In the thread.
 
     def _run(self) -> None:
         with selectors.DefaultSelector() as selector:
-            selector.register(self._wake_in, selectors.EVENT_READ)
+            selector.register(self._waker.readable, selectors.EVENT_READ)
             active: set[_Attempt] = set()
             try:
                 while not self._is_closed:
@@ -132,14 +123,10 @@ class Handshakes:
 
     def _turn(self, selector: selectors.BaseSelector, active: set[_Attempt]) -> None:
         deadline = min((attempt.deadline for attempt in active), default=float("inf"))
-        ready = selector.select(min(max(deadline - self._clock.monotonic(), 0.0), _IDLE_SECONDS))
-        moved = []
-        for key, _ in ready:
-            if key.data is None:
-                with contextlib.suppress(BlockingIOError):
-                    self._wake_in.recv(4096)
-            else:
-                moved.append(key.data)
+        ready = selector.select(self._waker.before(min(max(deadline - self._clock.monotonic(), 0.0), _IDLE_SECONDS)))
+        self._waker.after()
+        self._waker.drain()
+        moved = [key.data for key, _ in ready if key.data is not None]
         while self._begun:
             attempt = self._begun.popleft()
             active.add(attempt)

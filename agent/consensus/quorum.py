@@ -17,22 +17,17 @@ def majority(voters: int) -> int:
     return voters // 2 + 1
 
 
-def has_quorum(voters: int, healthy: int) -> bool:
-    """Tell whether *healthy* of *voters* can commit; raises ValueError as `failures_tolerated` does."""
-    _check(voters, healthy)
-    return healthy >= majority(voters)
-
-
 def failures_tolerated(voters: int, healthy: int) -> int:
     """Return how many of the *healthy* voters may fail before the group can commit nothing.
 
     Dead voters count in *voters* until they are removed: 2 healthy of 3 tolerate 0. Never negative: a group
-    without a quorum tolerates 0 as well, so ask `has_quorum` to tell the two apart. Raises ValueError when
+    without a quorum tolerates 0 as well. Raises ValueError when
     *healthy* is negative or greater than *voters*.
 
     Source: nomad/autopilot.go, FailureTolerance.
     """
-    _check(voters, healthy)
+    if not 0 <= healthy <= voters:
+        raise ValueError(f"healthy={healthy} is not between 0 and voters={voters}")
     return max(0, healthy - majority(voters))
 
 
@@ -43,8 +38,3 @@ def majority_index(stored: Sequence[int]) -> int:
     (Raft paper, figure 8); the caller checks the term.
     """
     return sorted(stored, reverse=True)[majority(len(stored)) - 1]
-
-
-def _check(voters: int, healthy: int) -> None:
-    if not 0 <= healthy <= voters:
-        raise ValueError(f"healthy={healthy} is not between 0 and voters={voters}")

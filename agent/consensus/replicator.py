@@ -118,24 +118,10 @@ class Observer(Protocol):
     """Told what happens, from the Raft thread; must return at once and never raise."""
 
     def state_changed(self, old: RaftState, new: RaftState, term: int, reason: str) -> None:
-        """Report a transition; *reason* is one of the words in `TRANSITION_REASONS`."""
+        """Report a transition; *reason* is a few words for the log."""
 
     def leader_changed(self, leader: Peer | None) -> None:
         """Report that this server learnt of another leader, or of none."""
-
-
-TRANSITION_REASONS = (
-    "started",
-    "heartbeat timeout",
-    "election timeout",
-    "won election",
-    "newer term",
-    "leader lease timeout",
-    "found leader",
-    "leadership transfer",
-    "no voter",
-    "disk full",
-)
 
 
 class Replicator(Protocol):
@@ -143,6 +129,9 @@ class Replicator(Protocol):
 
     def start(self) -> None:
         """Load what is on disk and begin; raises ConfigError when the log or snapshot is damaged."""
+
+    def form(self, peers: Mapping[str, str] | None) -> None:
+        """Begin a deferred start with *peers*, ids by Raft address; None waits to be added. Raises as `start`."""
 
     def stop(self) -> None:
         """Stop the Raft thread and close the files; idempotent, waits at most two seconds."""

@@ -1,27 +1,10 @@
-"""A connection as the transport sees it, plain or TLS: what it cannot do at once is a BlockingIOError."""
+"""A TLS connection that behaves like a non-blocking socket: what it cannot do at once raises BlockingIOError."""
 
 import contextlib
 import ssl
-from typing import Protocol
 
 _RECORD_BYTES = 16 * 1024
 """The most that one record of TLS carries, and so what one read gives."""
-
-
-class Stream(Protocol):
-    """A connected socket that never waits; `socket.socket` is one."""
-
-    def fileno(self) -> int:
-        """Return the descriptor that a selector watches."""
-
-    def recv(self, size: int, /) -> bytes:
-        """Return what has come, nothing at the end; raises BlockingIOError, and OSError when it is broken."""
-
-    def send(self, data: bytes | bytearray, /) -> int:
-        """Return how much of *data* was taken; raises as `recv`. What is not taken must be sent next, unchanged."""
-
-    def close(self) -> None:
-        """Close it."""
 
 
 class TlsStream:
@@ -62,7 +45,7 @@ class TlsStream:
         return parts[0] if len(parts) == 1 else b"".join(parts)
 
     def send(self, data: bytes | bytearray, /) -> int:
-        """Return how much of *data* was taken: TLS takes a record at a time."""
+        """Return how much of *data* was taken. The rest must be sent next, unchanged."""
         sent = 0
         with memoryview(data) as view:
             while sent < len(view):

@@ -3,6 +3,7 @@
 To add a kind, add its class to `KINDS` and its table to `state.store.Table`. Snapshots and `PutRecord` then carry it.
 """
 
+from abc import abstractmethod
 from enum import StrEnum
 from typing import Any, ClassVar
 
@@ -19,9 +20,9 @@ class Record(Model, frozen=True, kw_only=True):
     modify_index: int = 0
 
     @property
+    @abstractmethod
     def key(self) -> str:
         """What identifies it in its table."""
-        raise NotImplementedError
 
     @property
     def owner(self) -> str:

@@ -6,7 +6,7 @@ import logging
 import pytest
 from msgspec.structs import replace
 
-from agent.consensus.deferred import _NOTHING
+from agent.consensus.pysyncobj_replicator import _NOTHING
 from agent.consensus.replicator import Peer, PeerStatus, RaftState, Standing
 from agent.errors import RequestRefused
 from agent.gossip.bootstrap import CLUSTER_TAG, GROUP_TAG, RAFT_TAG

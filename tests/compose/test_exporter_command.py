@@ -264,10 +264,10 @@ def test_it_watches_a_region_of_the_file_reloads_it_and_ends_at_a_signal(file, s
     file.write_text(file.read_text().replace("name: east", "name: north").replace("name: west", "name: east"))
     process.send_signal(signal.SIGHUP)
     wait_until(west.asked.is_set, 60, "the other server is asked")
+    wait_until(lambda: "reloaded servers=w1" in log.read_text(), 60, "the reload is logged")
     process.send_signal(signal.SIGTERM)
 
     assert 0 == process.wait(10)
-    assert "reloaded servers=w1" in log.read_text()
     assert "Traceback" not in log.read_text()
     east.close()
     west.close()

@@ -45,10 +45,10 @@ def test_one_file_imports_pysyncobj():
         str(path.relative_to(ROOT))
         for package in ("agent", "telemetry", "alert_rules", "dashboards", "compose")
         for path in (ROOT / package).rglob("*.py")
-        if "import pysyncobj" in path.read_text() or "from pysyncobj" in path.read_text()
+        if any(words in path.read_text() for words in ("import pysyncobj", "from pysyncobj", "_SyncObj__"))
     }
 
-    assert {"agent/consensus/pysyncobj_adapters.py"} == importing
+    assert {"agent/consensus/engine/pysyncobj_adapter.py"} == importing
 
 
 @pytest.mark.parametrize("command", [["agent", "-dev"], ["up"]], ids=" ".join)

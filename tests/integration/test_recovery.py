@@ -7,7 +7,7 @@ import signal
 
 import pytest
 
-from agent.consensus.wal import cluster_of
+from agent.consensus.wal_replay import read_vote
 from tests.integration.agents import Agent, batch_job, server_agents
 from tests.integration.watch import wait_until
 
@@ -30,7 +30,7 @@ def group(tmp_path):
             agent.start()
         for agent in mine:
             agent.ready().leads()
-            wait_until(lambda: cluster_of(_state(agent) / "raft"), 20, "the id of the cluster")  # noqa: B023 - at once
+            wait_until(lambda: read_vote(_state(agent) / "raft").cluster_id, 20, "the id of the cluster")  # noqa: B023 - at once
         assert 200 == mine[0].put("/v1/jobs", batch_job(f"of-{name}")).status_code
         return mine
 
@@ -70,7 +70,7 @@ def _jobs(agent):
 def test_a_recovered_group_is_the_same_cluster(group):
     """Two of three are left, with the state and the id of before; the third is taken in when it comes back."""
     agents = group("north", 3)
-    cluster_id = cluster_of(_state(agents[0]) / "raft")
+    cluster_id = read_vote(_state(agents[0]) / "raft").cluster_id
     kept = agents[:2]
     _end(agents)
     _write_peers(kept)
@@ -88,14 +88,14 @@ def test_a_recovered_group_is_the_same_cluster(group):
     assert {"s1.global", "s2.global"} == _servers(kept[0])
     agents[2].start().ready().leads()
     wait_until(lambda: len(_servers(kept[0])) == 3, 20, "the third is taken in")
-    assert [cluster_id] * 3 == [cluster_of(_state(agent) / "raft") for agent in agents]
+    assert [cluster_id] * 3 == [read_vote(_state(agent) / "raft").cluster_id for agent in agents]
 
 
 @pytest.mark.parametrize("what", ["snapshot-and-log", "all"])
 def test_a_recovery_with_another_clusters_files_is_refused(group, what):
     """With its own vote file it does not start; as a whole the other's, the servers that it meets refuse it by its id."""
     ours, (theirs,) = group("north", 2), group("south", 1)
-    ids = [cluster_of(_state(agent) / "raft") for agent in (ours[0], theirs)]
+    ids = [read_vote(_state(agent) / "raft").cluster_id for agent in (ours[0], theirs)]
     _end([*ours, theirs])
     mistaken = ours[1]
     own, foreign = (_state(agent) / "raft" for agent in (mistaken, theirs))

@@ -29,5 +29,7 @@ def test_a_tail_of_its_own_goes_whatever_the_leader_has_to_send():
 
     assert [3] == [sum(command.startswith(b"of-nobody") for command, _ in world.refused)]
     assert 12 == len(world.acked)
-    assert {world.leader().engine.last_index} == {server.engine.applied_index for server in world.servers.values()}
+    assert {world.leader().engine.log.last_index} == {
+        server.engine.storage.applied_index for server in world.servers.values()
+    }
     world.check_converged()

@@ -2,7 +2,8 @@
 
 import pytest
 
-from agent.consensus.wal import FileLog, mark
+from agent.consensus.raft_log import mark
+from agent.consensus.wal import FileLog
 from agent.consensus.wal_format import RECORD_MARKER, SEGMENT_HEADER_BYTES, Damage
 from agent.errors import ConfigError
 from telemetry.clock import ManualClock

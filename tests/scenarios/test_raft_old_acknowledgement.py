@@ -53,7 +53,7 @@ def test_an_answer_of_an_earlier_term_does_not_count():
     """A write that two of five have stored is not answered for, and the other three go on without it."""
     world, leader, other = second_lead()
 
-    assert leader.engine.totals["stale_replies"] >= 1
+    assert leader.engine.context.totals["stale_replies"] >= 1
     assert b"\x00the write" == other.log.entries[-1][0]
     lose(world, leader, other)
     world.propose(world.leader().name, b"after it")

@@ -5,7 +5,7 @@ A leader that is none any more is asked as well. What it refuses, or never commi
 
 from functools import partial
 
-from agent.consensus.replicator import Peer, RaftState, Standing
+from agent.consensus.replicator import Peer, Standing
 from tests.sim.configured import voters_of, votes_of
 
 _LOOK_SECONDS = 0.2
@@ -18,7 +18,7 @@ def asked(world, rng):
     leading = [
         server
         for server in world.servers.values()
-        if server.engine is not None and server.engine.state is RaftState.LEADER and server.name not in world.paused
+        if server.engine is not None and server.engine.leads and server.name not in world.paused
     ]
     return rng.choice(leading) if leading else None
 
@@ -26,7 +26,9 @@ def asked(world, rng):
 def _others(server):
     """Return the others in the configuration of *server*: by name, whether each votes."""
     return {
-        name: votes for name, votes in votes_of(server.engine._configurations.newest).items() if name != server.name
+        name: votes
+        for name, votes in votes_of(server.engine.storage.configurations.newest).items()
+        if name != server.name
     }
 
 
@@ -80,7 +82,7 @@ def _prune(world, rng, name):
 def _leave(world, rng, name):
     """A server hands over if it leads, has itself removed, and ends."""
     server = world.servers[name]
-    if server.engine is not None and server.engine._standing is not Standing.NONE:
+    if server.engine is not None and server.engine.membership.standing is not Standing.NONE:
         _look(world, name, server.boots, _LEAVE_LOOKS)
 
 
@@ -89,7 +91,7 @@ def _look(world, name, boot, looks):
     if server.engine is None or server.boots != boot or world.mended:
         return
     if name not in world.paused:
-        if looks == 0 or server.engine._standing is Standing.NONE:
+        if looks == 0 or server.engine.membership.standing is Standing.NONE:
             world.counts["left"] += looks > 0
             world.kill(name)
             return

@@ -21,7 +21,7 @@ def votes_of(configuration):
 
 def voters_of(server):
     """Return the names of those that vote in the newest configuration of *server*, sorted."""
-    return sorted(name for name, votes in votes_of(server.engine._configurations.newest).items() if votes)
+    return sorted(name for name, votes in votes_of(server.engine.storage.configurations.newest).items() if votes)
 
 
 def is_configuration(command):
@@ -52,7 +52,7 @@ class Watch:
 
     def look(self, server):
         """Assert what must hold of the configurations of *server*."""
-        history = server.engine._configurations._history
+        history = server.engine.storage.configurations._history
         entries = server.log.entries
         seen = (len(history), history[-1][0], entries[0][1], entries[-1][1:], server.boots)
         if seen == self._looked_at:

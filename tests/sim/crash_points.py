@@ -25,8 +25,9 @@ from dataclasses import dataclass, field
 from itertools import product
 
 from agent.consensus.codec import AppendEntries, CommandKind, PreVote, PreVoteReply, RequestVote, VoteReply
-from agent.consensus.engine_parts import Compaction, Timing
-from agent.consensus.pysyncobj_full_disk import SteadyEngine
+from agent.consensus.configuration import first_configuration
+from agent.consensus.engine.engine import Engine
+from agent.consensus.engine_parts import Compaction, Context, Timing
 from agent.consensus.replicator import FIRST_INDEX, Peer, RaftState
 from agent.consensus.snapshot_store import Snapshot, SnapshotStore, encode_snapshot
 from agent.consensus.wal import FileLog
@@ -84,28 +85,17 @@ class Commands:
     def state_changed(self, *change):
         """Nothing follows from it."""
 
-    leader_changed = state_changed
+    leader_changed = keep = state_changed
 
 
 def start(folder):
     """Start a server from *folder* and return its engine, log, clock and the rest; raises ConfigError."""
     clock, parts = ManualClock(), Commands()
     log = FileLog(folder, clock, SEGMENT_BYTES)
-    engine = SteadyEngine(
-        Peer("id-1", "s1", "s1", "s1"),
-        ("s2", "s3"),
-        timing=Timing(),
-        compaction=Compaction(),
-        log=log,
-        snapshots=SnapshotStore(folder / "snapshot"),
-        links=parts,
-        fsm=parts,
-        observer=parts,
-        recorder=NullRecorder(),
-        clock=clock,
-        rng=random.Random(0),
-        logger=logging.getLogger("crash-points"),
-    )
+    me, logger = Peer("id-1", "s1", "s1", "s1"), logging.getLogger("crash-points")
+    context = Context(me, Timing(), Compaction(), clock, random.Random(0), NullRecorder(), logger)
+    first = first_configuration(me, {"s2": "", "s3": ""})
+    engine = Engine(context, first, log, SnapshotStore(folder / "snapshot"), parts, parts, parts)
     return engine, log, clock, parts
 
 
@@ -117,7 +107,7 @@ def reopen(folder):
 
 
 def _held(engine, log, parts):
-    return (*parts.commands, *(entry[0] for entry in log.entries if entry[1] > engine.applied_index))
+    return (*parts.commands, *(entry[0] for entry in log.entries if entry[1] > engine.storage.applied_index))
 
 
 @dataclass
@@ -292,8 +282,8 @@ def _heal(disk, life):
         clock.advance(10.0)
         engine.step()
         votes = [reply for reply in parts.sent if isinstance(reply, VoteReply | PreVoteReply)]
-        if len(votes) != 2 or any(reply.granted for reply in votes) or engine.state is not RaftState.FOLLOWER:
-            return "broken", f"a recovering server answered {votes} as {engine.state}"
+        if len(votes) != 2 or any(reply.granted for reply in votes) or engine.elections.state is not RaftState.FOLLOWER:
+            return "broken", f"a recovering server answered {votes} as {engine.elections.state}"
         _, index, last_term = log.entries[-1]
         lacks = [entry for entry in life.log.entries if entry[1] > index]
         engine.on_message("s2", AppendEntries(term, life.committed, index, last_term, lacks, 0.0, 0))

@@ -1,4 +1,4 @@
-"""Servers of a simulated cluster that find each other by gossip, wired as `agent.process` wires real ones.
+"""Servers of a simulated cluster that find each other by gossip, wired as `agent.server_wiring` wires real ones.
 
 Their own are gossip with its loops, the choice of whom to begin with, and the membership that gossip and Raft settle
 together. Simulated are the ports: packets and streams go to the world, and streams unsealed.
@@ -12,7 +12,6 @@ from functools import partial
 
 from agent.bootstrap import bootstrap_of
 from agent.config.schema import Advertise, ServerJoin
-from agent.consensus.deferred import DeferredReplicator
 from agent.consensus.replicator import Peer
 from agent.errors import OutriderError
 from agent.gossip.bootstrap import CLUSTER_TAG
@@ -22,7 +21,7 @@ from agent.gossip.wire import Address, WireError
 from agent.gossip_wiring import gossip_settings
 from agent.process import LEAVE_SECONDS
 from agent.tasks import Tasks
-from tests.sim.sim_agents import VERSION, ClusterServer
+from tests.sim.sim_agents import VERSION, ClusterServer, SimReplicator
 
 
 def address_of(name):
@@ -87,7 +86,6 @@ class GossipServer(ClusterServer):
     def _make_agent(self, gossip=None):
         config, peer = self._config(), self.peer(self.name)
         self.folder.mkdir(exist_ok=True)
-        self._deferred = None
         self._bootstrap = bootstrap_of(config, peer, self.folder)
         settings = gossip_settings(config, peer, VERSION, self.folder)
         if self.log.cluster_id:  # the log is not in the folder
@@ -98,19 +96,15 @@ class GossipServer(ClusterServer):
 
     def _started(self):
         self._bootstrap.tell(self.gossip)
-        if self._deferred is not None:
+        if not self._bootstrap.has_begun:
             tasks = Tasks(logging.getLogger("sim.bootstrap"), self.registry)
-            tasks.spawn("bootstrap", lambda: self._bootstrap.run(self.gossip, self._deferred))
+            tasks.spawn("bootstrap", lambda: self._bootstrap.run(self.gossip, self.replicator))
 
     def _replicate(self, fsm, observer):
-        def make(_peers):
-            self.world.connect_soon()
-            return super(GossipServer, self)._replicate(fsm, observer)
-
         if self._bootstrap.has_begun:
-            return make(self._bootstrap.peers)
-        self._deferred = DeferredReplicator(self.world.clock, make)
-        return self._deferred
+            self.world.connect_soon()
+        self.replicator = SimReplicator(self, fsm, observer, deferred=not self._bootstrap.has_begun)
+        return self.replicator
 
 
 class SimSockets(GossipSockets):

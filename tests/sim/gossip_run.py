@@ -153,7 +153,7 @@ def _live(world, rng, steps):
     world.counts["groups"] = len(groups)
     world.counts["acknowledged"] = len(acknowledged)
     world.counts["terms"] = len(world.leaders)
-    answered, committed = list(acknowledged), world.leader().engine.commit_index
+    answered, committed = list(acknowledged), world.leader().engine.storage.commit_index
     for name in world.names:
         # What was said over a slow link is under way for a while after it was mended, and keeps its order.
         world.run_until(partial(_has_applied, world, name, committed), within=2 * max(SLOW_SECONDS))
@@ -163,7 +163,7 @@ def _live(world, rng, steps):
 
 
 def _has_applied(world, name, index):
-    return world.servers[name].engine.applied_index >= index
+    return world.servers[name].engine.storage.applied_index >= index
 
 
 def _write(world, name, job_id, acknowledged):

@@ -46,7 +46,7 @@ class GossipingWorld(ClusterWorld):
 
     def standings(self, name):
         """Return who is in the group by the log of *name*, and whether each votes."""
-        return votes_of(self.servers[name].engine._configurations.newest)
+        return votes_of(self.servers[name].engine.storage.configurations.newest)
 
     def disorder(self):
         """Return why the servers that run are not one group, with one leader, of voters that see each other alive."""

@@ -18,22 +18,25 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from agent.consensus import wal
+from agent.consensus import wal_format, wal_replay
 from agent.consensus.codec import AppendReply, CommandKind
-from agent.consensus.configuration import Configuration, Configurations
+from agent.consensus.configuration import Configurations
 from agent.consensus.durable_files import replace_durably
-from agent.consensus.healing import Healing
-from agent.consensus.pysyncobj_adapters import PeerNode
-from agent.consensus.pysyncobj_core import Core
-from agent.consensus.pysyncobj_engine import Engine
-from agent.consensus.pysyncobj_membership import MembershipCore
-from agent.consensus.quorum import majority_index
-from agent.consensus.read_rounds import ReadRounds
+from agent.consensus.engine.elections import Elections
+from agent.consensus.engine.engine import Engine
+from agent.consensus.engine.following import Following
+from agent.consensus.engine.healing import Healing
+from agent.consensus.engine.progress import Progress
+from agent.consensus.engine.reads import ReadRounds
+from agent.consensus.engine.storage import Storage
+from agent.consensus.engine.writes import Writes
+from agent.consensus.quorum import majority, majority_index
+from agent.consensus.raft_log import RaftLog
 from agent.consensus.replicator import RaftState
 from agent.consensus.snapshot_store import SnapshotStore
-from agent.consensus.wal import FileLog, MemoryLog
+from agent.consensus.wal import FileLog
 from agent.consensus.wal_format import Tail, TailKind, Vote
-from agent.errors import NotLeader, RequestRefused
+from agent.errors import NotLeader
 from agent.state.store import State
 from tests.sim.run import simulate
 
@@ -59,29 +62,28 @@ class Planted:
             setattr(self.owner, self.name, before)
 
 
-_on_append_reply = Engine._on_append_reply
-_on_append = Engine._on_append
+_on_reply = Engine._on_reply
+_follow = Engine._follow
+_append = Following.append
 _settle = ReadRounds.settle
-_take_proposals = Engine._take_proposals
-_install = Core._install
-_on_request_vote = Engine._on_request_vote
-_load_vote = wal._load_vote
-_sync_log = Core._sync_log
+_append_queued = Writes.append_queued
+_answer_vote = Elections.answer_vote
+_sync_log = Storage.sync
 _sync = FileLog.sync
 _set_term = FileLog.set_term_and_vote
 _configure = Engine._configure
-_restore_configurations = Core._restore_configurations
+_restore = Storage._restore
 
 
-def _reply_at_once(engine, node, to, next_index, *, success, reset):
-    entries, read_round = len(getattr(to, "entries", ())), to.read_round if to.term == engine.term else 0
-    engine._links.send(node, AppendReply(engine.term, next_index, success, reset, to.sent_at, entries, read_round))
+def _reply_at_once(engine, node, call):
+    if reply := _follow(engine, node, call):
+        engine._links.send(node, reply)
 
 
 def _sync_without_fsync(log):
     log._flush()
     log._take_for_durable()
-    if log._file_bytes >= log._segment_bytes:
+    if log._segments[-1].size_bytes >= log._segment_bytes:
         log._begin_segment(log._segments[-1].sequence + 1)
 
 
@@ -99,29 +101,31 @@ def _end_not_cut(log):
 def _vote_not_written(log, term, voted_for):
     if term > log.term:
         _set_term(log, term, None)
-    MemoryLog.set_term_and_vote(log, term, voted_for)
+    RaftLog.set_term_and_vote(log, term, voted_for)
 
 
-def _votes_as_list(engine, node, message):
-    if engine.state is RaftState.CANDIDATE and message.granted and message.term == engine.term:
-        engine._votes.add((node, len(engine._votes)))
-        engine._count_votes()
+def _votes_as_list(elections, node, reply, voters):
+    if elections.state is RaftState.CANDIDATE and reply.granted and reply.term == elections._log.term:
+        elections._votes.add((node, len(elections._votes)))
+        if not elections._in_pre_vote and len(elections._votes) + 1 >= majority(len(voters) + 1):
+            elections._win()
 
 
-def _any_acknowledgement(engine, node, message):
-    _on_append_reply(engine, node, replace(message, term=max(engine.term, message.term)))
+def _any_acknowledgement(engine, node, reply):
+    if isinstance(reply, AppendReply):
+        reply = replace(reply, term=max(engine.log.term, reply.term))
+    _on_reply(engine, node, reply)
 
 
 def _healed_at_once(healing, index, term):
-    healing._held = healing.due
+    healing._held = healing._log.damage is not None
 
 
-def _barrier_at_once(engine, now):
-    if engine.state is RaftState.LEADER:
-        for proposal in [each for each in engine._queue if each.command[0] == CommandKind.NO_OP]:
-            engine._queue.remove(proposal)
-            proposal.finish(b"")
-    return _take_proposals(engine, now)
+def _barrier_at_once(writes):
+    for proposal in [each for each in writes.queue if each.command[0] == CommandKind.NO_OP]:
+        writes.queue.remove(proposal)
+        proposal.finish(b"")
+    return _append_queued(writes)
 
 
 def _any_round(reads, node, number):
@@ -132,17 +136,14 @@ def _unconfirmed(reads, others, applied_index):
     _settle(reads, (), applied_index)
 
 
-def _commit_by_counting(engine, now):
-    matches = engine._SyncObj__raftMatchIndex
-    index = majority_index([engine._log.durable_index, *(matches[node] for node in engine._SyncObj__otherNodes)])
-    if index > engine.commit_index:
-        engine._SyncObj__raftCommitIndex, engine._committed_at = index, now
+def _commit_by_counting(progress, voters):
+    return majority_index([progress._log.durable_index, *(progress.match_index[node] for node in voters)])
 
 
-def _snapshot_over_newer_log(core, snapshot):
-    core._load(snapshot)
-    core._log.reset(snapshot.index, snapshot.term)
-    core._SyncObj__raftLastApplied = core._SyncObj__raftCommitIndex = snapshot.index
+def _snapshot_over_newer_log(storage, snapshot):
+    storage._load(snapshot)
+    storage.log.reset(snapshot.index, snapshot.term)
+    storage.commit_index = snapshot.index
 
 
 def _older_snapshot_kept(store, index, blob):
@@ -150,57 +151,54 @@ def _older_snapshot_kept(store, index, blob):
     store._index = index
 
 
-def _leader_does_not_sync(core):
-    if core.state is not RaftState.LEADER:
-        _sync_log(core)
+def _leader_does_not_sync(storage, *, leading):
+    if not leading:
+        _sync_log(storage, leading=False)
         return
-    core._log._flush()
-    core._log._durable_index = core.last_index
+    storage.log._flush()
+    storage.log._durable_index = storage.log.last_index
 
 
-def _commit_beyond_what_was_compared(engine, node, message):
-    _on_append(engine, node, message)
-    if message.term == engine.term and engine.state is RaftState.FOLLOWER:
-        engine._SyncObj__raftCommitIndex = max(engine.commit_index, min(message.commit_index, engine.last_index))
+def _commit_beyond_what_was_compared(following, node, message):
+    reply = _append(following, node, message)
+    following._storage.commit(min(message.commit_index, following._log.last_index))
+    return reply
 
 
-def _truncate_always(engine, entries):
+def _truncate_always(storage, entries):
     # As pysyncobj does: drop what follows and write it again.
-    new = [entry for entry in entries if entry[1] > engine.commit_index]
-    if new and new[0][1] <= engine.last_index:
-        engine._log.truncate_from(new[0][1])
-    for entry in new:
-        engine._log.append(*entry)
-    return len(new)
+    new = [entry for entry in entries if entry[1] > storage.commit_index]
+    if new and new[0][1] <= storage.log.last_index:
+        storage.log.truncate_from(new[0][1])
+        storage.configurations.truncate_from(new[0][1])
+    storage.append(new)
+    return bool(new)
 
 
-def _vote_again(engine, node, message):
-    if message.term == engine.term and engine.state is RaftState.FOLLOWER:
-        engine._SyncObj__votedForNodeId = None
-    _on_request_vote(engine, node, message)
+def _vote_again(elections, request):
+    if request.term == elections._log.term and elections.state is RaftState.FOLLOWER:
+        elections._log.voted_for = request.candidate_id
+    return _answer_vote(elections, request)
 
 
 def _removed_still_counts(engine):
     _configure(engine)
-    engine._SyncObj__otherNodes |= {PeerNode(node) for node in (*engine._removed, *engine._parting)}
+    members = engine.membership
+    members.voters += [*members._removed, *members._parting]
+    members.followers += members._removed
+    engine.progress.track(members.followers, members.linked)
 
 
 def _learners_count(engine):
     _configure(engine)
-    if engine.state is RaftState.LEADER:
-        engine._SyncObj__otherNodes |= {PeerNode(node) for node in engine._configured}
+    if engine.leads:
+        engine.membership.voters = list(engine.membership.others)
 
 
-def _change_at_once(core, change):
-    if core.state is not RaftState.LEADER:
+def _change_at_once(engine, change):
+    if not engine.leads:
         raise NotLeader
-    newest = core._configurations.newest
-    named = [server if server.name else core._named(server) for server in newest.servers]
-    changed = change(Configuration(tuple(named)))
-    own = changed.of(core._me)
-    if own is None or not own.voter:
-        raise RequestRefused("not the leader's own")
-    return changed
+    return engine.membership.changed(change, answering=engine._links.world.names)
 
 
 def _change_stays(configurations, index):
@@ -213,15 +211,17 @@ def _change_stays(configurations, index):
     return True
 
 
-def _change_not_in_snapshot(core, snapshot):
-    _restore_configurations(core, None if snapshot is None else replaced(snapshot, configuration=b""))
+def _change_not_in_snapshot(storage, snapshot):
+    _restore(storage, None if snapshot is None else replaced(snapshot, configuration=b""))
 
 
 PLANTED = {
-    "answer-before-fsync": Planted(0, "a follower answers before its log is durable", Engine, "_reply", _reply_at_once),
+    "answer-before-fsync": Planted(
+        0, "a follower answers before its log is durable", Engine, "_follow", _reply_at_once
+    ),
     "no-fsync": Planted(0, "entries count as durable without fsync", FileLog, "sync", _sync_without_fsync),
     "leader-does-not-sync": Planted(
-        23, "a leader counts its own entries without making them durable", Core, "_sync_log", _leader_does_not_sync
+        23, "a leader counts its own entries without making them durable", Storage, "sync", _leader_does_not_sync
     ),
     "written-without-room": Planted(
         8, "what a full disk did not take counts as durable", FileLog, "sync", _written_without_room
@@ -234,21 +234,23 @@ PLANTED = {
         _end_not_cut,
     ),
     "vote-not-written": Planted(1, "a vote is kept in memory only", FileLog, "set_term_and_vote", _vote_not_written),
-    "term-forgotten": Planted(0, "a restart forgets term and vote", wal, "_load_vote", lambda path: Vote(0, None)),
-    "vote-counted-twice": Planted(10, "a vote that comes twice counts twice", Engine, "_on_vote_reply", _votes_as_list),
-    "two-votes-a-term": Planted(1, "a server votes again in the same term", Engine, "_on_request_vote", _vote_again),
+    "term-forgotten": Planted(
+        0, "a restart forgets term and vote", wal_replay, "read_vote", lambda path: Vote(0, None)
+    ),
+    "vote-counted-twice": Planted(10, "a vote that comes twice counts twice", Elections, "count_vote", _votes_as_list),
+    "two-votes-a-term": Planted(1, "a server votes again in the same term", Elections, "answer_vote", _vote_again),
     "vote-for-a-short-log": Planted(
-        3, "a vote goes to whoever asks, however short its log", Engine, "_is_up_to_date", lambda engine, message: True
+        3, "a vote goes to whoever asks, however short its log", Elections, "_is_up_to_date", lambda *_: True
     ),
     "old-acknowledgement": Planted(
-        1, "an acknowledgement of an earlier term counts", Engine, "_on_append_reply", _any_acknowledgement
+        1, "an acknowledgement of an earlier term counts", Engine, "_on_reply", _any_acknowledgement
     ),
     "recovering-server-votes": Planted(
         25,
         "a server whose last record was damaged votes by what is left",
-        Engine,
-        "_withholds_vote",
-        lambda engine: False,
+        Elections,
+        "may_vote",
+        lambda elections: True,
     ),
     "healed-by-any-append": Planted(
         40,
@@ -260,36 +262,36 @@ PLANTED = {
     "damage-for-a-tear": Planted(
         1,
         "a damaged last record passes for a write cut short",
-        wal,
+        wal_format,
         "judge_tail",
         lambda data, offset: Tail(TailKind.TORN, 0),
     ),
-    "stale-read": Planted(41, "a barrier is passed without a majority", Engine, "_take_proposals", _barrier_at_once),
+    "stale-read": Planted(41, "a barrier is passed without a majority", Writes, "append_queued", _barrier_at_once),
     "unconfirmed-read": Planted(2, "a read is answered without a round", ReadRounds, "settle", _unconfirmed),
     "old-round": Planted(
         2, "an answer to what was sent before a read came confirms it", ReadRounds, "acknowledge", _any_round
     ),
-    "no-step-down": Planted(0, "a leader without a quorum goes on", Engine, "_lease_end", lambda engine: float("inf")),
+    "no-step-down": Planted(0, "a leader without a quorum goes on", Progress, "lease_end", lambda *_: float("inf")),
     "truncation-not-written": Planted(
-        1, "a truncation is forgotten by a restart", FileLog, "truncate_from", MemoryLog.truncate_from
+        1, "a truncation is forgotten by a restart", FileLog, "truncate_from", RaftLog.truncate_from
     ),
     "snapshot-over-newer-log": Planted(
-        2, "a snapshot that comes late replaces a newer log and state", Core, "_install", _snapshot_over_newer_log
+        2, "a snapshot that comes late replaces a newer log and state", Storage, "install", _snapshot_over_newer_log
     ),
     "older-snapshot-kept": Planted(
         6, "a snapshot that was slow to write replaces a newer one", SnapshotStore, "_keep", _older_snapshot_kept
     ),
     "old-term-by-counting": Planted(
-        2, "an entry of an earlier term is committed by counting", Engine, "_advance_commit", _commit_by_counting
+        2, "an entry of an earlier term is committed by counting", Progress, "committable", _commit_by_counting
     ),
     "commit-not-compared": Planted(
         0,
         "a follower commits entries that its leader has not vouched for",
-        Engine,
-        "_on_append",
+        Following,
+        "append",
         _commit_beyond_what_was_compared,
     ),
-    "truncate-always": Planted(2, "a late append drops newer entries", Engine, "_store", _truncate_always),
+    "truncate-always": Planted(2, "a late append drops newer entries", Storage, "merge", _truncate_always),
     "applied-twice": Planted(
         0, "a repeated request is carried out again", State, "result_of", lambda state, request: None
     ),
@@ -302,7 +304,7 @@ PLANTED = {
     "change-at-once": Planted(
         15,
         "a leader changes the group before the last change is committed",
-        MembershipCore,
+        Engine,
         "_changed",
         _change_at_once,
     ),
@@ -310,7 +312,7 @@ PLANTED = {
         60, "a change counts on when its entry was overwritten", Configurations, "truncate_from", _change_stays
     ),
     "change-not-in-snapshot": Planted(
-        5, "a restart from a snapshot forgets the group", Core, "_restore_configurations", _change_not_in_snapshot
+        5, "a restart from a snapshot forgets the group", Storage, "_restore", _change_not_in_snapshot
     ),
 }
 """By the name that `python -m tests.sim.run --planted` takes."""

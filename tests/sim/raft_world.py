@@ -15,16 +15,18 @@ from collections import defaultdict
 from types import MappingProxyType
 
 from agent.consensus.codec import CommandKind, Hello, decode_message, encode_frame
-from agent.consensus.engine_parts import Compaction, Proposal, Timing
+from agent.consensus.configuration import first_configuration
+from agent.consensus.engine.engine import Engine
+from agent.consensus.engine.writes import Proposal
+from agent.consensus.engine_parts import Compaction, Context, Timing
 from agent.consensus.greeting import hello_of
-from agent.consensus.pysyncobj_full_disk import SteadyEngine
+from agent.consensus.raft_log import RaftLog
 from agent.consensus.replicator import Peer, RaftState
 from agent.consensus.snapshot_store import SnapshotStore, WriteState
-from agent.consensus.wal import MemoryLog
 from telemetry.clock import ManualClock
 
 
-class SimLog(MemoryLog):
+class SimLog(RaftLog):
     """A log on a simulated disk: what was not synced is gone with a crash."""
 
     def __init__(self, clock):
@@ -178,29 +180,13 @@ class Server:
         self.engine.announce()
 
     def make_engine(self, fsm, observer, recorder):
-        others = self.others()
-        return SteadyEngine(
-            self.peer(self.name),
-            tuple(others or ()),
-            timing=self.world.timing,
-            compaction=self.world.compaction,
-            log=self.log,
-            snapshots=self.snapshots,
-            links=self,
-            fsm=fsm,
-            observer=observer,
-            recorder=recorder,
-            clock=self.world.clock,
-            rng=random.Random(f"{self.world.seed}:{self.name}:{self.boots}"),
-            logger=logging.getLogger("raft-world"),
-            joining=others is None,
-            ids=others or {},
-        )
+        world, me = self.world, self.peer(self.name)
+        rng, logger = random.Random(f"{world.seed}:{self.name}:{self.boots}"), logging.getLogger("raft-world")
+        context = Context(me, world.timing, world.compaction, world.clock, rng, recorder, logger)
+        return Engine(context, first_configuration(me, self.others()), self.log, self.snapshots, self, fsm, observer)
 
     def die(self):
         """Lose what a process loses when it is killed."""
-        for proposal in list(self.engine._waiting.values()):
-            proposal.cancel()
         self.engine, self.step_at = None, None
         self.log.crash()
 
@@ -298,8 +284,8 @@ class RaftWorld:
 
     def leader(self):
         """The leader of the newest term among the servers that run, None when there is none."""
-        leading = [s for s in self.servers.values() if s.engine is not None and s.engine.state is RaftState.LEADER]
-        return max(leading, key=lambda s: s.engine.term, default=None)
+        leading = [s for s in self.servers.values() if s.engine is not None and s.engine.leads]
+        return max(leading, key=lambda s: s.engine.log.term, default=None)
 
     def propose(self, name, command):
         server = self.servers[name]

@@ -73,7 +73,7 @@ class Client:
         elif name in self.world.paused:
             # It is taken in when the server runs again, however long its sender has given up.
             self.world._hold(name, partial(self._arrive, name, operation, asks, answer))
-        elif server.engine.state.value != "leader" or (asks == "read" and not server.surely_leads()):
+        elif server.engine.elections.state.value != "leader" or (asks == "read" and not server.surely_leads()):
             self._later(answer, NotLeader(self._hint(server)))
         elif asks == "read":
             self.world.counts["reads asked"] += 1
@@ -84,8 +84,8 @@ class Client:
             self.world.ask(name, CommandKind.REGULAR, _command(operation), partial(self._later, answer))
 
     def _hint(self, server):
-        leader = server.engine._SyncObj__raftLeader
-        return "" if leader is None else leader.id.removeprefix("id-")  # itself by its id, others by their address
+        leader = server.engine.elections.leader
+        return "" if leader is None else leader.removeprefix("id-")  # itself by its id, others by their address
 
     def _confirmed(self, server, operation, answer, result):
         if isinstance(result, bytes):

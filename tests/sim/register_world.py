@@ -24,10 +24,11 @@ from collections import Counter, defaultdict
 from contextlib import contextmanager
 from types import SimpleNamespace
 
-from agent.consensus import pysyncobj_core, snapshot_store
+from agent.consensus import snapshot_store
 from agent.consensus.codec import CommandKind, VoteReply
-from agent.consensus.engine_parts import Compaction, Proposal
-from agent.consensus.pysyncobj_adapters import PeerNode
+from agent.consensus.engine import pysyncobj_adapter
+from agent.consensus.engine.writes import Proposal
+from agent.consensus.engine_parts import Compaction
 from agent.consensus.quorum import majority
 from agent.consensus.raft_log import lacks_room
 from agent.consensus.replicator import RaftState
@@ -105,13 +106,13 @@ class DiskServer(Server):
 
         def watched(*entry):
             self.world.stored(self.name, entry, self.log.entries[-1][2])
-            if is_configuration(entry[0]) and self.engine.state is RaftState.LEADER:
+            if is_configuration(entry[0]) and self.engine.leads:
                 self.configured.appended_by_leader(self, entry[2])
             append(*entry)
 
         self.log.append = watched
         self.engine = self.make_engine(self, self, self.recorder)
-        self.barrier_term, self.commit_seen, self.applied_seen = 0, self.engine.commit_index, 0
+        self.barrier_term, self.commit_seen, self.applied_seen = 0, self.engine.storage.commit_index, 0
         self.status = self.engine.status(0.0)
         self.engine.announce()
         self.looked_at()
@@ -121,35 +122,39 @@ class DiskServer(Server):
         with self.world.power(self):
             super().turn()
             self.looked_at()
-            if self.engine.state is RaftState.LEADER:
+            if self.engine.leads:
                 self.status = self.engine.status(0.0)  # what `surely_leads` goes by
                 self.world.check_quorum(self)
 
     def looked_at(self):
         """Let the world see term, vote, servers and what is committed."""
         engine = self.engine
-        self.world.voted(self, engine.term, engine._SyncObj__votedForNodeId)
+        self.world.voted(self, engine.log.term, engine.log.voted_for)
         self.configured.look(self)
-        newest = engine._configurations.newest
+        newest = engine.storage.configurations.newest
         if newest is not self._joined_by:
             now = self.world.clock.monotonic()
             self._joined_by, self.joined = newest, {name: self.joined.get(name, now) for name in voters_of(self)}
-        if engine.state is RaftState.LEADER:
+        if engine.leads:
             self.world.check_counted(self)
         first = self.log.entries[0][1]
-        for index in range(max(self.commit_seen, first) + 1, engine.commit_index + 1):
+        for index in range(max(self.commit_seen, first) + 1, engine.storage.commit_index + 1):
             self.world.commits(self.name, self.log.entries[index - first])
-            if engine.state is RaftState.LEADER:
+            if engine.leads:
                 self.world.check_stored(self, index, self.log.entries[index - first][2])
-        if engine.state is RaftState.LEADER and engine.commit_index > max(self.commit_seen, first):
-            term = self.log.entries[engine.commit_index - first][2]
-            assert term == engine.term, f"{self.name} counted an entry of term {term} as leader of {engine.term}"
-        self.commit_seen = max(self.commit_seen, engine.commit_index)
-        assert engine.applied_index >= self.applied_seen, f"{self.name} went back from the state of {self.applied_seen}"
+        if engine.leads and engine.storage.commit_index > max(self.commit_seen, first):
+            term = self.log.entries[engine.storage.commit_index - first][2]
+            assert term == engine.log.term, (
+                f"{self.name} counted an entry of term {term} as leader of {engine.log.term}"
+            )
+        self.commit_seen = max(self.commit_seen, engine.storage.commit_index)
+        assert engine.storage.applied_index >= self.applied_seen, (
+            f"{self.name} went back from the state of {self.applied_seen}"
+        )
         assert self.snapshots.index >= self.snapshot_seen, (
             f"{self.name} went back from its snapshot {self.snapshot_seen}"
         )
-        self.applied_seen, self.snapshot_seen = engine.applied_index, self.snapshots.index
+        self.applied_seen, self.snapshot_seen = engine.storage.applied_index, self.snapshots.index
 
     def holds(self, index, term):
         """Say whether an entry is in this log, as it is or was last, or covered."""
@@ -160,7 +165,7 @@ class DiskServer(Server):
 
     def surely_leads(self):
         """As `ServerAgent`: duties taken up behind a barrier, a quorum, and a status younger than the lease."""
-        leads = self.engine.state is RaftState.LEADER and self.barrier_term == self.engine.term
+        leads = self.engine.leads and self.barrier_term == self.engine.log.term
         age = self.world.clock.monotonic() - self.status.taken_at_seconds
         return leads and self.status.has_quorum and age <= self.world.timing.lease_seconds
 
@@ -189,8 +194,6 @@ class DiskServer(Server):
 
     def die(self):
         """Lose the process, and without power what the disk had not made durable."""
-        for proposal in list(self.engine._waiting.values()):
-            proposal.cancel()
         self.engine, self.step_at, self.disk.fuse = None, None, None
         if not self.has_power:
             self.disk.crash(self.world.rng)
@@ -308,13 +311,15 @@ class RegisterWorld(RaftWorld):
     def group(self):
         """Return the servers that the leader's log names, none while nobody leads."""
         leader = self.leader()
-        newest = leader.engine._configurations.newest.servers if leader is not None else ()
+        newest = leader.engine.storage.configurations.newest.servers if leader is not None else ()
         return [self.servers[member.raft_address] for member in newest]
 
     def check_same_state(self):
         """Assert that every server of the group holds the same state."""
         states = {server.name: fsm.dump(server.replicated.state) for server in self.group()}
-        assert len(set(states.values())) == 1, f"states differ at {[s.engine.applied_index for s in self.group()]}"
+        assert len(set(states.values())) == 1, (
+            f"states differ at {[s.engine.storage.applied_index for s in self.group()]}"
+        )
 
     # Called by the servers.
 
@@ -335,9 +340,9 @@ class RegisterWorld(RaftWorld):
 
     def check_counted(self, server):
         """Assert that each server that is not recovering holds what a leader takes it to have stored."""
-        first, term, matches = server.log.entries[0][1], server.engine.term, server.engine._SyncObj__raftMatchIndex
+        first, term, matches = server.log.entries[0][1], server.engine.log.term, server.engine.progress.match_index
         for name in server.joined:
-            index, other = matches.get(PeerNode(name), 0), self.servers[name]
+            index, other = matches.get(name, 0), self.servers[name]
             if index > first and other.engine is not None and other.promised[0] <= term and not other.recovering():
                 kept = other.holds(index, server.log.entries[index - first][2]) and (
                     index <= max(other.log.entries[0][1], other.log.durable_index)
@@ -375,7 +380,7 @@ class RegisterWorld(RaftWorld):
 
     def commits(self, name, entry):
         command, index, term = entry
-        self.committed_by.setdefault(index, self.servers[name].engine.term)
+        self.committed_by.setdefault(index, self.servers[name].engine.log.term)
         known = self.committed.setdefault(index, (command, term))
         assert known == (command, term), f"{name} committed another entry {index}: of term {term}, not {known[1]}"
 
@@ -385,11 +390,11 @@ class RegisterWorld(RaftWorld):
         Votes that were late may make one the leader of a term that is over: it commits nothing.
         """
         voters = voters_of(server)
-        votes = ({server.name} | self.votes[server.engine.term, server.name]) & set(voters)
+        votes = ({server.name} | self.votes[server.engine.log.term, server.name]) & set(voters)
         assert len(votes) >= majority(len(voters)), f"{server.name} leads by the votes of {sorted(votes)} of {voters}"
         first, last = server.log.entries[0][1], server.log.entries[-1][1]
         for index, (_, term) in self.committed.items():
-            if index > first and self.committed_by[index] < server.engine.term:
+            if index > first and self.committed_by[index] < server.engine.log.term:
                 held = server.log.entries[index - first][2] if index <= last else None
                 assert held == term, f"{server.name} leads without entry {index} of term {term} that was committed"
 
@@ -415,11 +420,11 @@ def simulated(world_of):
     """Yield the world that *world_of* makes, whose disks and threads stand for the real ones until it is left."""
     made = []
     threads = SimpleNamespace(Lock=threading.Lock, Thread=lambda target, **_: _SnapshotThread(made[0], target))
-    before = snapshot_store.threading, pysyncobj_core.BATCH_BYTES_MAX
+    before = snapshot_store.threading, pysyncobj_adapter.BATCH_BYTES_MAX
     with on_disks():
-        snapshot_store.threading, pysyncobj_core.BATCH_BYTES_MAX = threads, BATCH_BYTES
+        snapshot_store.threading, pysyncobj_adapter.BATCH_BYTES_MAX = threads, BATCH_BYTES
         try:
             made.append(world_of())
             yield made[0]
         finally:
-            snapshot_store.threading, pysyncobj_core.BATCH_BYTES_MAX = before
+            snapshot_store.threading, pysyncobj_adapter.BATCH_BYTES_MAX = before

@@ -228,7 +228,7 @@ def _hand_over_unheard(world, rng, name):
 def _burst(world, rng, name):
     """Many writes at once, of somebody who is slow to learn that another leads."""
     leader = world.servers[world.written_to]
-    if leader.engine is None or leader.engine.state is not RaftState.LEADER:
+    if leader.engine is None or leader.engine.elections.state is not RaftState.LEADER:
         leader = asked(world, rng)
         if leader is None or rng.random() < 0.7:
             return
@@ -383,14 +383,16 @@ def _mend(world):
                 leader.name, CommandKind.REGULAR, command, lambda r: done.append(r) if isinstance(r, bytes) else None
             )
         world.run(0.5)
-    assert any(server.engine.state is RaftState.LEADER for server in world.servers.values())
+    assert any(server.engine.leads for server in world.servers.values())
     world.check_same_state()
 
 
 def _agreed(world):
     """Say whether there is a leader, and its whole group has applied what it has committed."""
     leader = world.leader()
-    return leader is not None and {s.engine.applied_index for s in world.group()} == {leader.engine.commit_index}
+    return leader is not None and {s.engine.storage.applied_index for s in world.group()} == {
+        leader.engine.storage.commit_index
+    }
 
 
 def main():

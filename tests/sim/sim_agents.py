@@ -15,6 +15,7 @@ from agent.client.servers import ServerPool
 from agent.client.settings import ClientSettings
 from agent.config.schema import AgentConfig, ServerConfig
 from agent.consensus.pysyncobj_replicator import PysyncobjReplicator, RaftSettings
+from agent.consensus.raft_thread import RaftThread
 from agent.consensus.replicator import Peer
 from agent.model.base import NodeID
 from agent.model.node import Node
@@ -96,10 +97,10 @@ class Agent:
 class SimReplicator(PysyncobjReplicator):
     """The replicator without its thread and sockets: the world gives it its turns."""
 
-    def __init__(self, server, fsm, observer):
+    def __init__(self, server, fsm, observer, *, deferred=False):
         me = Peer(f"id-{server.name}", server.name, f"{server.name}:4649", f"{server.name}:4647")
         super().__init__(
-            RaftSettings(me=me, bind_address=f"{server.name}:4649"),
+            RaftSettings(me=me, bind_address=f"{server.name}:4649", deferred=deferred),
             _WatchedFsm(server, fsm),
             _WatchedObserver(server, observer),
             server.registry,
@@ -109,19 +110,21 @@ class SimReplicator(PysyncobjReplicator):
         self._server = server
         self.due_at = float("-inf")
 
-    def start(self):
-        self._engine = self._server.make_engine(self._fsm, self._observer, self._recorder)
-        self._status = self._engine.status(0.0)
-        self._busy_since = self._clock.monotonic()
-        self._engine.announce()
-        self._server.engine = self._engine
+    def form(self, peers):
+        self._server.world.connect_soon()
+        self._begin()
 
-    def stop(self):
-        self._stopping.set()
+    def start(self):
+        if not self._settings.deferred:
+            self._begin()
+
+    def _begin(self):
+        self._raft = RaftThread(self._server.make_engine(self._fsm, self._observer, self._recorder))
+        self._raft.engine.announce()
+        self._server.engine = self._raft.engine
 
     def turn(self):
-        self._wake(self.due_at)
-        self.due_at = self._turn(self._engine)
+        self.due_at = self._raft.turn()
 
 
 class _WatchedFsm:

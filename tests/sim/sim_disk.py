@@ -19,7 +19,7 @@ from io import BytesIO
 from itertools import count
 from types import SimpleNamespace
 
-from agent.consensus import durable_files, wal
+from agent.consensus import durable_files, wal, wal_replay
 from agent.consensus.wal_format import read_record, read_segment_header
 
 SECTOR_BYTES = 512
@@ -262,8 +262,8 @@ class DiskOs:
 def on_disks():
     """Let the log and the snapshots write to disks in memory where they are given paths on them."""
     before = wal.os
-    wal.os = durable_files.os = DiskOs()
+    wal.os = wal_replay.os = durable_files.os = DiskOs()
     try:
         yield
     finally:
-        wal.os = durable_files.os = before
+        wal.os = wal_replay.os = durable_files.os = before

@@ -90,7 +90,7 @@ def test_a_restarted_server_is_a_fresh_process_with_its_old_log(make_world):
     """A killed server refuses scrapes, and comes back with new counters and everything that was committed."""
     world = make_world()
     name = followers(world)[0]
-    index = world.servers[name].engine.last_index
+    index = world.servers[name].engine.log.last_index
     world.crash(name)
     world.run(8)
     refused = world.scrape(name)
@@ -98,7 +98,7 @@ def test_a_restarted_server_is_a_fresh_process_with_its_old_log(make_world):
     world.run(5)
 
     assert refused is None
-    assert index <= world.servers[name].engine.applied_index
+    assert index <= world.servers[name].engine.storage.applied_index
     assert values(world, name)["nomad_raft_rpc_processHeartbeat_count"] <= 5 / 0.1
     assert 1 == values(world, name)["outrider_server_has_leader"]
 

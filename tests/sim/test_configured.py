@@ -6,7 +6,6 @@ import pytest
 
 from agent.consensus.codec import CommandKind
 from agent.consensus.configuration import Configuration, ConfiguredServer, encode_configuration
-from agent.consensus.pysyncobj_adapters import PeerNode
 from tests.sim.configured import Watch
 from tests.sim.register_world import RegisterWorld, simulated
 
@@ -26,7 +25,7 @@ def entry(index, term, held):
 def watched(entries, history, committed=()):
     """Return a watch over a server with these entries, whose configurations those of *history* are."""
     world = SimpleNamespace(founders=list(FOUNDERS), committed={index: (b"\0", term) for index, term in committed})
-    engine = SimpleNamespace(_configurations=SimpleNamespace(_history=history))
+    engine = SimpleNamespace(storage=SimpleNamespace(configurations=SimpleNamespace(_history=history)))
     log = SimpleNamespace(entries=[(b"\1", 1, 0), *entries])
     return Watch(world, "s1"), SimpleNamespace(engine=engine, log=log, boots=1)
 
@@ -97,6 +96,6 @@ def test_a_leader_that_counts_what_a_follower_does_not_hold_is_noticed():
         world.run(0.1)
 
         world.check_counted(leader)
-        leader.engine._SyncObj__raftMatchIndex[PeerNode(other.name)] = leader.engine.last_index
+        leader.engine.progress.match_index[other.name] = leader.engine.log.last_index
         with pytest.raises(AssertionError, match=f"as stored by {other.name}, which does not keep it"):
             world.check_counted(leader)

@@ -5,12 +5,13 @@ from random import Random
 
 import pytest
 
-from agent.consensus import durable_files, wal
-from agent.consensus.healing import Healing
-from agent.consensus.pysyncobj_engine import Engine
+from agent.consensus import durable_files, wal, wal_format, wal_replay
+from agent.consensus.engine.elections import Elections
+from agent.consensus.engine.healing import Healing
+from agent.consensus.raft_log import RaftLog
 from agent.consensus.snapshot_store import SnapshotStore
-from agent.consensus.wal import FileLog, MemoryLog
-from agent.consensus.wal_format import Damage, Tail, TailKind
+from agent.consensus.wal import FileLog
+from agent.consensus.wal_format import Tail, TailKind
 from agent.errors import ConfigError
 from tests.sim.crash_points import ALLOWED, Life, Tally, crash_points, reopen
 from tests.sim.sim_disk import Disk, DiskPath, PowerLost, on_disks
@@ -37,7 +38,7 @@ def synced_without_fsync(log):
 
 
 def vote_in_memory(log, term, voted_for):
-    MemoryLog.set_term_and_vote(log, term, voted_for)
+    RaftLog.set_term_and_vote(log, term, voted_for)
 
 
 def in_place(path, content):
@@ -45,11 +46,6 @@ def in_place(path, content):
     os.write(descriptor, content)
     os.fsync(descriptor)
     os.close(descriptor)
-
-
-def noted_in_memory(log, segment, offset, cut_bytes, tail, replay):
-    kept = log.entries[-1][1]
-    log.damage = Damage(str(segment.path), offset, cut_bytes, kept, kept + 1, log.term, True)
 
 
 def healed_before_it_is_synced(healing, index, term):
@@ -63,15 +59,15 @@ def healed_before_it_is_synced(healing, index, term):
 WRONG = {
     "acknowledged before it is synced": (FileLog, "sync", synced_without_fsync),
     "a vote that is not written": (FileLog, "set_term_and_vote", vote_in_memory),
-    "a truncation that is not written": (FileLog, "truncate_from", MemoryLog.truncate_from),
+    "a truncation that is not written": (FileLog, "truncate_from", RaftLog.truncate_from),
     "names that are not synced": (durable_files, "sync_folder", lambda folder: None),
-    "damage taken for a torn write": (wal, "judge_tail", lambda data, offset: Tail(TailKind.TORN, 0)),
-    "a torn write taken for damage": (wal, "judge_tail", lambda data, offset: Tail(TailKind.DAMAGED, 1)),
-    "damage in the middle taken for the end": (wal, "find_record", lambda data, offset: False),
-    "damage that only the process knows of": (FileLog, "_mark_damage", noted_in_memory),
+    "damage taken for a torn write": (wal_format, "judge_tail", lambda data, offset: Tail(TailKind.TORN, 0)),
+    "a torn write taken for damage": (wal_format, "judge_tail", lambda data, offset: Tail(TailKind.DAMAGED, 1)),
+    "damage in the middle taken for the end": (wal_format, "find_record", lambda data, offset: False),
+    "damage that only the process knows of": (wal_replay, "replace_durably", lambda path, content: None),
     "healed before what came is synced": (Healing, "vouched", healed_before_it_is_synced),
     "never healed": (Healing, "settle", lambda healing: None),
-    "a vote by a log that lost its end": (Engine, "_withholds_vote", lambda engine: False),
+    "a vote by a log that lost its end": (Elections, "may_vote", lambda elections: True),
     "a log compacted without its snapshot": (
         SnapshotStore,
         "_keep",

@@ -30,7 +30,9 @@ def removing(name):
 
 
 def voters(server):
-    return sorted(entry.server_id[3:] or entry.raft_address for entry in server.engine._configurations.newest.voters)
+    return sorted(
+        entry.server_id[3:] or entry.raft_address for entry in server.engine.storage.configurations.newest.voters
+    )
 
 
 def change(world, what):
@@ -60,7 +62,7 @@ def test_a_removed_server_is_told_and_counts_no_more():
     """From three servers one is removed: all three know, it stands for nothing, two of two are the quorum."""
     world = begun(seed=1)
     leader, gone = world.leader(), followers(world)[0]
-    term = leader.engine.term
+    term = leader.engine.log.term
 
     change(world, removing(gone.name))
     before = gone.recorder.counts[raft.STATE_CANDIDATE.name]
@@ -70,8 +72,8 @@ def test_a_removed_server_is_told_and_counts_no_more():
     assert Standing.NONE is gone.engine.status(0.0).standing
     assert 2 == leader.recorder.gauges[raft.PEERS.name]
     assert before == gone.recorder.counts[raft.STATE_CANDIDATE.name]
-    assert (leader, term) == (world.leader(), leader.engine.term)
-    assert gone.name not in {str(node.id) for node in leader.engine._SyncObj__readonlyNodes}
+    assert (leader, term) == (world.leader(), leader.engine.log.term)
+    assert gone.name not in leader.engine.membership.followers
 
 
 def test_the_quorum_is_reckoned_on_the_servers_that_are_left():
@@ -150,8 +152,8 @@ def test_a_server_is_taken_in_without_a_vote_and_then_with_one():
     world = begun(seed=6, joiners=1)
     world.write(b"before")
     joiner, leader = world.servers["s4"], world.leader()
-    term = leader.engine.term
-    assert 0 == joiner.engine.term
+    term = leader.engine.log.term
+    assert 0 == joiner.engine.log.term
 
     change(world, adding("s4", voter=False))
     world.run(2)
@@ -162,7 +164,7 @@ def test_a_server_is_taken_in_without_a_vote_and_then_with_one():
 
     change(world, adding("s4", voter=True))
     world.run(20)
-    assert (leader, term) == (world.leader(), leader.engine.term)
+    assert (leader, term) == (world.leader(), leader.engine.log.term)
     for lost in [server for server in followers(world) if server is not joiner][:1]:
         world.crash(lost.name)
     world.write(b"after")
@@ -293,7 +295,7 @@ def test_a_new_disk_at_the_address_of_a_voter_has_no_vote():
     for node in ("s2", "s3"):
         candidate.engine.on_message(node, PreVoteReply(1, 0, granted=True))
 
-    assert (RaftState.CANDIDATE, 0) == (candidate.engine.state, candidate.engine.term)
+    assert (RaftState.CANDIDATE, 0) == (candidate.engine.elections.state, candidate.engine.log.term)
 
 
 def test_a_server_that_moved_is_dialled_where_it_is_now():
@@ -302,7 +304,7 @@ def test_a_server_that_moved_is_dialled_where_it_is_now():
     leader, gone = world.leader(), followers(world)[0].name
     world.crash(gone)
     change(world, removing(gone))
-    assert gone in leader.engine._parting
+    assert gone in leader.engine.membership._parting
 
     outcome = []
     leader.engine.reconfigure(
@@ -310,5 +312,5 @@ def test_a_server_that_moved_is_dialled_where_it_is_now():
     )
 
     assert [] == outcome
-    assert "elsewhere" in leader.engine._configured
-    assert gone not in leader.engine._configured
+    assert "elsewhere" in leader.engine.membership.others
+    assert gone not in leader.engine.membership.others

@@ -14,14 +14,14 @@ TIMING = Timing()
 
 def members(leader):
     """Return the names of those in the configuration of *leader*."""
-    return {entry.server_id[3:] or entry.raft_address for entry in leader.engine._configurations.newest.servers}
+    return {entry.server_id[3:] or entry.raft_address for entry in leader.engine.storage.configurations.newest.servers}
 
 
 def settled(world):
     """True once there is a leader that every running server of its group follows."""
     leader = world.leader()
     return leader is not None and all(
-        server is leader or getattr(server.engine._SyncObj__raftLeader, "id", None) == leader.name
+        server is leader or server.engine.elections.leader == leader.name
         for server in world.servers.values()
         if server.engine is not None and server.name in members(leader)
     )
@@ -68,7 +68,7 @@ def test_a_leader_that_is_cut_off_steps_down(seed):
     world.isolate(old.name)
     world.propose(old.name, b"never")
 
-    seconds = world.run_until(lambda: old.engine.state is not RaftState.LEADER, within=5)
+    seconds = world.run_until(lambda: old.engine.elections.state is not RaftState.LEADER, within=5)
 
     assert seconds <= 2 * TIMING.election_min_seconds
     assert "leader lease timeout" == next(t for t in old.transitions if t[2] is RaftState.FOLLOWER and t[3])[4]
@@ -83,7 +83,7 @@ def test_a_server_that_is_cut_off_campaigns_and_counts():
     """A server connected to nobody stands again and again, about 0.6 to 0.8 times a second, and its term stays."""
     world = begun(3)
     lonely = next(server for server in world.servers.values() if server is not world.leader())
-    term = lonely.engine.term
+    term = lonely.engine.log.term
     world.isolate(lonely.name)
     world.run(5)
     before = lonely.recorder.counts[raft.STATE_CANDIDATE.name]
@@ -92,8 +92,8 @@ def test_a_server_that_is_cut_off_campaigns_and_counts():
 
     rounds = lonely.recorder.counts[raft.STATE_CANDIDATE.name] - before
     assert 0.5 * 60 <= rounds <= 1.0 * 60
-    assert RaftState.CANDIDATE is lonely.engine.state
-    assert term == lonely.engine.term
+    assert RaftState.CANDIDATE is lonely.engine.elections.state
+    assert term == lonely.engine.log.term
 
 
 @pytest.mark.parametrize("seed", range(6))
@@ -104,7 +104,7 @@ def test_a_server_that_comes_back_deposes_nobody(seed):
     others = [server.name for server in world.servers.values() if server is not leader]
     world.isolate(others[0])
     world.run(20)
-    term = leader.engine.term
+    term = leader.engine.log.term
 
     world.heal()
     world.run(5)
@@ -114,7 +114,7 @@ def test_a_server_that_comes_back_deposes_nobody(seed):
     world.run(10)
 
     assert leader is world.leader()
-    assert term == leader.engine.term
+    assert term == leader.engine.log.term
     assert settled(world)
 
 
@@ -128,7 +128,7 @@ def test_a_paused_leader_steps_down_when_it_wakes():
     world.resume(old.name)
     world.run(0.2)
 
-    assert RaftState.FOLLOWER is old.engine.state
+    assert RaftState.FOLLOWER is old.engine.elections.state
     assert settled(world)
 
 
@@ -157,7 +157,7 @@ def test_a_server_far_behind_gets_the_snapshot(seed):
     world.start(behind.name)
     world.run(5)
 
-    assert 1 == behind.engine.totals["snapshots_installed"]
+    assert 1 == behind.engine.context.totals["snapshots_installed"]
     assert 300 == len(world.acked)
     world.check_converged()
     for server in world.servers.values():

@@ -105,10 +105,10 @@ def test_whatever_dies_in_the_middle_there_is_the_old_state_or_the_new_one(make_
     down, other = (name for name in world.names if name != leader.name)
     world.crash(down)
     victim, asked = (leader.name, world.servers[other]) if leader_dies else (other, leader)
-    last = leader.engine.last_index + -(-len(pack(read_archive(file).dumped)) // PIECE_BYTES) + 1
+    last = leader.engine.log.last_index + -(-len(pack(read_archive(file).dumped)) // PIECE_BYTES) + 1
 
     outcome = world.ask(asked, restore(file))
-    world.run_until(lambda: outcome or (0 <= missing and leader.engine.last_index >= last - missing), within=5)
+    world.run_until(lambda: outcome or (0 <= missing and leader.engine.log.last_index >= last - missing), within=5)
     answered = bool(outcome)
     world.crash(victim)
     world.run(rng.uniform(0.5, 3.0))

@@ -110,7 +110,7 @@ def test_directories_are_made_once_for_an_allocation_and_once_for_each_task(tmp_
 
     async def run(**task):
         leader, hooks = Direct(), []
-        alloc = allocation("n1", FOR_EVER, driver="mock_driver", **task)
+        alloc = allocation("n1", FOR_EVER, **{"driver": "mock_driver", **task})
         (group,) = alloc.job.task_groups
         second = msgspec.structs.replace(group.tasks[0], name="beside")
         group = msgspec.structs.replace(group, tasks=[*group.tasks, second])

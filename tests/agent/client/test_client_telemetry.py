@@ -208,6 +208,7 @@ def test_metadata_is_a_label_on_request(tmp_path, settings, labels):
 
 
 def test_the_disks_are_those_of_the_mount_list_that_the_environment_names(tmp_path, monkeypatch):
+    """Only mounts of devices count, also with a space in their path."""
     (tmp_path / "a b").mkdir()
     (tmp_path / "mounts").write_text(
         f"1 1 0:1 / {tmp_path}/a\\040b rw shared:1 - ext4 /dev/small rw\n2 1 0:2 / /proc rw - proc proc rw\n"

@@ -45,6 +45,7 @@ def files(tmp_path):
     ],
 )
 def test_a_wrong_template_gets_one_error(text, message):
+    """The error names what is wrong."""
     with pytest.raises(TemplateError) as raised:
         render(Parser(text), {})
 
@@ -66,6 +67,7 @@ def test_any_template_renders_or_is_refused(seed):
 
 
 def test_an_environment_file_as_people_save_it():
+    """It gives the same variables as a clean one."""
     text = '\ufeff# note\r\nexport A = 1 \r\n\r\nB="x\\n#y" # z\r\nC=\'a"b\'\r\nD=\r\n'
 
     assert {"A": "1", "B": "x\n#y", "C": 'a"b', "D": ""} == read_env(text, "env")
@@ -92,6 +94,7 @@ def test_a_path_stays_in_its_task(files, path):
     ],
 )
 def test_an_archive_is_unpacked_within_its_limits(files, tmp_path, entries, message):
+    """An archive above a limit is refused."""
     with tarfile.open(tmp_path / "a.tgz", "w:gz") as archive:
         for name, content in entries:
             entry = tarfile.TarInfo(name)
@@ -107,6 +110,7 @@ def test_an_archive_is_unpacked_within_its_limits(files, tmp_path, entries, mess
 
 
 async def test_a_file_of_the_host_must_be_public_and_small_enough(files):
+    """An artifact cannot read the host's private files."""
     await fetch(Artifact("file:///bin/sh", "local"), files, ArtifactLimits())
     assert (files.directory.local("t") / "sh").stat().st_size > 9
     for source, message in (

@@ -8,7 +8,8 @@ import pytest
 
 from agent.config.schema import Advertise, AgentConfig
 from agent.consensus.codec import CommandKind, TimeoutNow
-from agent.consensus.engine_parts import Compaction, Proposal
+from agent.consensus.engine.writes import Proposal
+from agent.consensus.engine_parts import Compaction
 from agent.consensus.identity import decode_identity, difference, encode_identity, gives_identity, new_cluster_id
 from agent.consensus.replicator import Peer, RaftState
 from agent.consensus.snapshot_store import Snapshot, SnapshotError, SnapshotStore, decode_snapshot, encode_snapshot
@@ -57,7 +58,7 @@ def ask_for_a_barrier(server):
 
 
 def led(world):
-    world.run_until(lambda: world.leader() is not None and world.leader().engine.applied_index > 1, within=5)
+    world.run_until(lambda: world.leader() is not None and world.leader().engine.storage.applied_index > 1, within=5)
     return world.leader()
 
 
@@ -120,7 +121,7 @@ def test_a_leader_gives_none_while_its_log_may_hold_one():
     alone.engine.step()
 
     given = [decode_identity(command) for command, _, _ in alone.log.entries if command[0] == CommandKind.IDENTITY]
-    assert RaftState.LEADER is alone.engine.state
+    assert RaftState.LEADER is alone.engine.elections.state
     assert [THEIRS] == given
 
 
@@ -147,7 +148,7 @@ def test_an_id_that_is_none_is_ignored(caplog):
     """A damaged command of this kind changes nothing, and is no crash loop."""
     alone = Alone()
 
-    alone.engine._apply(2, bytes([CommandKind.IDENTITY]) + b"short")
+    alone.engine.storage._apply(2, bytes([CommandKind.IDENTITY]) + b"short")
 
     assert "" == alone.log.cluster_id
     assert "ignored an id of the cluster index=2" in caplog.text
@@ -289,7 +290,7 @@ def test_a_start_takes_the_id_of_the_log_or_of_the_snapshot(tmp_path):
     (tmp_path / "snapshot").write_bytes(encode_snapshot(Snapshot(42, 7, b"state", b"", OURS)))
     engine, log, _, links = start(tmp_path)
     assert OURS == log.cluster_id == links.identified
-    engine._apply(43, encode_identity(THEIRS))
+    engine.storage._apply(43, encode_identity(THEIRS))
     log.set_term_and_vote(7, None)
     log.close()
 

@@ -12,9 +12,9 @@ from agent.consensus.configuration import (
     decode_configuration,
     encode_configuration,
 )
+from agent.consensus.raft_log import mark
 from agent.consensus.replicator import Peer
 from agent.consensus.snapshot_store import Snapshot, SnapshotError, decode_snapshot, encode_snapshot
-from agent.consensus.wal import mark
 from agent.errors import NotFound, RequestRefused
 
 

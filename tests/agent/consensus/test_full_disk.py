@@ -176,7 +176,7 @@ def test_a_damaged_end_is_not_written_behind(disk):
         log.sync()
     disk.limit_bytes = None
     segment = max(name for name in disk.files if name.endswith(".wal"))
-    disk.files[segment].data[log._synced_bytes - 1] ^= 0xFF
+    disk.files[segment].data[log._segments[-1].size_bytes - 1] ^= 0xFF
 
     with pytest.raises(OSError, match="bytes were synced") as refused:
         log.resume()
@@ -193,7 +193,7 @@ def test_a_server_alone_refuses_what_it_cannot_write(group):
 
     refused = ask(world, "refused")
     world.run(3)
-    without = (server.engine.state, server.engine.status(0.0).disk_trouble, requests(server))
+    without = (server.engine.elections.state, server.engine.status(0.0).disk_trouble, requests(server))
     server.disk.limit_bytes = None
     world.run_until(lambda: world.leader() is not None, 3)
     taken = ask(world, "taken")
@@ -219,7 +219,12 @@ def test_a_leader_without_room_is_followed_by_another(group):
     successor = world.leader()
     taken = [ask(world, f"later {number}") for number in range(5)]
     world.run(2)
-    without = (former.engine.state, former.engine.status(0.0).leader.name, former.engine.term, former.log.durable_index)
+    without = (
+        former.engine.elections.state,
+        former.engine.status(0.0).leader.name,
+        former.engine.log.term,
+        former.log.durable_index,
+    )
     former.disk.limit_bytes = None
     world.run(3)
 
@@ -227,8 +232,8 @@ def test_a_leader_without_room_is_followed_by_another(group):
     assert f"leadership lost while committing log, as the disk of {former.name}/ is full (" in str(unknown[0])
     assert [bytes] * 5 == [type(outcome[0]) for outcome in taken]
     assert (RaftState.FOLLOWER, successor.name) == without[:2]
-    assert without[2] < successor.engine.term, "a term that is not on the disk was entered"
-    assert without[3] < successor.engine.commit_index
+    assert without[2] < successor.engine.log.term, "a term that is not on the disk was entered"
+    assert without[3] < successor.engine.storage.commit_index
     assert requests(successor) == requests(former)
     world.check_same_state()
 
@@ -245,8 +250,8 @@ def test_a_follower_without_room_promises_nothing(group):
     sent = []
     full.send = lambda node, message: sent.append(message)
 
-    full.engine.on_message(leader.name, AppendEntries(leader.engine.term, 1, 1, 0, [], world.clock.monotonic(), 0))
-    full.engine.on_message(other.name, RequestVote(leader.engine.term + 1, 99, 99, f"id-{other.name}"))
+    full.engine.on_message(leader.name, AppendEntries(leader.engine.log.term, 1, 1, 0, [], world.clock.monotonic(), 0))
+    full.engine.on_message(other.name, RequestVote(leader.engine.log.term + 1, 99, 99, f"id-{other.name}"))
     full.engine.step()
     del full.send
     full.disk.limit_bytes = None

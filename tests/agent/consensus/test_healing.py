@@ -13,9 +13,10 @@ from agent.consensus.codec import (
     TimeoutNow,
     VoteReply,
 )
+from agent.consensus.raft_log import mark
 from agent.consensus.replicator import Peer, RaftState
 from agent.consensus.snapshot_store import Snapshot, encode_snapshot
-from agent.consensus.wal import FileLog, mark
+from agent.consensus.wal import FileLog
 from agent.consensus.wal_format import Damage
 from agent.errors import ConfigError
 from telemetry.clock import ManualClock
@@ -60,11 +61,11 @@ def test_it_neither_votes_nor_stands():
     for _ in range(20):
         alone.world.clock.advance(1)
         alone.engine.step()
-    assert RaftState.FOLLOWER is alone.engine.state
+    assert RaftState.FOLLOWER is alone.engine.elections.state
     alone.append(5, 2, 1, [], node="s2")
     alone.hear("s2", TimeoutNow(5))
 
-    assert RaftState.FOLLOWER is alone.engine.state
+    assert RaftState.FOLLOWER is alone.engine.elections.state
     assert (5, None) == (alone.log.term, alone.log.voted_for)
     assert alone.log.damage == ONE
 
@@ -78,7 +79,7 @@ def test_it_acknowledges_what_it_holds():
 
     assert (False, True, 4) == (beyond.success, beyond.reset, beyond.next_index)
     assert (True, 4) == (held.success, held.next_index)
-    assert 3 == alone.engine.applied_index
+    assert 3 == alone.engine.storage.applied_index
     assert alone.log.damage == ONE
 
 
@@ -183,7 +184,7 @@ def started(made, folder, *peers):
     me = Peer("id-a", "a", "127.0.0.1:1", "")
     replicator, _, _ = made(me=me, bind_address="127.0.0.1:0", peers=peers, data_dir=folder)
     replicator.stop()
-    return replicator._engine._healing.due
+    return replicator._raft.engine.log.damage is not None
 
 
 def damaged(folder):

@@ -60,12 +60,12 @@ class Alone:
         """Make s1 the leader of the next term."""
         self.world.clock.advance(5)
         self.engine.step()
-        term = self.engine.term + 1
+        term = self.engine.log.term + 1
         for node in self.world.names[1:]:
             self.engine.on_message(node, PreVoteReply(term, term - 1, True))
         for node in self.world.names[1:]:
             self.engine.on_message(node, VoteReply(term, True))
-        assert self.engine.state is RaftState.LEADER
+        assert self.engine.leads
         self.engine.step()
 
     @property
@@ -77,13 +77,13 @@ def test_an_acknowledgement_of_an_earlier_term_counts_nothing():
     """An answer still under way from an earlier leadership says nothing about the log of now."""
     alone = Alone()
     alone.lead()
-    last = alone.engine.last_index
+    last = alone.engine.log.last_index
 
-    alone.hear("s2", AppendReply(alone.engine.term - 1, last + 1, True, False, alone.world.clock.monotonic(), 0, 0))
-    before = alone.engine.commit_index
-    alone.hear("s2", AppendReply(alone.engine.term, last + 1, True, False, alone.world.clock.monotonic(), 0, 0))
+    alone.hear("s2", AppendReply(alone.engine.log.term - 1, last + 1, True, False, alone.world.clock.monotonic(), 0, 0))
+    before = alone.engine.storage.commit_index
+    alone.hear("s2", AppendReply(alone.engine.log.term, last + 1, True, False, alone.world.clock.monotonic(), 0, 0))
 
-    assert (1, last) == (before, alone.engine.commit_index)
+    assert (1, last) == (before, alone.engine.storage.commit_index)
 
 
 def test_an_entry_of_an_earlier_term_is_committed_only_with_one_of_this():
@@ -93,11 +93,11 @@ def test_an_entry_of_an_earlier_term_is_committed_only_with_one_of_this():
     alone.lead()
     now = alone.world.clock.monotonic()
 
-    alone.hear("s2", AppendReply(alone.engine.term, 3, True, False, now, 1, 0))
-    before = alone.engine.commit_index
-    alone.hear("s2", AppendReply(alone.engine.term, 4, True, False, now, 1, 0))
+    alone.hear("s2", AppendReply(alone.engine.log.term, 3, True, False, now, 1, 0))
+    before = alone.engine.storage.commit_index
+    alone.hear("s2", AppendReply(alone.engine.log.term, 4, True, False, now, 1, 0))
 
-    assert (1, 3) == (before, alone.engine.commit_index)
+    assert (1, 3) == (before, alone.engine.storage.commit_index)
 
 
 @pytest.mark.parametrize("answer", ["pre-vote", "vote"])
@@ -114,10 +114,10 @@ def test_the_same_server_votes_once(answer):
     for _ in range(5):
         alone.engine.on_message("s2", once)
 
-    assert RaftState.CANDIDATE is alone.engine.state
-    assert (0 if answer == "pre-vote" else 1) == alone.engine.term
+    assert RaftState.CANDIDATE is alone.engine.elections.state
+    assert (0 if answer == "pre-vote" else 1) == alone.engine.log.term
     alone.engine.on_message("s3", once)
-    assert 1 == alone.engine.term
+    assert 1 == alone.engine.log.term
 
 
 @pytest.mark.parametrize(
@@ -136,7 +136,7 @@ def test_only_an_up_to_date_log_gets_a_vote(question, last_index, last_term, gra
     (reply,) = [m for m in alone.hear("s3", asked) if isinstance(m, (PreVoteReply, VoteReply))]
 
     assert granted is reply.granted
-    assert (1 if question == "pre-vote" else 5) == alone.engine.term
+    assert (1 if question == "pre-vote" else 5) == alone.engine.log.term
 
 
 def test_one_vote_a_term_and_it_is_durable_before_it_is_given():
@@ -179,8 +179,8 @@ def test_only_what_the_leader_vouched_for_is_committed():
 
     alone.append(2, 1, 0, [], commit=3, node="s3")
 
-    assert 1 == alone.engine.commit_index
-    assert 3 == alone.engine.last_index
+    assert 1 == alone.engine.storage.commit_index
+    assert 3 == alone.engine.log.last_index
 
 
 APPENDS = {
@@ -234,27 +234,27 @@ def test_a_leader_counts_itself_only_for_what_is_durable():
     """The leader's own disk is one of the majority: what it did not sync yet is not committed."""
     alone = Alone()
     alone.lead()
-    alone.log.append(b"\x00unsynced", alone.engine.last_index + 1, alone.engine.term)
-    last = alone.engine.last_index
+    alone.log.append(b"\x00unsynced", alone.engine.log.last_index + 1, alone.engine.log.term)
+    last = alone.engine.log.last_index
 
-    alone.engine.on_message("s2", AppendReply(alone.engine.term, last + 1, True, False, 0.0, 1, 0))
-    alone.engine._advance_commit(alone.world.clock.monotonic())
+    alone.engine.on_message("s2", AppendReply(alone.engine.log.term, last + 1, True, False, 0.0, 1, 0))
+    alone.engine._lead()
 
-    assert last - 1 == alone.engine.commit_index
+    assert last - 1 == alone.engine.storage.commit_index
 
 
 def test_followers_hear_of_a_commit_soon_or_with_the_next_write():
     """What is committed is in the next append: at once when more is written, else after 5 ms and not at a heartbeat."""
     alone = Alone()
     alone.lead()
-    alone.hear("s2", AppendReply(alone.engine.term, alone.engine.last_index + 1, True, False, 0.0, 1, 0))
-    committed = alone.engine.commit_index
+    alone.hear("s2", AppendReply(alone.engine.log.term, alone.engine.log.last_index + 1, True, False, 0.0, 1, 0))
+    committed = alone.engine.storage.commit_index
 
     quiet = alone.hear("s2")
     alone.world.clock.advance(0.006)
     told = alone.hear("s2")
 
-    assert committed == alone.engine.applied_index == alone.engine.last_index
+    assert committed == alone.engine.storage.applied_index == alone.engine.log.last_index
     assert [] == quiet
     assert [committed] == [message.commit_index for message in told]
 
@@ -270,7 +270,7 @@ def test_an_old_leader_is_told_of_the_newer_term():
     leader.hear("s2", reply)
 
     assert (False, 5) == (reply.success, reply.term)
-    assert (RaftState.FOLLOWER, 5) == (leader.engine.state, leader.engine.term)
+    assert (RaftState.FOLLOWER, 5) == (leader.engine.elections.state, leader.engine.log.term)
 
 
 def test_an_answer_to_something_old_renews_no_lease():
@@ -281,10 +281,10 @@ def test_an_answer_to_something_old_renews_no_lease():
     alone.world.clock.advance(15)
 
     for node in ("s2", "s3"):
-        alone.engine.on_message(node, AppendReply(alone.engine.term, 2, True, False, sent_at, 0, 0))
+        alone.engine.on_message(node, AppendReply(alone.engine.log.term, 2, True, False, sent_at, 0, 0))
     alone.engine.step()
 
-    assert RaftState.FOLLOWER is alone.engine.state
+    assert RaftState.FOLLOWER is alone.engine.elections.state
 
 
 def test_a_received_snapshot_is_measured_once_it_is_whole():
@@ -322,7 +322,7 @@ def test_a_snapshot_keeps_the_entries_that_follow_it(damage, answer, indexes):
     (reply,) = alone.hear("s2", InstallSnapshot(1, blob[: len(blob) - damage], True, True, 0.0, 0))
 
     assert answer == (reply.success, reply.reset, None if damage else reply.next_index)
-    assert indexes == (alone.engine.applied_index, alone.engine.last_index)
+    assert indexes == (alone.engine.storage.applied_index, alone.engine.log.last_index)
 
 
 def test_only_the_leader_may_hand_over():
@@ -331,11 +331,11 @@ def test_only_the_leader_may_hand_over():
     alone.append(1, 1, 0, [1])
 
     alone.hear("s3", TimeoutNow(1))
-    ignored = alone.engine.state
+    ignored = alone.engine.elections.state
     alone.hear("s2", TimeoutNow(1))
 
-    assert (RaftState.FOLLOWER, RaftState.CANDIDATE) == (ignored, alone.engine.state)
-    assert 2 == alone.engine.term
+    assert (RaftState.FOLLOWER, RaftState.CANDIDATE) == (ignored, alone.engine.elections.state)
+    assert 2 == alone.engine.log.term
 
 
 def test_a_snapshot_that_cannot_be_written_is_not_tried_at_every_step(monkeypatch):
@@ -343,7 +343,7 @@ def test_a_snapshot_that_cannot_be_written_is_not_tried_at_every_step(monkeypatc
     from agent.consensus.snapshot_store import WriteState
 
     alone = Alone()
-    alone.engine._compaction = Compaction(threshold=1, trailing=1)
+    alone.engine.context.compaction = Compaction(threshold=1, trailing=1)
     tries = []
 
     def begin_write(_index, _term, _dump, finished, _configuration):
@@ -388,4 +388,4 @@ def test_an_append_with_gaps_is_ignored():
 
     alone.hear("s2", AppendEntries(1, 1, 1, 0, [(b"\x00a", 2, 1), (b"\x00b", 4, 1)], 0.0, 0))
 
-    assert 1 == alone.engine.last_index
+    assert 1 == alone.engine.log.last_index

@@ -2,13 +2,12 @@
 
 import asyncio
 import errno
-import logging
 
 import pytest
 
-from agent.consensus import pysyncobj_replicator
-from agent.consensus.engine_parts import Compaction
-from agent.consensus.pysyncobj_replicator import PysyncobjReplicator, RaftSettings
+from agent.consensus import pysyncobj_replicator, raft_thread
+from agent.consensus.engine_parts import Compaction, Context, Timing
+from agent.consensus.pysyncobj_replicator import RaftSettings
 from agent.consensus.replicator import Peer, RaftState
 from agent.consensus.snapshot_store import Snapshot, encode_snapshot
 from agent.consensus.wal import FileLog
@@ -17,7 +16,7 @@ from telemetry.catalogue import raft
 from telemetry.clock import ManualClock, SystemClock
 from telemetry.registry import Registry
 from telemetry.scraped import read_exposition
-from tests.agent.consensus.conftest import STEADY, Machine, leads, three, until
+from tests.agent.consensus.conftest import STEADY, leads, three, until
 
 pytestmark = pytest.mark.timeout(60)
 
@@ -138,7 +137,7 @@ async def test_only_those_who_write_together_are_gathered(made, tmp_path, monkey
     waits = []
 
     replicator, machine, _ = made(data_dir=tmp_path)
-    monkeypatch.setattr(replicator._stopping, "wait", waits.append)
+    monkeypatch.setattr(replicator._raft.stopping, "wait", waits.append)
     await until(leads(replicator))
     for _ in range(40):
         await replicator.propose(b"alone", 5)
@@ -149,14 +148,15 @@ async def test_only_those_who_write_together_are_gathered(made, tmp_path, monkey
 
     assert 0 == alone
     assert together > 0
-    assert {pysyncobj_replicator.GATHER_SECONDS} == set(waits)
+    assert {raft_thread.GATHER_SECONDS} == set(waits)
     assert 360 == written
 
 
 class Busy:
     """In an engine's place: each step takes *seconds*, of which *applying* go to the state machine."""
 
-    def __init__(self, clock, seconds, applying):
+    def __init__(self, clock, recorder, seconds, applying):
+        self.context, self.storage = Context(None, Timing(), Compaction(), clock, None, recorder, None), self
         self.clock, self.seconds, self.applying, self.fsm_seconds = clock, seconds, applying, 0.0
 
     def step(self):
@@ -176,15 +176,11 @@ class Busy:
 def test_saturation_is_the_share_of_a_second(seconds, applying, main, fsm):
     """Of the time between two reports, that in which the Raft thread worked, and that in which it applied."""
     clock, registry = ManualClock(100.0), Registry(ManualClock())
-    machine, address = Machine(), "127.0.0.1:1"
-    settings = RaftSettings(me=Peer("id", "s1", address, address), bind_address=address, peers=())
-    replicator = PysyncobjReplicator(settings, machine, machine, registry, clock, logging.getLogger("raft-test"))
-    replicator._busy_since = clock.monotonic()
+    thread = raft_thread.RaftThread(Busy(clock, registry, seconds, applying))
 
-    engine = Busy(clock, seconds, applying)
     while clock.monotonic() < 101.0:
         clock.advance(0.125)
-        replicator._turn(engine)
+        thread.turn()
 
     scrape = read_exposition(registry.exposition().decode())
     said = [scrape.value(f"{metric.name}_sum") for metric in (raft.THREAD_MAIN_SATURATION, raft.THREAD_FSM_SATURATION)]
@@ -248,7 +244,7 @@ def test_a_start_that_has_to_write_on_a_full_disk_is_refused(made, tmp_path, mon
 
     with monkeypatch.context() as patched:
         patched.setattr("agent.consensus.durable_files.os.write", full)
-        with pytest.raises(ConfigError, match=f"{tmp_path}: the Raft log cannot be written: .*No space left"):
+        with pytest.raises(ConfigError, match=f"{tmp_path}: the Raft log cannot be opened or written: .*No space left"):
             made(data_dir=tmp_path)
     left = {path.name: path.read_bytes() for path in folder.iterdir()}
     again, _, _ = made(data_dir=tmp_path)

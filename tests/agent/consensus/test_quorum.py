@@ -2,7 +2,7 @@
 
 import pytest
 
-from agent.consensus.quorum import failures_tolerated, has_quorum, majority, majority_index
+from agent.consensus.quorum import failures_tolerated, majority, majority_index
 
 
 @pytest.mark.parametrize(("voters", "expected"), [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3), (7, 4)])
@@ -17,12 +17,6 @@ def test_majority_is_more_than_half(voters, expected):
 def test_dead_voters_still_count_in_the_size(voters, healthy, expected):
     """What a group tolerates comes from its configured size, and is never negative."""
     assert expected == failures_tolerated(voters, healthy)
-
-
-def test_quorum_is_told_apart_from_tolerating_nothing():
-    """Two of three have a quorum, one of three has none, though both tolerate no failure."""
-    assert has_quorum(3, 2)
-    assert not has_quorum(3, 1)
 
 
 @pytest.mark.parametrize(

@@ -3,7 +3,6 @@
 import inspect
 import pickle
 import re
-from pathlib import Path
 
 import pysyncobj.syncobj
 import pytest
@@ -24,7 +23,7 @@ from agent.consensus.codec import (
     decode_message,
     encode_frame,
 )
-from agent.consensus.pysyncobj_adapters import PRIVATES
+from agent.consensus.engine import pysyncobj_adapter
 
 MESSAGES = [
     AppendEntries(3, 7, 8, 2, [(b"\x00cmd", 9, 3), (b"\x01", 10, 3)], 12.5, 4),
@@ -96,19 +95,15 @@ def test_pickle_is_closed_off_in_the_engine():
     """The library's own pickle calls raise, on every path that anything could still reach."""
     import pysyncobj.pickle
 
-    import agent.consensus.pysyncobj_engine  # noqa: F401
-
     for call in (pysyncobj.pickle.dumps, pysyncobj.pickle.loads, pysyncobj.pickle.dump, pysyncobj.pickle.load):
         with pytest.raises(RuntimeError, match="pickle is closed"):
             call(b"")
 
 
 def test_every_private_that_is_used_exists():
-    """A release of pysyncobj without one of the names the core and engine build on is noticed here."""
+    """A release of pysyncobj without one of the names that the adapter uses is noticed here."""
     source = inspect.getsource(pysyncobj.syncobj)
-    modules = Path(codec.__file__).parent.glob("pysyncobj_*.py")
+    used = set(re.findall(r"_SyncObj__(\w+)", inspect.getsource(pysyncobj_adapter)))
 
-    used = {name for path in modules for name in re.findall(r"_SyncObj__(\w+)", path.read_text(encoding="utf-8"))}
-
-    assert set(PRIVATES) == used
-    assert [] == [name for name in PRIVATES if not re.search(rf"(self\.|def )__{name}\b", source)]
+    assert used
+    assert [] == [name for name in used if not re.search(rf"(self\.|def )__{name}\b", source)]

@@ -7,7 +7,8 @@ import time
 import pytest
 
 from agent.consensus.engine_parts import Compaction, RecentWorst
-from agent.consensus.wal import FileLog, MemoryLog
+from agent.consensus.raft_log import RaftLog
+from agent.consensus.wal import FileLog
 from telemetry.clock import ManualClock, SystemClock
 from tests.agent.consensus.conftest import leads, three, until
 from tests.sim.raft_world import RaftWorld
@@ -56,9 +57,9 @@ def test_a_snapshot_ages_from_its_writing():
     engine = world.leader().engine
     without = (world.clock.monotonic() - began, engine.status(0.0).snapshot_age_seconds)
 
-    engine.force_snapshot()
+    engine.storage.force_snapshot()
     # Written at its next step, found written at the one after.
-    world.run_until(lambda: engine.totals["snapshots_written"] > 0, within=1)
+    world.run_until(lambda: engine.context.totals["snapshots_written"] > 0, within=1)
     world.run(7.0)
 
     assert without[0] == pytest.approx(without[1])
@@ -97,7 +98,7 @@ def test_a_received_snapshot_makes_its_server_fresh():
     engine = world.servers[late].engine
     behind = engine.status(0.0).snapshot_age_seconds
     world.heal()
-    world.run_until(lambda: engine.totals["snapshots_installed"] > 0, within=5)
+    world.run_until(lambda: engine.context.totals["snapshots_installed"] > 0, within=5)
     world.run(1.0)
 
     assert behind >= 20.0
@@ -151,7 +152,7 @@ def test_the_size_of_the_log_is_that_of_its_files(tmp_path):
 
     assert [files for files, _ in sizes] == [counted for _, counted in sizes]
     assert sizes[1][0] > 10_000 > sizes[2][0] > sizes[4][0] > 0
-    assert 0 == MemoryLog(ManualClock()).disk_bytes
+    assert 0 == RaftLog(ManualClock()).disk_bytes
 
 
 def test_a_peak_is_seen_for_one_to_two_periods():

@@ -9,7 +9,7 @@ import threading
 
 import pytest
 
-from agent.consensus import codec, handshakes, transport
+from agent.consensus import codec, connections, handshakes, transport
 from agent.consensus.codec import TimeoutNow
 from agent.consensus.streams import TlsStream
 from agent.tls.contexts import TlsKeeper
@@ -94,7 +94,7 @@ def in_background(work):
 
 def test_the_silent_delay_nobody(linked, files, monkeypatch):
     """Connections that never begin their handshake take places for its time, and a server gets in beside them."""
-    monkeypatch.setattr(transport, "_HANDSHAKE_SECONDS", 0.4)
+    monkeypatch.setattr(connections, "_HANDSHAKE_SECONDS", 0.4)
     keeper = TlsKeeper(tls_of(files))
     a_port, b_port = free_port(), free_port()
     a, _ = linked("a", a_port, [b_port], tls=keeper)
@@ -132,7 +132,7 @@ def test_above_the_limit_the_oldest_connections_are_closed_at_once(linked, files
 
 def test_a_peer_that_hangs_in_its_handshake_is_given_up(linked, files, monkeypatch):
     """Whoever accepts and says nothing is dialled again later."""
-    monkeypatch.setattr(transport, "_HANDSHAKE_SECONDS", 0.2)
+    monkeypatch.setattr(connections, "_HANDSHAKE_SECONDS", 0.2)
     with socket.create_server(("127.0.0.1", 0)) as deaf:
         port = deaf.getsockname()[1]
         links, _ = linked("a", free_port(), [port], tls=TlsKeeper(tls_of(files)))
@@ -173,7 +173,7 @@ def test_a_handshake_that_is_abandoned_is_closed(files):
     making.abandon(number)
 
     assert told.wait(5)
-    assert [] == making.take()
+    assert [] == list(making.take())
     assert b"" == theirs.recv(1)
     making.close()
     theirs.close()

@@ -168,7 +168,7 @@ def test_no_host_keeps_the_others_out(linked, monkeypatch):
     assert poll_until(lambda: ear.connected, here, there)
 
     left = {peer.address for peer in here._incoming}
-    peer = there._outgoing[f"127.0.0.1:{ports[0]}"].stream
+    peer = there._outgoing[f"127.0.0.1:{ports[0]}"].connection.stream
     assert {":".join(map(str, one.getsockname())) for one in (other, *flood[-2:], peer)} == left
     for one in (other, *flood):
         one.close()

@@ -3,7 +3,7 @@
 import pytest
 
 from agent.consensus.codec import AppendEntries, AppendReply
-from agent.consensus.read_rounds import ReadRounds
+from agent.consensus.engine.reads import ReadRounds
 from agent.consensus.replicator import RaftState
 from agent.errors import NotLeader
 from tests.agent.consensus.test_pysyncobj_engine import Alone
@@ -22,8 +22,8 @@ class Leader(Alone):
 
     def answer(self, node, read_round, term=None):
         """Hear *node* acknowledge the whole log; return what is sent to it meanwhile."""
-        now, next_index = self.world.clock.monotonic(), self.engine.last_index + 1
-        term = self.engine.term if term is None else term
+        now, next_index = self.world.clock.monotonic(), self.engine.log.last_index + 1
+        term = self.engine.log.term if term is None else term
         return self.hear(node, AppendReply(term, next_index, True, False, now, 0, read_round))
 
     def read(self):
@@ -83,20 +83,20 @@ def test_a_round_is_for_all_reads_that_wait_and_the_next_waits_for_it():
     assert [("s2", 2), ("s3", 2)] == sorted(second)
     assert [[b""]] * 10 == reads
     assert [[b""]] * 3 == late == waiting
-    assert (13, 2) == (leader.engine.totals["reads"], leader.engine.totals["read_rounds"])
+    assert (13, 2) == (leader.engine.context.totals["reads"], leader.engine.context.totals["read_rounds"])
 
 
 def test_without_reads_nothing_more_is_sent_and_a_read_writes_nothing():
     """Between two heartbeats a step sends nothing; a read leaves log and disk as they were."""
     leader = Leader()
-    last = leader.engine.last_index
+    last = leader.engine.log.last_index
     leader.sent.clear()
     leader.engine.step()
     idle = list(leader.sent)
     leader.read()
 
     assert [] == idle
-    assert (last, last) == (leader.engine.last_index, leader.log.durable_index)
+    assert (last, last) == (leader.engine.log.last_index, leader.log.durable_index)
     assert leader.engine.next_deadline() > leader.world.clock.monotonic()
 
 
@@ -140,9 +140,9 @@ def test_a_read_of_a_leader_that_is_deposed_is_refused(how):
         leader.world.clock.advance(leader.world.timing.lease_seconds)
         leader.engine.step()
     else:
-        leader.hear("s2", AppendEntries(leader.engine.term + 1, 1, 1, 0, [], leader.world.clock.monotonic(), 0))
+        leader.hear("s2", AppendEntries(leader.engine.log.term + 1, 1, 1, 0, [], leader.world.clock.monotonic(), 0))
 
-    assert RaftState.FOLLOWER is leader.engine.state
+    assert RaftState.FOLLOWER is leader.engine.elections.state
     assert [NotLeader] == [type(outcome) for outcome in read]
 
 
@@ -175,7 +175,7 @@ def test_an_answer_of_an_earlier_term_confirms_nothing():
     leader = Leader()
     read = leader.read()
 
-    leader.answer("s2", 1, term=leader.engine.term - 1)
+    leader.answer("s2", 1, term=leader.engine.log.term - 1)
 
     assert [] == read
 

@@ -72,7 +72,7 @@ def test_a_start_carries_the_file_out_once(made, tmp_path):
         peers = ("127.0.0.1:1", "127.0.0.1:2")
         replicator, _, _ = made(me=ME, bind_address="127.0.0.1:0", peers=peers, data_dir=tmp_path)
         replicator.stop()
-        return [server.server_id for server in replicator._engine._configurations.newest.voters]
+        return [server.server_id for server in replicator._raft.engine.storage.configurations.newest.voters]
 
     assert 3 == len(voters())
     path = tmp_path / "raft" / "peers.json"

@@ -9,7 +9,8 @@ import zlib
 import pytest
 
 from agent.consensus import wal
-from agent.consensus.wal import FileLog, MemoryLog, mark
+from agent.consensus.raft_log import RaftLog, mark
+from agent.consensus.wal import FileLog
 from agent.consensus.wal_format import RECORD_MARKER, SEGMENT_HEADER_BYTES, Damage
 from agent.errors import ConfigError
 from telemetry.clock import ManualClock
@@ -255,7 +256,7 @@ def test_compaction_survives_a_truncation_below_the_first_kept_entry(tmp_path):
 
 def test_gaps_are_refused():
     """An entry that does not follow the last one is a bug, found before it is written."""
-    log = MemoryLog(ManualClock())
+    log = RaftLog(ManualClock())
 
     with pytest.raises(ValueError, match="does not follow"):
         log.append(b"\x00", 3, 1)

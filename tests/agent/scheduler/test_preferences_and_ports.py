@@ -61,6 +61,7 @@ def test_allocations_follow_their_preferences(blocks, wanted):
 
 
 def test_a_spread_over_many_hosts_is_even():
+    """No value of the attribute gets more than its share."""
     world = cluster("a" * 60)
     world.register(job(count=60, spreads=[{"Attribute": "${node.unique.id}"}]))
 
@@ -68,6 +69,7 @@ def test_a_spread_over_many_hosts_is_even():
 
 
 def test_dynamic_ports_avoid_reserved_and_taken_ones():
+    """No port of a host is given out twice."""
     world = cluster("a")
     outcome = world.register(job(count=3, networks=[{"DynamicPorts": [{"Label": "p"}]}]))
 
@@ -90,6 +92,7 @@ def test_of_two_plans_for_one_port_the_second_is_refused():
 
 
 def test_bridge_mode_is_not_placed_on_a_host_that_cannot_do_it():
+    """The task must never get the host's network instead."""
     outcome = cluster("a").register(job(networks=[{"Mode": "bridge"}]))
 
     assert {"${attr.network.bridge} = true": 1} == outcome.evals[-1].failed_tg_allocs["app"].constraint_filtered

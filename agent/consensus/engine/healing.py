@@ -1,7 +1,7 @@
 """A server whose log lost its end to damage: it is *recovering*, and must not vote until its peers gave it back.
 
 The damaged record may be one that it answered for. A majority that stored it, this server among them, could then elect
-a leader that never had it. So while `due`, a server neither votes nor stands for election; it follows a leader, and
+a leader that never had it. So it neither votes nor stands for election; it follows a leader, and
 acknowledges what it really holds. It is healed as soon as its log is what it would be, had nothing been damaged:
 
 - a leader vouched for its log up to the last index that can have been lost. Every leader whose election this server
@@ -23,8 +23,7 @@ one record at the end, its place in the log is enough.
 import logging
 import math
 
-from agent.consensus.raft_log import RaftLog
-from agent.consensus.wal import REMEDY
+from agent.consensus.raft_log import REMEDY, RaftLog
 from agent.errors import ConfigError
 from telemetry.clock import Clock
 
@@ -56,13 +55,8 @@ class Healing:
                 log.damage.file,
                 log.damage.offset,
                 log.damage.lost_index,
-                log.entries[-1][1],
+                log.last_index,
             )
-
-    @property
-    def due(self) -> bool:
-        """Whether this server is recovering."""
-        return self._log.damage is not None
 
     def vouched(self, index: int, term: int) -> None:
         """Take that a leader, or a snapshot, vouches for the log up to the entry *index*, which has *term*."""
@@ -87,7 +81,7 @@ class Healing:
         self._held = False
         self._logger.warning(
             "raft: healed: the log has again what it lost, and this server votes last_index=%d",
-            self._log.entries[-1][1],
+            self._log.last_index,
         )
 
     def accept_loss(self) -> None:
@@ -117,7 +111,7 @@ class Healing:
             damage.file,
             damage.offset,
             damage.lost_index,
-            self._log.entries[-1][1],
+            self._log.last_index,
         )
 
     def require_snapshot(self, *, there: bool) -> None:

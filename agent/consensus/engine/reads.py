@@ -1,24 +1,19 @@
-"""Reads that wait until it is known that this server led after they had come: one round of appends for all that wait.
+"""Linearizable reads: one round of appends confirms the leadership for all reads that wait. No disk is involved.
 
-What leaves after a round has begun carries its number, and each answer carries it back. Once a majority of the voters
-has answered the newest round that a read waits for, nobody else was elected before that read came; with everything
-applied that was committed when the round began, the state has all that was answered for before the read.
+Each append carries the number of the newest round, and each reply carries it back. When a majority has answered a
+round, nobody else was elected before its reads came. They are answered once the commits up to then are applied.
 
-A number is never given twice by one process, and the engine counts an answer only in the term that was asked in: only
-one process leads in a term, so no answer to another one's round is taken for an answer to this one's.
-
-Pure. Source: Raft dissertation (Ongaro), section 6.4.
+A process never repeats a number, only one process leads in a term, and the engine counts only replies of its own term.
+So no reply to another process's round can be taken for ours. Source: Raft dissertation (Ongaro), section 6.4.
 """
 
 from collections import deque
-from collections.abc import Callable, Collection
+from collections.abc import Collection
 from dataclasses import dataclass
 
+from agent.consensus.engine_parts import Finish
 from agent.consensus.quorum import majority_index
 from agent.errors import OutriderError
-
-Finish = Callable[[bytes | OutriderError], None]
-"""Called once, in the Raft thread, with nothing in it or with the reason why the read must not be answered here."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,16 +27,11 @@ class ReadRounds:
     """The reads that wait at one server. All but `ask` and `waiting` belongs to the Raft thread."""
 
     def __init__(self) -> None:
-        self._number = 0
+        self.number = 0  # of the newest round
         self._asked: deque[Finish] = deque()
         self._out: deque[_Round] = deque()
         self._confirmed: deque[_Round] = deque()
         self._answered: dict[str, int] = {}
-
-    @property
-    def number(self) -> int:
-        """What an append that leaves now carries; 0 before the first round."""
-        return self._number
 
     @property
     def waiting(self) -> int:
@@ -63,8 +53,8 @@ class ReadRounds:
         """Begin a round for all reads that wait and return how many; before the appends that are to carry it leave."""
         reads = [self._asked.popleft() for _ in range(len(self._asked))]
         if reads:
-            self._number += 1
-            self._out.append(_Round(self._number, commit_index, reads))
+            self.number += 1
+            self._out.append(_Round(self.number, commit_index, reads))
         return len(reads)
 
     def acknowledge(self, node: str, number: int) -> None:
@@ -77,7 +67,7 @@ class ReadRounds:
         Those whose index is above *applied_index* wait for it.
         """
         if self._out:
-            answered = majority_index([self._number, *(self._answered.get(node, 0) for node in others)])
+            answered = majority_index([self.number, *(self._answered.get(node, 0) for node in others)])
             while self._out and self._out[0].number <= answered:
                 self._confirmed.append(self._out.popleft())
         while self._confirmed and self._confirmed[0].index <= applied_index:

@@ -1,0 +1,73 @@
+"""A full disk: the server steps down, promises nothing, and continues by itself when there is room.
+
+Meanwhile it acknowledges nothing, enters no term, gives no vote and applies nothing. The others see a server that is
+cut off, and their alerts say so. It still hears who leads, so that it can forward requests.
+
+Any other disk error ends the Raft thread, because nobody knows what such a disk holds.
+"""
+
+import math
+from collections.abc import Callable
+
+from agent.consensus.engine.storage import Storage
+from agent.consensus.engine_parts import Context
+from agent.consensus.raft_log import lacks_room
+
+_RETRY_SECONDS = 1.0
+
+
+class FullDisk:
+    """`trouble` says why nothing can be written, and is empty while all is well."""
+
+    def __init__(self, context: Context, storage: Storage) -> None:
+        self._context, self._storage, self._log = context, storage, storage.log
+        self.trouble = ""
+        self.retry_at = math.inf
+        self._overheard_term = 0
+
+    def begin(self, error: OSError) -> None:
+        """Note that a write failed; raises *error* again unless the disk is full."""
+        if not lacks_room(error):
+            raise error
+        log = self._log
+        self.trouble = f"the disk of {log.folder} is full ({error.strerror})"
+        self.retry_at = self._context.now() + _RETRY_SECONDS
+        self._context.logger.error(
+            "raft: no room: this server neither leads nor votes nor acknowledges until there is some folder=%s error=%r "
+            "last_index=%d durable_index=%d",
+            *(log.folder, error.strerror, log.last_index, log.durable_index),
+        )
+
+    def withdraw(self) -> float:
+        """On the only voter, remove the entries that are not durable. Return from which index on they are gone."""
+        first = max(self._storage.commit_index, self._log.durable_index) + 1
+        if first > self._log.last_index:
+            return math.inf
+        self._storage.configurations.truncate_from(first)
+        return first if _fits(lambda: self._log.withdraw_from(first)) else math.inf
+
+    def retry(self) -> None:
+        """Try the disk once a second, and end the trouble if it takes everything."""
+        log, now = self._log, self._context.now()
+        if now < self.retry_at:
+            return
+        self.retry_at = now + _RETRY_SECONDS
+        if _fits(log.resume):
+            self.trouble = ""
+            said = "raft: there is room again, and this server takes part as before folder=%s last_index=%d"
+            self._context.logger.warning(said, log.folder, log.last_index)
+
+    def overhear(self, term: int) -> bool:
+        """Return whether a leader of *term* is the newest. The term cannot be written, so it is kept here."""
+        self._overheard_term = max(self._overheard_term, self._log.term, term)
+        return term == self._overheard_term
+
+
+def _fits(write: Callable[[], None]) -> bool:
+    try:
+        write()
+    except OSError as error:
+        if not lacks_room(error):
+            raise
+        return False
+    return True
