@@ -280,13 +280,13 @@ class LocalStage(Watched):
     def pause(self, *names: str) -> None:
         """Send SIGSTOP."""
         for name in names:
-            self.cluster.kill(name, signal.SIGSTOP)
+            self.cluster.pause(name)
 
     def resume(self) -> None:
         """Send SIGCONT to whatever lives; what was not paused does not notice."""
         for name in self.cluster.settings.ports:
             if self.cluster.pid(name) is not None:
-                self.cluster.kill(name, signal.SIGCONT)
+                self.cluster.resume(name)
 
     def isolate(self, *names: str) -> None:
         """Cut each of *names* from every other server and from all clients: a cable pulled out."""

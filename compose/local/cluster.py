@@ -161,6 +161,14 @@ class LocalCluster:
         if not self._table.signal(name, number):
             raise LocalError(f"{name} does not run: `outrider ps` shows what does")
 
+    def pause(self, name: str) -> None:
+        """Stop *name* in its tracks; raises as `kill`."""
+        self.kill(name, signal.SIGSTOP)
+
+    def resume(self, name: str) -> None:
+        """Let a paused agent continue; raises as `kill`."""
+        self.kill(name, signal.SIGCONT)
+
     def restart(self, name: str, nomad: Path | None = None) -> None:
         """Start *name* again on the data it had, ending it first when it lives; as another Nomad where one is given."""
         with self._locked():

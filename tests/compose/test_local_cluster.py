@@ -1,4 +1,3 @@
-import signal
 import socket
 import sys
 import threading
@@ -133,13 +132,13 @@ def test_other_options_are_refused_while_a_cluster_runs(watched):
 def test_paused_and_dead_processes_are_told_apart_and_the_dead_brought_back(watched):
     """`ps` shows what runs, what is paused and what is dead; starting the cluster again starts the dead one alone."""
     before = watched.pid("client-1")
-    watched.kill("server-2", signal.SIGSTOP)
+    watched.pause("server-2")
     watched.kill("client-1")
     threading.Event().wait(0.2)
 
     states = {row.name: row.state for row in watched.ps()}
     started = watched.start()
-    watched.kill("server-2", signal.SIGCONT)
+    watched.resume("server-2")
 
     assert [Running.PAUSED, Running.DEAD] == [states["server-2"], states["client-1"]]
     assert Running.RUNNING is states[LocalRole.PROMETHEUS.value]

@@ -184,12 +184,12 @@ def _quorum_lost(life: Life) -> None:
     paused = life.followers
     life.stopped |= set(paused)
     for name in paused:
-        life.cluster.kill(name, signal.SIGSTOP)
+        life.cluster.pause(name)
     try:
         life.until(lambda: prometheus.query(_PAGES, life.clock.wall()), PAGE_SECONDS_MAX, "a page")
     finally:
         for name in paused:
-            life.cluster.kill(name, signal.SIGCONT)
+            life.cluster.resume(name)
         life.stopped.clear()
     life.find_leader()
     life.watch(SCRAPE_SECONDS)

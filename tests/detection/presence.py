@@ -142,7 +142,7 @@ def _replayed(fault: str, number: int) -> dict[str, Presence]:
     scrapes = Scrapes(world, names, lambda _name, moment: moment % every == 0)
     scrapes.run(BEFORE_SECONDS)
     for name in killed:
-        world.crash(name)
+        world.kill(name)
     scrapes.run(down_seconds)
     for name in killed:
         world.start(name)

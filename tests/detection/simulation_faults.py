@@ -77,7 +77,7 @@ def killed(seconds: float | tuple[float, float], *, leader: bool = False, follow
     def script(world: ClusterWorld, rng: Random) -> Iterator[float]:
         names = servers(world, rng, leader=leader, followers=followers)
         for name in names:
-            world.crash(name)
+            world.kill(name)
         yield seconds if isinstance(seconds, float) else rng.uniform(*seconds)
         for name in names:
             world.start(name)
@@ -106,7 +106,7 @@ def isolated(seconds: float, *, leader: bool = False, followers: int = 0) -> Scr
         for name in servers(world, rng, leader=leader, followers=followers):
             world.isolate(name)
         yield seconds
-        world.heal()
+        world.mend()
 
     return script
 
@@ -116,9 +116,9 @@ def cut_between_servers(world: ClusterWorld, rng: Random) -> Iterator[float]:
     for source in world.names:
         for destination in world.names:
             if source != destination:
-                world.sever(source, destination)
+                world.cut_one_way(source, destination)
     yield OUTAGE_SECONDS
-    world.heal()
+    world.mend()
 
 
 def one_way(seconds: float, *, from_leader: bool, to_all: bool = False) -> Script:
@@ -128,9 +128,9 @@ def one_way(seconds: float, *, from_leader: bool, to_all: bool = False) -> Scrip
         [leader] = servers(world, rng, leader=True)
         count = len(world.names) - 1 if to_all else 1
         for other in servers(world, rng, followers=count):
-            world.sever(*((leader, other) if from_leader else (other, leader)))
+            world.cut_one_way(*((leader, other) if from_leader else (other, leader)))
         yield seconds
-        world.heal()
+        world.mend()
 
     return script
 
@@ -139,7 +139,7 @@ def rolling_restart(world: ClusterWorld, rng: Random) -> Iterator[float]:
     """Restart every server, 8 s down each, the leader last."""
     lead = world.leads().name
     for name in [name for name in world.names if name != lead] + [lead]:
-        world.crash(name)
+        world.kill(name)
         yield 8.0
         world.start(name)
         yield 20.0
@@ -149,7 +149,7 @@ def restarts_in_a_row(world: ClusterWorld, rng: Random) -> Iterator[float]:
     """Restart every server, up to 15 s down each, the next one as soon as the one before is started."""
     lead = world.leads().name
     for name in [name for name in world.names if name != lead] + [lead]:
-        world.crash(name)
+        world.kill(name)
         yield rng.uniform(12.0, 15.0)
         world.start(name)
         yield rng.uniform(0.5, 2.0)
@@ -158,10 +158,10 @@ def restarts_in_a_row(world: ClusterWorld, rng: Random) -> Iterator[float]:
 def lost_in_turn(world: ClusterWorld, rng: Random) -> Iterator[float]:
     """Restart a follower, and lose another one as the first is back."""
     first, second = rng.sample(servers(world, rng, followers=2), 2)
-    world.crash(first)
+    world.kill(first)
     yield TURN_SECONDS
     world.start(first)
-    world.crash(second)
+    world.kill(second)
     yield LOSS_SECONDS
     world.start(second)
 
@@ -184,7 +184,7 @@ def client(action: str, remedy: str) -> Script:
         name = rng.choice(sorted(world.clients))
         getattr(world, action)(name)
         yield LOSS_SECONDS
-        getattr(world, remedy)(*([] if remedy == "heal" else [name]))
+        getattr(world, remedy)(*([] if remedy == "mend" else [name]))
 
     return script
 
@@ -192,7 +192,7 @@ def client(action: str, remedy: str) -> Script:
 def clients_killed(world: ClusterWorld, rng: Random) -> Iterator[float]:
     """Kill every client, and start them together after a loss."""
     for name in world.clients:
-        world.crash(name)
+        world.kill(name)
     yield LOSS_SECONDS
     for name in world.clients:
         world.start(name)
@@ -254,9 +254,9 @@ FAULTS = (
     Fault("one of five killed", killed(240.0, followers=1), _DOWN, size=5),
     Fault("one of five cut off", isolated(320.0, followers=1), _UNHEALTHY, size=5),
     Fault("the leader of five cut off", isolated(320.0, leader=True), _UNHEALTHY, size=5),
-    Fault("client killed", client("crash", "start"), _NODE),
+    Fault("client killed", client("kill", "start"), _NODE),
     Fault("all clients killed", clients_killed, _CLIENTS),
     Fault("client paused", client("pause", "resume"), _NODE),
-    Fault("client cut off", client("isolate", "heal"), _NODE),
+    Fault("client cut off", client("isolate", "mend"), _NODE),
 )
 """What must stay silent first, then outages, then losses that the cluster survives, then clients."""

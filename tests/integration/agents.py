@@ -140,6 +140,12 @@ class Agent:
         """Send a signal."""
         self.process.send_signal(number)
 
+    def pause(self):
+        self.process.send_signal(signal.SIGSTOP)
+
+    def resume(self):
+        self.process.send_signal(signal.SIGCONT)
+
     def wait(self, seconds=10):
         """Return its exit code once it has ended."""
         return self.process.wait(seconds)
@@ -190,7 +196,7 @@ def mend(agents):
     """Continue the agents that an earlier test paused, start those that it ended, and wait until all name a leader."""
     for agent in agents:
         if agent.process.poll() is None:
-            agent.kill(signal.SIGCONT)
+            agent.resume()
         else:
             agent.start()
     for agent in agents:

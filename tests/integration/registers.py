@@ -1,7 +1,7 @@
 """Registers on real servers under faults, and what clients saw of them: `make histories SEED=7 SECONDS=600`.
 
 A register is a job that places nothing; its value stands in the job's Meta. Clients write and read a few of them through the
-HTTP API of any server, while the leader is killed, stopped, cut off or heard one way only, and all lose their power.
+HTTP API of any server, while the leader is killed, paused, cut off or heard one way only, and all lose their power.
 The servers reach each other through the drill's relays alone. `sim.linearizable` judges what the clients saw.
 
     python -m tests.integration.registers [--seed N] [--seconds N] [--history FILE]
@@ -11,7 +11,6 @@ import argparse
 import json
 import random
 import resource
-import signal
 import subprocess
 import sys
 import tempfile
@@ -37,7 +36,7 @@ RELAY_BASE = lane(28_200)
 SERVERS = 3
 CLIENTS = 6
 PATIENT = 2
-"""Clients that wait for a stopped server to go on: its first answers are those that could be old."""
+"""Clients that wait for a paused server to go on: its first answers are those that could be old."""
 
 PATIENCE_SECONDS = 20.0
 ANSWER_SECONDS = 1.5
@@ -45,7 +44,7 @@ CALLS_A_SECOND = 20.0
 """Of each client at most."""
 
 SETTLED = 0.8
-"""How often a client asks the server that answered last, and not any: or all would mostly wait for one that is stopped."""
+"""How often a client asks the server that answered last, and not any: or all would mostly wait for one that is paused."""
 
 REGISTERS = 2
 """For each fault new ones: a history that is judged stays short, however long the run."""
@@ -120,15 +119,15 @@ def killed(world, leader):
     leader.start()
 
 
-def stopped(world, leader):
+def paused(world, leader):
     """The leader's process stands still for 15 s, and goes on as if nothing had been."""
-    leader.kill(signal.SIGSTOP)
+    leader.pause()
     world.over.wait(15)
-    leader.kill(signal.SIGCONT)
+    leader.resume()
     world.over.wait(1)
 
 
-def cut_off(world, leader):
+def isolated(world, leader):
     """No other server reaches the leader, nor it them; clients do."""
     world.network.isolate([leader.name], Cut.BLACKHOLE)
     world.over.wait(CUT_SECONDS)
@@ -136,7 +135,7 @@ def cut_off(world, leader):
     world.over.wait(1)
 
 
-def unheard(world, leader):
+def mute(world, leader):
     """What the leader sends arrives nowhere, and it hears the others."""
     world.network.cut_one_way([leader.name], world.others(leader), Cut.BLACKHOLE)
     world.over.wait(CUT_SECONDS)
@@ -144,7 +143,7 @@ def unheard(world, leader):
     world.over.wait(1)
 
 
-def deaf(world, leader):
+def unreachable(world, leader):
     """The others hear the leader, and it hears nobody."""
     world.network.cut_one_way(world.others(leader), [leader.name], Cut.BLACKHOLE)
     world.over.wait(CUT_SECONDS)
@@ -175,7 +174,7 @@ def disk_full(_world, leader):
         leader.start()
 
 
-FAULTS = (killed, stopped, cut_off, unheard, deaf, all_killed, disk_full)
+FAULTS = (killed, paused, isolated, mute, unreachable, all_killed, disk_full)
 
 
 # --- clients ------------------------------------------------------------------------------------------------------

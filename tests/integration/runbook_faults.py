@@ -272,7 +272,7 @@ def leaders_fall(bench):
         bench.cluster.kill(old, number)
         wait_until(lambda old=old: bench.cluster.leader() not in {None, old}, SHOWN_SECONDS_MAX, "another leader")
         if number is signal.SIGSTOP:
-            bench.cluster.kill(old, signal.SIGCONT)
+            bench.cluster.resume(old)
         else:
             bench.cluster.restart(old)
         bench.recover()
@@ -285,7 +285,7 @@ def disks_slow(bench):
     bench.look_at(bench.leader())
     clients = [agent.name for agent in bench.settings.client_agents if bench.cluster.pid(agent.name) is not None]
     for name in clients:
-        bench.cluster.kill(name, signal.SIGSTOP)
+        bench.cluster.pause(name)
     for agent in bench.settings.server_agents:
         (bench.disks / agent.name).write_text(str(DISK_SECONDS))
     try:

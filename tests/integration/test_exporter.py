@@ -1,6 +1,5 @@
 """The exporter beside a real agent: what it says is what the agent says of itself, and a paused agent costs only its own."""
 
-import signal
 import subprocess
 
 import pytest
@@ -84,7 +83,7 @@ def test_it_says_what_the_agents_say_and_a_paused_one_costs_only_its_own(agents,
     ):
         assert _of(theirs, metric) == _of(samples, metric), metric.name
 
-    agents[1].kill(signal.SIGSTOP)
+    agents[1].pause()
     wait_until(lambda: 0.0 == _of(scrape(), exporter.SERVER_REACHABLE)["second"], 60, "the paused one is missed")
     paused = scrape()
 
@@ -92,5 +91,5 @@ def test_it_says_what_the_agents_say_and_a_paused_one_costs_only_its_own(agents,
     assert {"first": 1.0} == _of(paused, outrider.SERVER_IS_LEADER)
     assert {"first": 1.0, "second": 0.0} == _of(paused, exporter.SERVER_REACHABLE)
 
-    agents[1].kill(signal.SIGCONT)
+    agents[1].resume()
     wait_until(lambda: 2 == len(_of(scrape(), outrider.SERVER_IS_LEADER)), 60, "it is read again")

@@ -95,7 +95,7 @@ def test_a_paused_leader_that_goes_on_leads_no_more(servers):
     """After SIGCONT it gives no old answer for a fresh one, and two leaders are never seen together for long."""
     old, rest = leader_and_rest(servers)
     assert 200 == old.put("/v1/jobs", batch_job("before")).status_code
-    old.kill(signal.SIGSTOP)
+    old.pause()
     new = wait_until(lambda: leader_of(rest), 15, "a successor")[1]
     wait_until(lambda: new.put("/v1/jobs", batch_job("after")).status_code == 200, 10, "a write at the successor")
     answers = []
@@ -104,7 +104,7 @@ def test_a_paused_leader_that_goes_on_leads_no_more(servers):
         thread.start()
     threading.Event().wait(0.3)
 
-    old.kill(signal.SIGCONT)
+    old.resume()
     led = []
     began = time.monotonic()
     while time.monotonic() - began < 2:
@@ -132,7 +132,7 @@ def _ask(agent, answers):
 def test_a_follower_finds_the_successor_of_a_paused_leader(servers):
     """A read that waits for a leader that is paused is answered by the next one."""
     old, rest = leader_and_rest(servers)
-    old.kill(signal.SIGSTOP)
+    old.pause()
 
     answers = [timed(agent, "/v1/jobs") for agent in rest]
 

@@ -193,12 +193,12 @@ def followers_paused(proof):
     followers = [agent.name for agent in proof.cluster.settings.server_agents if agent.name != leader]
     began = time.time()
     for name in followers:
-        proof.cluster.kill(name, signal.SIGSTOP)
+        proof.cluster.pause(name)
 
     page = proof.watch.wait(LOSS, "firing", began, LEADERLESS_SECONDS_MAX)
     continued = time.time()
     for name in followers:
-        proof.cluster.kill(name, signal.SIGCONT)
+        proof.cluster.resume(name)
     resolved = proof.watch.wait([page.alert], "resolved", continued, RESOLVED_SECONDS_MAX)
     proof.watch.quiet(SETTLE_SECONDS)
 

@@ -5,7 +5,7 @@ from dataclasses import replace
 import pytest
 
 from tests.figures import record
-from tests.integration.registers import cut_off, deaf, finish, killed, stopped, unheard, world_of
+from tests.integration.registers import finish, isolated, killed, mute, paused, unreachable, world_of
 from tests.sim.linearizable import violation
 
 SEED = 1
@@ -18,7 +18,7 @@ def test_what_clients_see_of_real_servers_under_faults_has_one_order(tmp_path):
     Each fault deposes the leader and costs clients answers, and no read is older than a write that was acknowledged.
     """
     with world_of(tmp_path, SEED) as world:
-        faults = [killed, stopped, cut_off, world.rng.choice((unheard, deaf))]
+        faults = [killed, paused, isolated, world.rng.choice((mute, unreachable))]
         world.rng.shuffle(faults)
         hits = [world.make(fault) for fault in faults]
         history = finish(world)

@@ -24,7 +24,7 @@ def test_a_tail_of_its_own_goes_whatever_the_leader_has_to_send():
     assert first.engine.transfer_leadership()
     world.run_until(lambda: world.leader() not in {old, first}, within=5)
 
-    world.heal()
+    world.mend()
     world.run(3)
 
     assert [3] == [sum(command.startswith(b"of-nobody") for command, _ in world.refused)]

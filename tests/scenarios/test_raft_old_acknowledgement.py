@@ -19,21 +19,21 @@ def second_lead():
     near, *far = (name for name in world.names if name != first.name)
     for one in (first.name, near):
         for other in far:
-            world.sever(one, other)
-            world.sever(other, one)
+            world.cut_one_way(one, other)
+            world.cut_one_way(other, one)
     world.delays[near, first.name] = SLOW_SECONDS
     began = world.clock.monotonic()
     for number in range(20):
         world.propose(first.name, b"overwritten-%d" % number)
     world.run_until(lambda: world.leader() not in {None, first}, within=2)
-    world.heal()
+    world.mend()
     world.run(0.7)
     assert world.leader().engine.transfer_leadership(f"id-{first.name}")
     world.run_until(lambda: world.leader() is first, within=0.5)
     world.run(began + SLOW_SECONDS + 0.2 - world.clock.monotonic())
     assert world.leader() is first
     for other in (near, *far[1:]):
-        world.sever(first.name, other)
+        world.cut_one_way(first.name, other)
 
     world.propose(first.name, b"the write")
     world.run(0.3)
@@ -43,8 +43,8 @@ def second_lead():
 def lose(world, *servers):
     """Let the others go on without *servers*."""
     for server in servers:
-        world.crash(server.name)
-    world.heal()
+        world.kill(server.name)
+    world.mend()
     world.run_until(lambda: world.leader() is not None, within=5)
     world.run(1)
 

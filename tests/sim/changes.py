@@ -93,7 +93,7 @@ def _look(world, name, boot, looks):
     if name not in world.paused:
         if looks == 0 or server.engine.membership.standing is Standing.NONE:
             world.counts["left"] += looks > 0
-            world.kill(name)
+            world.kill_process(name)
             return
         leader = world.leader()
         if leader is server:

@@ -74,11 +74,11 @@ class ClusterWorld(RaftWorld):
         else:
             super().start(name)
 
-    def crash(self, name):
+    def kill(self, name):
         if name in self.clients:
             self.clients[name].die()
         else:
-            super().crash(name)
+            super().kill(name)
         self.paused.discard(name)
         self._paused_at.pop(name, None)
         self._held.pop(name, None)
@@ -96,19 +96,19 @@ class ClusterWorld(RaftWorld):
         for action in self._held.pop(name, []):
             self._later(0.0, action)
 
-    def sever(self, source, destination):
-        super().sever(source, destination)
+    def cut_one_way(self, source, destination):
+        super().cut_one_way(source, destination)
         self._cut_at.setdefault((source, destination), self.now)
 
     def isolate(self, name):
         """Cut *name*, a server or a client, from all others."""
         for other in self.agents:
             if other != name:
-                self.sever(name, other)
-                self.sever(other, name)
+                self.cut_one_way(name, other)
+                self.cut_one_way(other, name)
 
-    def heal(self):
-        super().heal()
+    def mend(self):
+        super().mend()
         self._cut_at.clear()
 
     def transfer(self):

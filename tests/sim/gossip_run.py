@@ -32,7 +32,7 @@ says for 30 s that it is of a group."""
 def _kill(world, rng, name):
     if not world.servers[name].gone:
         world.counts["kills"] += 1
-        world.crash(name)
+        world.kill(name)
 
 
 def _start(world, rng, name):
@@ -70,7 +70,7 @@ def _cut(world, rng, name):
     """Cut one direction of a link, or everything that a server says, or hears."""
     others = [other for other in world.names if other != name]
     for other in rng.choice((others, [rng.choice(others)])):
-        world.sever(*rng.choice(((name, other), (other, name))))
+        world.cut_one_way(*rng.choice(((name, other), (other, name))))
 
 
 def _split(world, rng, name):
@@ -87,10 +87,10 @@ def _lose(world, rng, name):
     world.packet_loss = rng.choice((0.1, 0.3, 0.6))
 
 
-def _heal(world, rng, name):
+def _mend(world, rng, name):
     world.packet_loss = 0.0
     world.delays.clear()
-    world.heal()
+    world.mend()
 
 
 def _pause(world, rng, name):
@@ -110,7 +110,7 @@ FAULTS = (
     (1, _split),
     (1, _delay),
     (1, _lose),
-    (4, _heal),
+    (4, _mend),
     (2, _pause),
     (3, resume_all),
 )
@@ -149,7 +149,7 @@ def _live(world, rng, steps):
             world.run(rng.choice((rng.uniform(0.0, 0.3), rng.uniform(0.3, 3.0), rng.uniform(3.0, 20.0))))
             groups |= {repr(world.standings(leader.name)) for leader in [world.leads()] if leader is not None}
         world.check_no_bug()
-    _mend(world)
+    _recover_all(world)
     world.counts["groups"] = len(groups)
     world.counts["acknowledged"] = len(acknowledged)
     world.counts["terms"] = len(world.leaders)
@@ -180,10 +180,10 @@ def _write(world, name, job_id, acknowledged):
         server.spawn(call())
 
 
-def _mend(world):
+def _recover_all(world):
     """Mend everything; the servers become one group again."""
     resume_all(world, None, "")
-    _heal(world, None, "")
+    _mend(world, None, "")
     began = world.now
     while (disorder := world.disorder()) or world.now - began < 1.0:
         assert world.now - began < MENDED_SECONDS, f"{MENDED_SECONDS:g} s after all was mended: {disorder}"

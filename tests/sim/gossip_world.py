@@ -69,7 +69,7 @@ class GossipingWorld(ClusterWorld):
 
     def left(self, server, boots):
         """End the process that has left, unless it died before."""
-        self._later(0.0, lambda: self.crash(server.name) if not server.gone and server.boots == boots else None)
+        self._later(0.0, lambda: self.kill(server.name) if not server.gone and server.boots == boots else None)
 
     def connect_soon(self):
         """Let Raft connect to a server that begins."""

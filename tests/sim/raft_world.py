@@ -239,7 +239,7 @@ class RaftWorld:
         server.step_at = self.clock.monotonic()
         self._later(self.rng.uniform(0.3, 0.5), self._connect)
 
-    def crash(self, name):
+    def kill(self, name):
         """Kill -9: connections close where no cut hides it, what was not durable is gone."""
         self.servers[name].die()
         self.paused.discard(name)
@@ -251,7 +251,7 @@ class RaftWorld:
                 live.on_silent(name)
                 self.servers[other].wake()
 
-    def sever(self, source, destination):
+    def cut_one_way(self, source, destination):
         """Drop all that *source* sends to *destination*."""
         self.cut.add((source, destination))
 
@@ -260,13 +260,13 @@ class RaftWorld:
         for one in few:
             for other in self.names:
                 if other not in few:
-                    self.sever(one, other)
-                    self.sever(other, one)
+                    self.cut_one_way(one, other)
+                    self.cut_one_way(other, one)
 
     def isolate(self, name):
         self.split([name])
 
-    def heal(self):
+    def mend(self):
         """Mend every link; what was cut gets new connections, as after TCP gave the old ones up."""
         for source, destination in sorted(self.cut):
             self._disconnect(source, destination, told=True)

@@ -271,19 +271,19 @@ class RegisterWorld(RaftWorld):
             self.blackout = False
             for name in down:
                 if self.servers[name].engine is not None:
-                    self.crash(name)
+                    self.kill(name)
 
-    def kill(self, name):
+    def kill_process(self, name):
         """End the process alone: what it had handed to the system stays."""
         self.servers[name].has_power = True
-        self.crash(name)
+        self.kill(name)
         self.servers[name].has_power = False
 
     def damage(self, name):
         """Take the power of a server, and damage the last record of its log; of fewer than half at one time."""
         recovering = [other for other in self.names if other == name or self.servers[other].recovering()]
         if len(recovering) < majority(len(self.names)):
-            self.crash(name)
+            self.kill(name)
             self.servers[name].damaged = self.servers[name].damage_last(self.rng)
             self.counts["last records damaged"] += self.servers[name].damaged
 

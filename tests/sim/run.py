@@ -39,9 +39,9 @@ SLOW_SECONDS = (0.05, 0.3, 1.0, 1.5, 2.0, 3.0)
 """How late what one server sends another may be; TCP gives a connection up after 4 s."""
 
 
-def _crash(world, rng, name):
+def _kill(world, rng, name):
     if world.servers[name].engine is not None:
-        rng.choice((world.crash, world.kill))(name)
+        rng.choice((world.kill, world.kill_process))(name)
 
 
 def _start(world, rng, name):
@@ -59,7 +59,7 @@ def _power_off(world, rng, name):
     """Everybody loses power at one moment."""
     for each in world.names:
         if world.servers[each].engine is not None:
-            world.crash(each)
+            world.kill(each)
 
 
 def _fuse(world, rng, name):
@@ -80,14 +80,14 @@ def _blackout(world, rng, name):
     world.blackout = world.servers[name].engine is not None
 
 
-def _crash_leader(world, rng, name):
+def _kill_leader(world, rng, name):
     leader = world.leader()
     if leader is not None:
-        _crash(world, rng, leader.name)
+        _kill(world, rng, leader.name)
 
 
 def _cut(world, rng, name):
-    world.sever(name, rng.choice([other for other in world.names if other != name]))
+    world.cut_one_way(name, rng.choice([other for other in world.names if other != name]))
 
 
 def _split(world, rng, name):
@@ -126,7 +126,7 @@ def _lead_and_back(world, rng, name):
     Nothing else begins meanwhile. What those few tell each other is slow: what they said in the first lead is heard in
     the second, when the leader between has overwritten what it was about. Some hear nothing of the second lead.
     """
-    for mend in (_start_all, resume_all, _heal):
+    for mend in (_start_all, resume_all, _mend):
         mend(world, rng, name)
     world.run(_ELECTED_SECONDS)
     leader = world.leader()
@@ -141,12 +141,12 @@ def _lead_and_back(world, rng, name):
         world.run(0.1)
         if world.leader() not in {None, leader}:
             break
-    world.heal()
+    world.mend()
     world.run(rng.uniform(0.4, 0.7))
     _hand_over(world, first)
     if rng.random() < 0.5:
         for other in few:
-            world.sever(first, other)
+            world.cut_one_way(first, other)
     for _ in range(rng.randint(1, 4)):
         world.run(rng.uniform(0.1, 0.6))
         world.written_to = first
@@ -157,9 +157,9 @@ def isolate(world, rng, name):
     world.isolate(name)
 
 
-def _heal(world, rng, name):
+def _mend(world, rng, name):
     world.delays.clear()
-    world.heal()
+    world.mend()
 
 
 def _delay(world, rng, name):
@@ -205,7 +205,7 @@ def _hand_over_unheard(world, rng, name):
     Half of the others answer late all the time; the rest keep up, for only one of those can take over, and what they
     say is late from then on.
     """
-    for mend in (_start_all, resume_all, _heal):
+    for mend in (_start_all, resume_all, _mend):
         mend(world, rng, name)
     world.run(_ELECTED_SECONDS)
     leader = world.leader()
@@ -222,7 +222,7 @@ def _hand_over_unheard(world, rng, name):
         world.run(0.01)
     world.delays |= {(other, leader.name): late for other in others}
     world.run(late + rng.uniform(0.1, 0.3))
-    _heal(world, rng, name)
+    _mend(world, rng, name)
 
 
 def _burst(world, rng, name):
@@ -262,8 +262,8 @@ def _make_room(world, rng, name):
 FAULTS = (
     (3, _fuse),
     (3, _fuse_leader),
-    (2, _crash),
-    (3, _crash_leader),
+    (2, _kill),
+    (3, _kill_leader),
     (7, _start),
     (3, _start_all),
     (1, _power_off),
@@ -272,7 +272,7 @@ FAULTS = (
     (7, _split),
     (2, _lead_and_back),
     (2, isolate),
-    (6, _heal),
+    (6, _mend),
     (2, _delay),
     (2, _reconnect),
     (2, _pause),
@@ -288,8 +288,8 @@ DAMAGE = ((2, _damage_last),)
 FULL_DISKS = ((10, _fill_disk), (15, _make_room))
 """On one seed of ten beside all else: what is full says nothing, and shows little of the rest."""
 
-_MENDING = (_start, _start_all, _heal, resume_all)
-_CRASHING = (_fuse, _fuse_leader, _crash, _crash_leader, _power_off, _blackout)
+_MENDING = (_start, _start_all, _mend, resume_all)
+_CRASHING = (_fuse, _fuse_leader, _kill, _kill_leader, _power_off, _blackout)
 
 
 def _mix(rng, faults):
@@ -349,7 +349,7 @@ def _live(world, rng, seconds):
         (fault,) = rng.choices([fault for _, fault in faults], [weight for weight, _ in faults])
         fault(world, rng, rng.choice(world.names))
         world.run(rng.choice((0.003, rng.uniform(0.01, 0.3), rng.uniform(0.1, 0.8))))
-    _mend(world)
+    _recover_all(world)
     for client in clients:
         client.end()
     world.counts["terms"] = len(world.leaders)
@@ -360,14 +360,14 @@ def _live(world, rng, seconds):
     assert found is None, found
 
 
-def _mend(world):
+def _recover_all(world):
     """Mend everything; the group agrees and takes a write."""
     world.loss, world.reorder, world.mended = 0.0, False, True
     for server in world.servers.values():
         server.disk.fuse = server.disk.limit_bytes = None
     world.blackout = False
     resume_all(world, None, "")
-    _heal(world, None, "")
+    _mend(world, None, "")
     _start_all(world, None, "")
     done, end = [], world.clock.monotonic() + _MENDED_SECONDS
 

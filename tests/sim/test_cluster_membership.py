@@ -119,9 +119,9 @@ def test_a_server_that_is_gone_or_lags_is_refused_and_the_leader_leads_on(world)
     world.run(0.2)
 
     lags = transfer(world, leader, peer_id=f"id-{behind}")
-    world.heal()
+    world.mend()
     world.run(1)
-    world.crash(behind)
+    world.kill(behind)
     world.run(1)
     gone = transfer(world, leader, peer_id=f"id-{behind}")
 
@@ -136,7 +136,7 @@ def test_without_a_leader_there_is_nothing_to_hand_over(world):
     survivor = next(name for name in world.names if name != world.leads().name)
     for name in world.names:
         if name != survivor:
-            world.crash(name)
+            world.kill(name)
     world.run(5)
 
     assert isinstance(transfer(world, world.servers[survivor], peer_id=f"id-{survivor}"), NoClusterLeader)

@@ -51,7 +51,7 @@ def test_a_killed_leader_is_replaced(make_world, seed, pace, least, most):
     """Another server takes up the duties: quickly, or as a Nomad after 2 to 4 s and perhaps a split vote."""
     world = make_world(seed, pace=pace)
 
-    world.crash(world.leads().name)
+    world.kill(world.leads().name)
     seconds = world.run_until(lambda: world.leads() is not None, within=most)
 
     print(f"fail-over after {seconds:.2f} s")
@@ -91,7 +91,7 @@ def test_a_restarted_server_is_a_fresh_process_with_its_old_log(make_world):
     world = make_world()
     name = followers(world)[0]
     index = world.servers[name].engine.log.last_index
-    world.crash(name)
+    world.kill(name)
     world.run(8)
     refused = world.scrape(name)
     world.start(name)
@@ -116,7 +116,7 @@ def test_a_lead_that_is_handed_over_leaves_no_gap(make_world):
     assert 2 == values(world, world.leads().name)["nomad_nomad_heartbeat_active"]
 
 
-@pytest.mark.parametrize(("fault", "remedy"), [("crash", "start"), ("pause", "resume"), ("isolate", "heal")])
+@pytest.mark.parametrize(("fault", "remedy"), [("kill", "start"), ("pause", "resume"), ("isolate", "mend")])
 def test_a_client_that_is_gone_is_missed_in_time_and_counted_again_when_it_returns(make_world, fault, remedy):
     """
     A killed, paused or cut-off client's heartbeat is invalidated within its time to live and grace, once; after its outage
@@ -160,7 +160,7 @@ def test_calls_fail_as_their_connection_does(make_world):
     world, seen = make_world(), []
     dead, leader = followers(world)[0], world.leads().name
 
-    world.crash(dead)
+    world.kill(dead)
     ask(world, dead, seen)
     world.run(1)
     world.isolate("c1")
@@ -172,7 +172,7 @@ def test_calls_fail_as_their_connection_does(make_world):
     assert [(Unreachable, 0.0), (UnknownOutcome, 2.0), (Unreachable, 1.0)] == seen
 
 
-@pytest.mark.parametrize(("then", "outcome"), [("resume", m.NodeUpdateResponse), ("crash", UnknownOutcome)])
+@pytest.mark.parametrize(("then", "outcome"), [("resume", m.NodeUpdateResponse), ("kill", UnknownOutcome)])
 def test_a_call_waits_for_a_paused_server(make_world, then, outcome):
     """
     What was sent to a stopped process is carried out and answered when it goes on; when it dies its caller is in doubt at
@@ -194,7 +194,7 @@ def test_a_link_may_be_cut_one_way(make_world):
     """A client whose answers are lost keeps renewing, and is not missed."""
     world, seen = make_world(), []
     for name in world.names:
-        world.sever(name, "c1")
+        world.cut_one_way(name, "c1")
 
     ask(world, world.leads().name, seen)
     world.run(14)
@@ -212,7 +212,7 @@ def test_a_scrape_meets_what_became_of_the_process(make_world):
     every = Scrapes(world, {"nomad_raft_appliedIndex"})
     some = Scrapes(world, {"nomad_raft_appliedIndex"}, wanted=lambda name, moment: moment == 1)
     name = followers(world)[0]
-    for change in (None, None, world.pause, world.resume, world.crash):
+    for change in (None, None, world.pause, world.resume, world.kill):
         if change is not None:
             change(name)
         every.run(0.25)
@@ -236,7 +236,7 @@ def everything_exported(seed):
                 seen.update(repr(world.scrape(name)).encode())
 
     run(8)
-    world.crash("s2")
+    world.kill("s2")
     world.pause("c1")
     run(8)
     world.start("s2")
@@ -245,7 +245,7 @@ def everything_exported(seed):
     run(8)
     for name in sorted(world.paused):
         world.resume(name)
-    world.heal()
+    world.mend()
     world.transfer()
     run(8)
     world.close()

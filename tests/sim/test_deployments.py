@@ -105,7 +105,7 @@ def test_a_deployment_keeps_enough_healthy_allocations(world, phase, fault):
         world.until(lambda: world.now > end, least=COUNT - 1)
         world.resume(leader)
     else:
-        world.crash(leader if fault == "kill leader" else newest.node_name)
+        world.kill(leader if fault == "kill leader" else newest.node_name)
     world.until_status("successful", least=COUNT - 1)
 
     assert [1] * COUNT == [alloc.job.version for alloc in world.state.allocs() if alloc.serves]
@@ -119,7 +119,7 @@ def test_a_version_that_dies_is_taken_back_by_the_next_leader(world):
     for version in (1, 2):
         world.register(version, {"run_for": "1s", "exit_code": 1}, AutoRevert=True, ProgressDeadline=25 * SECOND_NS)
         world.until_status("running", least=COUNT - 1)
-    world.crash(world.leads().name)
+    world.kill(world.leads().name)
     world.until_status("successful", least=COUNT - 1)
 
     failed = world.state.deployments_of(world.state.job("default", "web"))[1]
@@ -134,7 +134,7 @@ def test_a_lost_allocation_returns_with_the_old_version_until_the_promotion(worl
     world.register(1, Canary=1)
     world.until(lambda: 1 in world.proven())
     canary = next(alloc for alloc in world.state.allocs() if alloc.canary)
-    world.crash(next(name for name in world.clients if name != canary.node_name))
+    world.kill(next(name for name in world.clients if name != canary.node_name))
     world.run(35)
     assert [0, 0, 0, 1] == sorted(alloc.job.version for alloc in world.state.allocs() if alloc.serves)
     assert any(alloc.client_status == "lost" for alloc in world.state.allocs())
@@ -152,7 +152,7 @@ def test_starts_missed_without_a_leader_are_made_up_once(world):
     world.until(lambda: len(world.state.jobs()) == 2)
     world.run(2)
     for name in ("s1", "s2"):
-        world.crash(name)
+        world.kill(name)
     world.run(41)
     world.start("s1")
     world.run(8)
@@ -170,7 +170,7 @@ def test_a_lock_has_one_holder_across_a_fail_over_and_expires(world):
         )
 
     lock = apply("lock-acquire", Lock(ttl="10s", lock_delay="5s")).records[0].lock
-    world.crash(world.leads().name)
+    world.kill(world.leads().name)
     assert [(True, None)] * 3 == [
         (each.conflict, each.records[0].lock) for each in map(apply, ("lock-acquire", "", "delete"))
     ]

@@ -46,7 +46,7 @@ def test_servers_that_know_addresses_form_one_group(make_group, size):
 def test_servers_wait_for_those_that_are_expected():
     """Two of three form no group, and the third completes it when it comes."""
     world = GossipingWorld(1)
-    world.crash("s3")
+    world.kill("s3")
     world.run(30)
     engines = [world.servers[name].engine for name in ("s1", "s2")]
     world.start("s3")
@@ -64,7 +64,7 @@ def test_a_server_that_is_dead_for_long_is_removed_and_taken_in_again(make_group
     world = make_group()
     name = follower(world)
 
-    world.crash(name)
+    world.kill(name)
     removed = world.run_until(lambda: name not in group(world), within=60)
     world.start(name)
     world.run_until(lambda: group(world).get(name) is False, within=5)
@@ -79,7 +79,7 @@ def test_a_server_that_restarts_soon_keeps_its_vote(make_group):
     world = make_group()
     name = follower(world)
 
-    world.crash(name)
+    world.kill(name)
     world.run(20)
     failed = world.statuses(world.leads().name)[name]
     kept = group(world)
@@ -115,7 +115,7 @@ def test_a_partition_ends_with_one_group(make_group):
     world.split([world.leads().name, follower(world)])
     world.run(60)
     cut_off = group(world)
-    world.heal()
+    world.mend()
     world.run_until(lambda: not world.disorder(), within=60)
 
     assert set(cut_off) < set(world.names)

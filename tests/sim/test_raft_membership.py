@@ -82,14 +82,14 @@ def test_the_quorum_is_reckoned_on_the_servers_that_are_left():
     first, second, third, fourth = followers(world)
     change(world, removing(first.name))
     change(world, removing(second.name))
-    world.crash(first.name)
-    world.crash(second.name)
+    world.kill(first.name)
+    world.kill(second.name)
 
-    world.crash(third.name)
+    world.kill(third.name)
     world.run(3)
     world.write(b"two of three")
     assert b"two of three" in world.acked
-    world.crash(fourth.name)
+    world.kill(fourth.name)
     world.run(3)
 
     assert world.leader() is None
@@ -135,7 +135,7 @@ def test_a_removal_that_could_not_be_committed_is_refused():
     """With one of three dead, the other follower is not removed: the leader alone would be one of two."""
     world = begun(seed=5)
     dead, alive = followers(world)
-    world.crash(dead.name)
+    world.kill(dead.name)
     world.run(1)
 
     refused = world.reconfigure(world.leader().name, removing(alive.name))
@@ -166,7 +166,7 @@ def test_a_server_is_taken_in_without_a_vote_and_then_with_one():
     world.run(20)
     assert (leader, term) == (world.leader(), leader.engine.log.term)
     for lost in [server for server in followers(world) if server is not joiner][:1]:
-        world.crash(lost.name)
+        world.kill(lost.name)
     world.write(b"after")
 
     assert ["s1", "s2", "s3", "s4"] == voters(joiner)
@@ -181,7 +181,7 @@ def test_a_server_without_a_vote_is_no_part_of_a_quorum():
     world.run(1)
 
     for name in [server.name for server in followers(world) if server.name in world.founders]:
-        world.crash(name)
+        world.kill(name)
     world.run(5)
 
     assert world.leader() is None
@@ -194,12 +194,12 @@ def test_a_removal_that_dies_with_its_leader_leaves_the_others_able_to_elect(see
     world = begun(seed)
     old = world.leader()
     removed, other = followers(world)
-    world.sever(old.name, other.name)
+    world.cut_one_way(old.name, other.name)
     world.reconfigure(old.name, removing(removed.name))
     world.run(0.1)
     assert 3 == len(voters(removed))
 
-    world.crash(old.name)
+    world.kill(old.name)
     world.run_until(lambda: world.leader() is not None and settled(world), within=5)
     world.write(b"after")
 
@@ -211,11 +211,11 @@ def test_a_server_that_missed_several_changes_still_elects(seed):
     """One that slept while two were taken in helps to elect one of them when the others die: it is no stranger."""
     world = begun(seed, joiners=2)
     asleep = followers(world)[0]
-    world.crash(asleep.name)
+    world.kill(asleep.name)
     for name in ("s4", "s5"):
         take_in(world, name)
     for name in [name for name in world.founders if name != asleep.name]:
-        world.crash(name)
+        world.kill(name)
 
     world.start(asleep.name)
     world.run_until(lambda: settled(world) and world.leader() is not asleep, within=10)
@@ -233,7 +233,7 @@ def test_what_is_left_of_a_group_is_recovered_by_an_operators_word(seed):
     world.write(b"write", times=50)
     group_of_before = [name for name in world.names if name != "s6"]
     for name in group_of_before:
-        world.crash(name)
+        world.kill(name)
     left = random.Random(seed).sample(group_of_before, 2)
     group = Configuration(tuple(ConfiguredServer(f"id-{name}", "", name, "", voter=True) for name in sorted(left)))
 
@@ -256,7 +256,7 @@ def test_a_new_leader_changes_nothing_before_it_committed_an_entry_of_its_term(s
     """It may not know of a change of its predecessor, and the two would share no server."""
     world = begun(seed)
     old = world.leader()
-    world.crash(old.name)
+    world.kill(old.name)
     while world.leader() is None:
         world.run(0.001)
     outcome = []
@@ -302,7 +302,7 @@ def test_a_server_that_moved_is_dialled_where_it_is_now():
     """While it is told of its removal there is a link to its former address, which is not taken for it."""
     world = begun(seed=4)
     leader, gone = world.leader(), followers(world)[0].name
-    world.crash(gone)
+    world.kill(gone)
     change(world, removing(gone))
     assert gone in leader.engine.membership._parting
 

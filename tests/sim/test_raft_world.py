@@ -73,7 +73,7 @@ def test_a_leader_that_is_cut_off_steps_down(seed):
     assert seconds <= 2 * TIMING.election_min_seconds
     assert "leader lease timeout" == next(t for t in old.transitions if t[2] is RaftState.FOLLOWER and t[3])[4]
     assert 1 == old.recorder.counts[raft.TRANSITION_LEADER_LEASE_TIMEOUT.name]
-    world.heal()
+    world.mend()
     world.run(5)
     assert b"never" not in world.acked
     assert [b"never"] == [command for command, _ in world.refused]
@@ -106,9 +106,9 @@ def test_a_server_that_comes_back_deposes_nobody(seed):
     world.run(20)
     term = leader.engine.log.term
 
-    world.heal()
+    world.mend()
     world.run(5)
-    world.crash(others[1])
+    world.kill(others[1])
     world.run(5)
     world.start(others[1])
     world.run(10)
@@ -150,7 +150,7 @@ def test_a_server_far_behind_gets_the_snapshot(seed):
     """A server that missed more than the log still holds is brought up by a snapshot, and restarts from it."""
     world = begun(seed, compaction=Compaction(threshold=50, trailing=5))
     behind = next(server for server in world.servers.values() if server is not world.leader())
-    world.crash(behind.name)
+    world.kill(behind.name)
     world.write(b"write", times=300)
     assert world.leader().log.entries[0][1] > 200
 
@@ -161,7 +161,7 @@ def test_a_server_far_behind_gets_the_snapshot(seed):
     assert 300 == len(world.acked)
     world.check_converged()
     for server in world.servers.values():
-        world.crash(server.name)
+        world.kill(server.name)
     for server in world.servers.values():
         world.start(server.name)
     world.run(5)

@@ -103,14 +103,14 @@ def test_whatever_dies_in_the_middle_there_is_the_old_state_or_the_new_one(make_
     file = do(world, leader, save)
     do(world, leader, register("later"))
     down, other = (name for name in world.names if name != leader.name)
-    world.crash(down)
+    world.kill(down)
     victim, asked = (leader.name, world.servers[other]) if leader_dies else (other, leader)
     last = leader.engine.log.last_index + -(-len(pack(read_archive(file).dumped)) // PIECE_BYTES) + 1
 
     outcome = world.ask(asked, restore(file))
     world.run_until(lambda: outcome or (0 <= missing and leader.engine.log.last_index >= last - missing), within=5)
     answered = bool(outcome)
-    world.crash(victim)
+    world.kill(victim)
     world.run(rng.uniform(0.5, 3.0))
     for name in world.names:
         if world.servers[name].gone:
@@ -135,7 +135,7 @@ def test_a_server_that_missed_it_all_gets_the_restored_state_with_a_snapshot(mak
     do(world, leader, register("kept"))
     file = do(world, leader, save)
     down = next(name for name in world.names if name != leader.name)
-    world.crash(down)
+    world.kill(down)
     do(world, leader, register(*(f"later-{number}" for number in range(60))))
 
     do(world, leader, restore(file))

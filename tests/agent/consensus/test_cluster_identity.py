@@ -78,7 +78,7 @@ def test_the_first_barrier_gives_the_cluster_its_id():
 
     given = with_id(world)
     first = world.leader().name
-    world.crash(first)
+    world.kill(first)
     world.run(3)
     ask_for_a_barrier(led(world))
     world.start(first)
@@ -103,7 +103,7 @@ def test_an_id_that_was_not_committed_is_nobodys():
     world.run_until(lambda: world.leader() is not cut_off, within=5)
     ask_for_a_barrier(led(world))
     world.run(1)
-    world.heal()
+    world.mend()
     world.run(3)
 
     (given,) = {server.log.cluster_id for server in world.servers.values()}
@@ -130,7 +130,7 @@ def test_a_server_that_installs_a_snapshot_takes_its_id():
     world = RaftWorld(seed=5, compaction=Compaction(threshold=10, trailing=1))
     leader = led(world)
     behind = next(name for name in world.names if name != leader.name)
-    world.crash(behind)
+    world.kill(behind)
     ask_for_a_barrier(leader)
     for number in range(30):
         world.propose(leader.name, b"%d" % number)

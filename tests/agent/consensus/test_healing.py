@@ -36,7 +36,7 @@ def recovering(damage):
     alone.log.set_term_and_vote(2, None)
     alone.log.sync()
     alone.log.damage = damage
-    alone.world.crash("s1")
+    alone.world.kill("s1")
     alone.world.start("s1")
     alone.engine = alone.server.engine
     alone.server.send = alone._keep

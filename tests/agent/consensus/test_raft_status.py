@@ -97,7 +97,7 @@ def test_a_received_snapshot_makes_its_server_fresh():
     world.run(20.0)
     engine = world.servers[late].engine
     behind = engine.status(0.0).snapshot_age_seconds
-    world.heal()
+    world.mend()
     world.run_until(lambda: engine.context.totals["snapshots_installed"] > 0, within=5)
     world.run(1.0)
 

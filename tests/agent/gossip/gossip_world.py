@@ -92,7 +92,7 @@ class GossipWorld:
     def separate(self, left, right):
         self.cut |= {(a, b) for a in left for b in right} | {(b, a) for a in left for b in right}
 
-    def heal(self):
+    def mend(self):
         self.cut.clear()
 
     def join(self, name, other):

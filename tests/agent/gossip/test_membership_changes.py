@@ -93,7 +93,7 @@ def test_a_partition_heals_by_itself(seed):
     assert world.agreed("m4", Status.FAILED, ["m1", "m2"])
     assert world.agreed("m1", Status.FAILED, ["m3", "m4", "m5"])
     assert world.agreed("m4", Status.ALIVE, ["m3", "m5"])
-    world.heal()
+    world.mend()
     took = world.run_until(lambda: all(world.agreed(n, Status.ALIVE) for n in world.members), 300.0)
     assert took is not None
     assert took <= 120.0
@@ -197,7 +197,7 @@ def test_a_pruned_member_that_lives_comes_back():
     world.force_leave("m1", "m3", prune=True)
     world.run(2.0)
     assert set(world.statuses("m1")) == {"m1", "m2"}
-    world.heal()
+    world.mend()
     took = world.run_until(lambda: all(world.agreed(n, Status.ALIVE) for n in world.members), 300.0)
     assert took is not None
     assert took <= 120.0

@@ -245,10 +245,10 @@ def _lease(life: Life) -> None:
     paused = life.followers
     life.stopped |= set(paused)
     for name in paused:
-        life.cluster.kill(name, signal.SIGSTOP)
+        life.cluster.pause(name)
     life.watch(6)
     for name in paused:
-        life.cluster.kill(name, signal.SIGCONT)
+        life.cluster.resume(name)
     life.stopped.clear()
     life.find_leader()
     life.watch(6)
@@ -260,11 +260,11 @@ def _member_lost(life: Life) -> None:
     life.look()
     paused = life.followers[0]
     life.stopped.add(paused)
-    life.cluster.kill(paused, signal.SIGSTOP)
+    life.cluster.pause(paused)
     try:
         life.until(lambda: _member(life, paused) == "failed", 60, f"the failure of {paused}")
     finally:
-        life.cluster.kill(paused, signal.SIGCONT)
+        life.cluster.resume(paused)
         life.stopped.clear()
     life.until(lambda: _member(life, paused) == "alive", 60, f"the return of {paused}")
     life.find_leader()
