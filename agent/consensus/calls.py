@@ -5,24 +5,17 @@ Source: hashicorp/raft net_transport.go, handleCommand. Its heartbeats are calls
 
 from collections.abc import Callable
 
-from agent.consensus.codec import (
-    AppendEntries,
-    InstallSnapshot,
-    Message,
-    PreVote,
-    RequestVote,
-    TimeoutNow,
-    decode_message,
-)
+from agent.consensus import codec
+from agent.consensus.codec import AppendEntries, Message, decode_message
 from telemetry.catalogue import raft
 from telemetry.clock import Clock
 from telemetry.recorder import Recorder
 
 _CALLS = {
-    InstallSnapshot: "InstallSnapshot",
-    PreVote: "RequestPreVote",
-    RequestVote: "RequestVote",
-    TimeoutNow: "TimeoutNow",
+    codec.InstallSnapshot: "InstallSnapshot",
+    codec.PreVote: "RequestPreVote",
+    codec.RequestVote: "RequestVote",
+    codec.TimeoutNow: "TimeoutNow",
 }
 
 

@@ -201,11 +201,6 @@ class FrameReader:
         self.limit_bytes = limit_bytes
         self._buffer = bytearray()
 
-    @property
-    def buffered_bytes(self) -> int:
-        """Bytes held that are not yet a whole frame."""
-        return len(self._buffer)
-
     def feed(self, data: bytes) -> Iterator[bytes]:
         """Take *data* and yield each body that is now whole; raises CodecError for a length above the limit.
 

@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Callable
 
 from agent.consensus.codec import CodecError, FrameReader
-from agent.consensus.handshakes import Handshakes, Outcome
+from agent.consensus.handshakes import Handshake, Handshakes
 from agent.consensus.streams import TlsStream
 from agent.consensus.waker import Waker
 from agent.tls.contexts import TlsKeeper
@@ -41,7 +41,6 @@ class Sockets:
     def __init__(self, tls: TlsKeeper | None, clock: Clock, logger: logging.Logger) -> None:
         self.now, self.selector, self.waker = clock.monotonic, selectors.DefaultSelector(), Waker()
         self.handshakes = Handshakes(tls, clock, logger, self.waker.wake) if tls is not None else None
-        self.securing: dict[int, Callable[[Outcome], None]] = {}
         self.counters: Counter[str] = Counter()
         self.selector.register(self.waker.readable, selectors.EVENT_READ, lambda _mask: self.waker.drain())
 
@@ -54,8 +53,8 @@ class Sockets:
             current = self.selector.get_map().get(key.fd)
             if current is not None and current.fileobj is key.fileobj:
                 current.data(mask)
-        for outcome in self.handshakes.take() if self.handshakes is not None else ():
-            self.securing.pop(outcome.number)(outcome)
+        if self.handshakes is not None:
+            self.handshakes.deliver()
 
     def close(self) -> None:
         """Close the selector and end the handshakes; idempotent."""
@@ -79,7 +78,7 @@ class Connection:
         self.stream: socket.socket | TlsStream | None = None
         self.reader, self.unsent = FrameReader(), bytearray()
         self.deadline = sockets.now() + _HANDSHAKE_SECONDS  # by then the other side must have said who it is
-        self._handshake = 0
+        self._handshake: Handshake | None = None
 
     def dial(self, address: str, port: int) -> None:
         """Connect to an IP address."""
@@ -101,20 +100,18 @@ class Connection:
         """Take a connected socket."""
         plain.setblocking(False)
         plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        if self._sockets.handshakes is None:
+        if (handshakes := self._sockets.handshakes) is None:
             self._open(plain)
             return
-        self.stream = None
-        self._handshake = self._sockets.handshakes.begin(plain, is_server=is_server, deadline=self.deadline)
-        self._sockets.securing[self._handshake] = self._on_secured
-        self.deadline += _OUTCOME_SECONDS
+        self._handshake = handshakes.begin(plain, self._on_secured, is_server=is_server, deadline=self.deadline)
+        self.stream, self.deadline = None, self.deadline + _OUTCOME_SECONDS
 
-    def _on_secured(self, outcome: Outcome) -> None:
-        self.deadline = self._sockets.now() + _HANDSHAKE_SECONDS
-        if outcome.stream is None:
-            self._end(NotProved(outcome.reason))
+    def _on_secured(self, outcome: TlsStream | str) -> None:
+        self._handshake, self.deadline = None, self._sockets.now() + _HANDSHAKE_SECONDS
+        if isinstance(outcome, str):
+            self._end(NotProved(outcome))
         else:
-            self._open(outcome.stream)
+            self._open(outcome)
 
     def _open(self, stream: socket.socket | TlsStream) -> None:
         self.stream = stream
@@ -177,8 +174,7 @@ class Connection:
 
     def close(self) -> None:
         """Close it; idempotent."""
-        if self._sockets.handshakes is not None and self._handshake in self._sockets.securing:
-            del self._sockets.securing[self._handshake]
+        if self._sockets.handshakes is not None and self._handshake is not None:
             self._sockets.handshakes.abandon(self._handshake)
         if self.stream is not None:
             self._sockets.selector.unregister(self.stream)

@@ -1,19 +1,17 @@
-"""TLS handshakes of Raft's connections, in a thread of their own: their arithmetic would make the Raft thread late.
+"""TLS handshakes of Raft's connections, in their own thread: the arithmetic would make the Raft thread late.
 
-One thread serves all of them without waiting for any, so that a peer that says nothing delays nobody. What it hands
-back is a connection whose far side proved to be a server of this region, or the reason why there is none; not a byte of
-Raft was read or written until then.
+One thread serves all of them and waits for none, so a silent peer delays nobody. The outcome is a connection whose far
+side has proved to be a server of this region, or the reason why there is none.
 """
 
 import contextlib
-import itertools
 import logging
 import selectors
 import socket
 import ssl
 import threading
 from collections import deque
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from dataclasses import dataclass
 
 from agent.consensus.streams import TlsStream
@@ -24,165 +22,122 @@ from telemetry.clock import Clock
 
 _IDLE_SECONDS = 60.0
 
-
-@dataclass(frozen=True, slots=True)
-class Outcome:
-    """How the handshake *number* ended: with a stream, or with a reason."""
-
-    number: int
-    stream: TlsStream | None
-    reason: str = ""
+OnOutcome = Callable[[TlsStream | str], None]
 
 
 @dataclass(slots=True, eq=False)
-class _Attempt:
-    number: int
-    plain: socket.socket
+class Handshake:
+    """One handshake. Its socket belongs to the thread until the outcome is delivered."""
+
+    sock: socket.socket
     tls: Tls
     is_server: bool
     deadline: float
-    secured: ssl.SSLSocket | None = None
+    on_outcome: OnOutcome | None  # None once it is abandoned
 
 
 class Handshakes:
-    """Begun and taken by the Raft thread, made by a thread that starts with the first one.
+    """The public methods belong to the Raft thread. *wake* is called when `deliver` has something to do."""
 
-    A socket given to `begin` belongs to that thread until its outcome is taken. *on_outcome* is called there when there
-    is one to take.
-    """
-
-    def __init__(self, keeper: TlsKeeper, clock: Clock, logger: logging.Logger, on_outcome: Callable[[], None]) -> None:
-        self._keeper = keeper
-        self._clock = clock
-        self._logger = logger
-        self._on_outcome = on_outcome
-        self._numbers = itertools.count(1)
-        self._begun: deque[_Attempt] = deque()
-        self._outcomes: deque[Outcome] = deque()
-        self._abandoned: set[int] = set()
+    def __init__(self, keeper: TlsKeeper, clock: Clock, logger: logging.Logger, wake: Callable[[], None]) -> None:
+        self._keeper, self._now, self._logger, self._wake_caller = keeper, clock.monotonic, logger, wake
+        self._begun: deque[Handshake] = deque()
+        self._ended: deque[tuple[Handshake, TlsStream | str]] = deque()
         self._thread: threading.Thread | None = None
         self._waker = Waker()
         self._is_closed = False
 
-    def begin(self, plain: socket.socket, *, is_server: bool, deadline: float) -> int:
-        """Begin a handshake on the connected *plain*, as the side that was dialled or not; return its number.
-
-        The newest certificates are used. After *deadline*, on the monotonic clock, it has failed.
-        """
-        attempt = _Attempt(next(self._numbers), plain, self._keeper.current, is_server, deadline)
-        self._begun.append(attempt)
+    def begin(self, plain: socket.socket, on_outcome: OnOutcome, *, is_server: bool, deadline: float) -> Handshake:
+        """Begin a handshake with the newest certificates. It fails at *deadline*, on the monotonic clock."""
+        handshake = Handshake(plain, self._keeper.current, is_server, deadline, on_outcome)
+        self._begun.append(handshake)
         if self._thread is None or not self._thread.is_alive():
             self._thread = threading.Thread(target=self._run, name="raft-tls", daemon=True)
             self._thread.start()
         self._waker.wake()
-        return attempt.number
+        return handshake
 
-    def abandon(self, number: int) -> None:
-        """Ask no more after the handshake *number*: its connection is closed."""
-        self._abandoned.add(number)
+    def abandon(self, handshake: Handshake) -> None:
+        """Have its connection closed, and report no outcome."""
+        handshake.on_outcome = None
         self._waker.wake()
 
-    def take(self) -> Iterator[Outcome]:
-        """Yield the handshakes that have ended since the last call."""
-        while self._outcomes:
-            outcome = self._outcomes.popleft()
-            if outcome.number in self._abandoned:
-                self._abandoned.discard(outcome.number)
-                if outcome.stream is not None:
-                    outcome.stream.close()
+    def deliver(self) -> None:
+        """Report the handshakes that have ended."""
+        while self._ended:
+            handshake, outcome = self._ended.popleft()
+            if handshake.on_outcome is None or self._is_closed:
+                handshake.sock.close()
             else:
-                yield outcome
+                handshake.on_outcome(outcome)
 
     def close(self) -> None:
-        """End the thread and close what is in its hands; idempotent."""
+        """End the thread and close its sockets; idempotent."""
         self._is_closed = True
         self._waker.wake()
         if self._thread is not None:
             self._thread.join(1.0)
-        for outcome in self.take():
-            if outcome.stream is not None:
-                outcome.stream.close()
+        self.deliver()
         self._waker.close()
 
-    # In the thread.
+    # In the thread. Each handshake that waits is registered with the selector.
 
     def _run(self) -> None:
         with selectors.DefaultSelector() as selector:
             selector.register(self._waker.readable, selectors.EVENT_READ)
-            active: set[_Attempt] = set()
             try:
                 while not self._is_closed:
-                    self._turn(selector, active)
-            except Exception:  # the root of a thread; the next handshake begins another
+                    self._turn(selector)
+            except Exception:  # the next handshake starts another thread
                 self._logger.exception("raft: the thread of TLS handshakes failed by a bug")
-            finally:
-                active.update(self._begun)
-                self._begun.clear()
-                for attempt in active:
-                    (attempt.secured or attempt.plain).close()
+            self._begun.extend(_waiting(selector))
+            while self._begun:
+                self._begun.popleft().sock.close()
 
-    def _turn(self, selector: selectors.BaseSelector, active: set[_Attempt]) -> None:
-        deadline = min((attempt.deadline for attempt in active), default=float("inf"))
-        ready = selector.select(self._waker.before(min(max(deadline - self._clock.monotonic(), 0.0), _IDLE_SECONDS)))
+    def _turn(self, selector: selectors.BaseSelector) -> None:
+        seconds = min([_IDLE_SECONDS, *(each.deadline - self._now() for each in _waiting(selector))])
+        events = selector.select(self._waker.before(max(seconds, 0.0)))
+        ready = [selector.unregister(key.fileobj).data for key, _ in events if key.data is not None]
         self._waker.after()
         self._waker.drain()
-        moved = [key.data for key, _ in ready if key.data is not None]
-        while self._begun:
-            attempt = self._begun.popleft()
-            active.add(attempt)
-            moved.append(attempt)
-        now = self._clock.monotonic()
-        for attempt in moved:
-            self._step(attempt, selector, active)
-        for attempt in [attempt for attempt in active if attempt.deadline <= now or attempt.number in self._abandoned]:
-            self._end(attempt, "the handshake did not end in time", selector, active)
+        for handshake in [*ready, *(self._begun.popleft() for _ in range(len(self._begun)))]:
+            self._step(handshake, selector)
+        for handshake in _waiting(selector):
+            if handshake.deadline <= self._now() or handshake.on_outcome is None:
+                self._end(selector.unregister(handshake.sock).data, "the handshake did not end in time")
 
-    def _step(self, attempt: _Attempt, selector: selectors.BaseSelector, active: set[_Attempt]) -> None:
-        """Go on with one handshake as far as it goes without waiting."""
+    def _step(self, handshake: Handshake, selector: selectors.BaseSelector) -> None:
+        """Continue one handshake as far as it goes without waiting."""
         try:
-            if attempt.secured is None:
-                attempt.secured = _wrap(attempt)
-            attempt.secured.do_handshake()
+            secured = handshake.sock = _secured(handshake)
+            secured.do_handshake()
+            self._end(handshake, handshake.tls.refusal(secured) or TlsStream(secured))
         except ssl.SSLWantReadError:
-            _watch(attempt, selector, selectors.EVENT_READ)
+            selector.register(handshake.sock, selectors.EVENT_READ, handshake)
         except ssl.SSLWantWriteError:
-            _watch(attempt, selector, selectors.EVENT_WRITE)
+            selector.register(handshake.sock, selectors.EVENT_WRITE, handshake)
         except OSError as error:
-            self._end(attempt, reason_of(error), selector, active)
-        except Exception:  # the thread goes on: one odd connection must not end all the others
+            self._end(handshake, reason_of(error))
+        except Exception:  # one odd connection must not end all the others
             self._logger.exception("raft: a handshake failed by a bug")
-            self._end(attempt, "a bug, see the log", selector, active)
-        else:
-            self._end(attempt, attempt.tls.refusal(attempt.secured), selector, active)
+            self._end(handshake, "a bug, see the log")
 
-    def _end(self, attempt: _Attempt, reason: str, selector: selectors.BaseSelector, active: set[_Attempt]) -> None:
-        active.discard(attempt)
-        holder = attempt.secured or attempt.plain
-        # Putting TLS on a connection that its far side has reset closes it.
-        if holder.fileno() >= 0 and holder.fileno() in selector.get_map():
-            selector.unregister(holder)
-        stream = None
-        if reason or attempt.secured is None:
+    def _end(self, handshake: Handshake, outcome: TlsStream | str) -> None:
+        if isinstance(outcome, str):
             with contextlib.suppress(OSError):
-                holder.close()
-        else:
-            stream = TlsStream(attempt.secured)
-        self._outcomes.append(Outcome(attempt.number, stream, reason))
-        self._on_outcome()
+                handshake.sock.close()
+        self._ended.append((handshake, outcome))
+        self._wake_caller()
 
 
-def _wrap(attempt: _Attempt) -> ssl.SSLSocket:
-    """Put TLS on a socket that has none yet; nothing is sent."""
-    if attempt.is_server:
-        return attempt.tls.raft_server.wrap_socket(attempt.plain, server_side=True, do_handshake_on_connect=False)
-    return attempt.tls.raft_client.wrap_socket(
-        attempt.plain, server_hostname=attempt.tls.server_name, do_handshake_on_connect=False
-    )
+def _waiting(selector: selectors.BaseSelector) -> list[Handshake]:
+    return [key.data for key in selector.get_map().values() if key.data is not None]
 
 
-def _watch(attempt: _Attempt, selector: selectors.BaseSelector, events: int) -> None:
-    assert attempt.secured is not None, "only a handshake that began wants something"
-    if attempt.secured.fileno() in selector.get_map():
-        selector.modify(attempt.secured, events, attempt)
-    else:
-        selector.register(attempt.secured, events, attempt)
+def _secured(handshake: Handshake) -> ssl.SSLSocket:
+    sock, tls = handshake.sock, handshake.tls
+    if isinstance(sock, ssl.SSLSocket):
+        return sock
+    if handshake.is_server:
+        return tls.raft_server.wrap_socket(sock, server_side=True, do_handshake_on_connect=False)
+    return tls.raft_client.wrap_socket(sock, server_hostname=tls.server_name, do_handshake_on_connect=False)

@@ -1,33 +1,22 @@
-"""The id of a cluster: a UUID that the first leader gives it by an entry of the log, and that it keeps for good. Pure.
+"""Who belongs together: the cluster's id, and the hello in which a server says who it is. Pure.
 
-It tells clusters apart that have the same region and names: files of one in the folder of another, and a server of one
-that dials a server of another. Whoever applies the entry, or installs a snapshot made after it, takes the id on; so does
-a group whose log is older than ids, from the next leader that it elects.
-
-There is one such entry in a log at most. A leader appends it only while it knows of no id and its own log, up to the
-end, holds none: what it has not applied yet may turn out to be committed.
-
-Source: the idea is Nomad's (ClusterID, of its state); here it is the log's, as a restored state may be another cluster's.
+The id is a UUID in one log entry, from the first leader that finds none. It tells clusters with the same region and
+names apart. Nomad keeps its ClusterID in the state; ours belongs to the log, as a restored state may be another's.
 """
 
 import hashlib
 import uuid
 from collections.abc import Iterable
 
-from agent.consensus.codec import CodecError, CommandKind
+from agent.consensus.codec import PROTOCOL_MAGIC, PROTOCOL_VERSION, CodecError, CommandKind, Hello
 from agent.consensus.raft_log import LogEntry
-
-_ID_BYTES = 16
+from agent.consensus.wal_format import CLUSTER_BYTES
 
 
 def new_cluster_id(server_id: str, term: int, at_seconds: float) -> str:
-    """Return the id that the leader *server_id* of *term* gives at *at_seconds* (Unix).
-
-    Not drawn: the engine's randomness decides elections, and a simulation must not change with it. No other leader has
-    the same server id, which is random itself.
-    """
+    """Return a new id. The server's id makes it unique; a random draw would change a simulation's elections."""
     digest = hashlib.sha256(f"{server_id} {term} {at_seconds!r}".encode()).digest()
-    return str(uuid.UUID(bytes=digest[:_ID_BYTES], version=4))
+    return str(uuid.UUID(bytes=digest[:CLUSTER_BYTES], version=4))
 
 
 def encode_identity(cluster_id: str) -> bytes:
@@ -37,8 +26,8 @@ def encode_identity(cluster_id: str) -> bytes:
 
 def decode_identity(command: bytes) -> str:
     """Return the id that *command* gives; raises CodecError when it holds none."""
-    if len(command) != 1 + _ID_BYTES:
-        raise CodecError(f"an id of a cluster has {_ID_BYTES} bytes, not {len(command) - 1}")
+    if len(command) != 1 + CLUSTER_BYTES:
+        raise CodecError(f"an id of a cluster has {CLUSTER_BYTES} bytes, not {len(command) - 1}")
     return str(uuid.UUID(bytes=command[1:]))
 
 
@@ -48,13 +37,27 @@ def gives_identity(entries: Iterable[LogEntry]) -> bool:
 
 
 def difference(own: str, other: str) -> str:
-    """Say why a server of the cluster *other* is a stranger to one of *own*; an empty text while it is none.
-
-    An empty id is not known yet. The text lacks its subject.
-    """
+    """Return the end of a sentence that says how two clusters differ; empty if they do not, or an id is unknown."""
     if not own or not other or own == other:
         return ""
     return (
         f"is of cluster {other}, this server of cluster {own}: to move a server, stop it and remove its data "
         "directory first; else mend retry_join"
     )
+
+
+def hello_of(server_id: str, name: str, addresses: tuple[str, str], region: str) -> Hello:
+    """Return a server's hello; *addresses* are the Raft and the RPC address it advertises."""
+    return Hello(PROTOCOL_MAGIC, PROTOCOL_VERSION, server_id, name, *addresses, region)
+
+
+def trouble_with(own: Hello, other: Hello) -> str:
+    """Say why the server that says *own* does not speak with the one that says *other*; an empty text when it does."""
+    if (other.magic, other.version) != (PROTOCOL_MAGIC, PROTOCOL_VERSION):
+        return f"it speaks {other.magic!r} version {other.version}, not {PROTOCOL_MAGIC!r} {PROTOCOL_VERSION}"
+    if other.region != own.region:
+        return f"{other.name} is of region {other.region!r}, this server of {own.region!r}"
+    if other.server_id == own.server_id:
+        return "it is this server itself, or one with a copied data directory"
+    stranger = difference(own.cluster_id, other.cluster_id)
+    return f"{other.name} {stranger}" if stranger else ""

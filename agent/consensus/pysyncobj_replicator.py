@@ -20,7 +20,7 @@ from agent.consensus.durable_files import sync_folder
 from agent.consensus.engine.engine import Engine
 from agent.consensus.engine.writes import Proposal
 from agent.consensus.engine_parts import Compaction, Context, Timing
-from agent.consensus.greeting import hello_of
+from agent.consensus.identity import hello_of
 from agent.consensus.raft_log import RaftLog
 from agent.consensus.raft_thread import RaftThread
 from agent.consensus.recovery import FILE, read_peers

@@ -7,11 +7,7 @@ from collections.abc import Sequence
 
 
 def majority(voters: int) -> int:
-    """Return the least number of voters that is more than half of *voters*.
-
-    Any two majorities of one group share a voter; that is what makes one leader a term. Raises ValueError when
-    *voters* is less than 1.
-    """
+    """Return the least number that is more than half of *voters*, so that any two majorities share a voter."""
     if voters < 1:
         raise ValueError(f"a group has at least one voter, not {voters}")
     return voters // 2 + 1
@@ -20,11 +16,7 @@ def majority(voters: int) -> int:
 def failures_tolerated(voters: int, healthy: int) -> int:
     """Return how many of the *healthy* voters may fail before the group can commit nothing.
 
-    Dead voters count in *voters* until they are removed: 2 healthy of 3 tolerate 0. Never negative: a group
-    without a quorum tolerates 0 as well. Raises ValueError when
-    *healthy* is negative or greater than *voters*.
-
-    Source: nomad/autopilot.go, FailureTolerance.
+    Dead voters count until they are removed: 2 healthy of 3 tolerate 0, and so does 1. Source: nomad/autopilot.go.
     """
     if not 0 <= healthy <= voters:
         raise ValueError(f"healthy={healthy} is not between 0 and voters={voters}")
@@ -32,9 +24,5 @@ def failures_tolerated(voters: int, healthy: int) -> int:
 
 
 def majority_index(stored: Sequence[int]) -> int:
-    """Return the highest log index that a majority has stored; *stored* has one index for each voter.
-
-    The order of *stored* does not matter. Only an entry of the leader's own term may be committed by this count
-    (Raft paper, figure 8); the caller checks the term.
-    """
+    """Return the highest index that a majority has stored; *stored* has one for each voter, in any order."""
     return sorted(stored, reverse=True)[majority(len(stored)) - 1]

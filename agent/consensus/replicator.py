@@ -18,13 +18,9 @@ class RaftState(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Peer:
-    """A member of the replicated group.
+    """A member of the group. The addresses are host:port."""
 
-    `server_id` is the server's stable id (a UUID); `raft_address` is host:port of the Raft listener; `rpc_address`
-    is host:port of its gRPC listener (4647).
-    """
-
-    server_id: str
+    server_id: str  # a UUID that never changes
     name: str
     raft_address: str
     rpc_address: str
@@ -62,17 +58,7 @@ FIRST_INDEX = 1
 
 
 class ReplicatorStatus(msgspec.Struct, frozen=True, gc=False):
-    """One consistent look at the log and the group, taken in the Raft thread.
-
-    `last_contact_seconds` is the time since this server last heard the leader: 0 on the leader, None before the
-    first contact. `leader` is None when none is known. `taken_at_seconds` is the monotonic clock when it was taken:
-    a Raft thread that hangs, or a process that was stopped, leaves an old one. `snapshot_index` is 0 and
-    `snapshot_age_seconds` the time since the start while there is no snapshot. `tick_lateness_seconds` is the worst of
-    the last 15 to 30 s. `log_bytes` is the log on disk, 0 in memory. `standing` is this server's own in the newest
-    configuration of its log, whose entry is `configuration_index`: 0 while the group is as it was bootstrapped.
-    `cluster_id` is empty until the first leader has given one and this server has applied it. `disk_trouble` says why
-    this server cannot write just now; it is empty while it can.
-    """
+    """One consistent look at the log and the group, taken in the Raft thread."""
 
     state: RaftState
     term: int
@@ -81,19 +67,19 @@ class ReplicatorStatus(msgspec.Struct, frozen=True, gc=False):
     commit_index: int
     applied_index: int
     last_term: int
-    snapshot_index: int
-    last_contact_seconds: float | None
+    snapshot_index: int  # 0 without a snapshot
+    last_contact_seconds: float | None  # with the leader: 0 on the leader, None before the first contact
     peers: tuple[PeerStatus, ...]
-    tick_lateness_seconds: float
+    tick_lateness_seconds: float  # the worst of the last 15 to 30 s
     has_quorum: bool
-    taken_at_seconds: float
-    snapshot_age_seconds: float = 0.0
-    log_bytes: int = 0
+    taken_at_seconds: float  # monotonic; it is old if the Raft thread hangs or the process was paused
+    snapshot_age_seconds: float = 0.0  # without a snapshot, the time since the start
+    log_bytes: int = 0  # on disk
     totals: RaftTotals = RaftTotals()
-    standing: Standing = Standing.VOTER
-    configuration_index: int = 0
-    cluster_id: str = ""
-    disk_trouble: str = ""
+    standing: Standing = Standing.VOTER  # this server's, in the newest configuration
+    configuration_index: int = 0  # 0 while the group is as it was bootstrapped
+    cluster_id: str = ""  # empty until this server has applied it
+    disk_trouble: str = ""  # why this server cannot write just now
 
     @property
     def log_entries(self) -> int:

@@ -3,6 +3,7 @@
 import ipaddress
 import socket
 import threading
+from contextlib import suppress
 
 
 def split_address(address: str) -> tuple[str, int]:
@@ -11,15 +12,6 @@ def split_address(address: str) -> tuple[str, int]:
     if not separator or not port.isdigit() or not 0 <= int(port) <= 65535:
         raise ValueError(f"{address!r} is not host:port")
     return host.removeprefix("[").removesuffix("]"), int(port)
-
-
-def is_literal(host: str) -> bool:
-    """Tell whether *host* is an IP address and needs no look-up."""
-    try:
-        ipaddress.ip_address(host)
-    except ValueError:
-        return False
-    return True
 
 
 class Resolver:
@@ -35,8 +27,8 @@ class Resolver:
 
         An answer is handed out once, so that the next connection sees a changed address.
         """
-        if is_literal(host):
-            return host
+        with suppress(ValueError):
+            return str(ipaddress.ip_address(host))
         with self._lock:
             answer = self._answers.pop(host, None)
             if answer is None and host not in self._running:

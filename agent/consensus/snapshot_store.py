@@ -2,19 +2,16 @@
 
 A snapshot is one blob, on disk or in memory::
 
-    magic 8 | version u32 | index u64 | term u64 | length of the state u64 | crc32 of the rest u32 | gzip of the state
+    magic 8 | version u32 | index u64 | term u64 | length of the content u64 | crc32 u32 | gzip of the content
+    content: cluster id 16, zeros while it is unknown | length u32 | Raft configuration | state
 
-From version 2 on the state is preceded by the Raft configuration that was in force, with its length in 4 bytes, which
-count as state. In version 3 the id of the cluster, 16 bytes, stands before that, and the configuration may be empty. While
-the cluster has no id, a group whose servers never changed writes version 1.
+Version 3 is written. Version 2 has no cluster id, and version 1 has only the state.
 
-It replaces the former one by a rename, so a crash leaves one of the two, whole. A damaged one raises `ConfigError` at
-the start and `SnapshotError` when it came over the network; it never becomes the state.
+A new snapshot replaces the old one by a rename, so a crash leaves one of them whole.
 """
 
 import struct
 import threading
-import uuid
 import zlib
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -23,6 +20,8 @@ from pathlib import Path
 
 from agent.consensus.durable_files import replace_durably
 from agent.consensus.identity import difference
+from agent.consensus.raft_log import REMEDY
+from agent.consensus.wal_format import CLUSTER_BYTES, pack_cluster_id, unpack_cluster_id
 from agent.errors import ConfigError
 
 PIECE_BYTES = 256 * 1024
@@ -32,10 +31,7 @@ STATE_BYTES_MAX = 1024 * 1024 * 1024
 """A snapshot that says it unpacks to more is refused before a byte is unpacked."""
 
 _MAGIC = b"ORAFTSNP"
-_VERSION = 1
-_VERSION_WITH_CONFIGURATION = 2
-_VERSION_WITH_CLUSTER = 3
-_CLUSTER_BYTES = 16
+_VERSION = 3
 _HEADER = struct.Struct(">8sIQQQ")
 _CRC = struct.Struct(">I")
 _LENGTH = struct.Struct(">I")
@@ -51,34 +47,24 @@ class SnapshotError(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Snapshot:
-    """The state after the entry at *index*, which has *term*.
-
-    `configuration` is the encoded Raft configuration there; empty while it is that of the bootstrap. `cluster_id` is
-    empty in one that was made before the cluster had an id.
-    """
+    """The state after the entry at *index*, which has *term*."""
 
     index: int
     term: int
     state: bytes
-    configuration: bytes = b""
+    configuration: bytes = b""  # encoded; empty while it is that of the bootstrap
     cluster_id: str = ""
 
 
 def encode_snapshot(snapshot: Snapshot) -> bytes:
     """Return the blob of *snapshot*; raises SnapshotError for one that `decode_snapshot` would refuse for its size."""
     compressor = zlib.compressobj(_GZIP_LEVEL, zlib.DEFLATED, _GZIP_WINDOW)
-    prefix, version = b"", _VERSION
-    if snapshot.configuration or snapshot.cluster_id:
-        prefix = _LENGTH.pack(len(snapshot.configuration)) + snapshot.configuration
-        version = _VERSION_WITH_CONFIGURATION
-    if snapshot.cluster_id:
-        prefix = uuid.UUID(snapshot.cluster_id).bytes + prefix
-        version = _VERSION_WITH_CLUSTER
+    prefix = pack_cluster_id(snapshot.cluster_id) + _LENGTH.pack(len(snapshot.configuration)) + snapshot.configuration
     length = len(prefix) + len(snapshot.state)
     if length > STATE_BYTES_MAX:
         raise SnapshotError(f"a state of {length} bytes is above the limit {STATE_BYTES_MAX}")
     packed = compressor.compress(prefix) + compressor.compress(snapshot.state) + compressor.flush()
-    header = _HEADER.pack(_MAGIC, version, snapshot.index, snapshot.term, length)
+    header = _HEADER.pack(_MAGIC, _VERSION, snapshot.index, snapshot.term, length)
     return header + _CRC.pack(zlib.crc32(packed, zlib.crc32(header))) + packed
 
 
@@ -87,7 +73,7 @@ def decode_snapshot(blob: bytes) -> Snapshot:
     if len(blob) < _HEADER_BYTES:
         raise SnapshotError(f"only {len(blob)} bytes, a header alone has {_HEADER_BYTES}")
     magic, version, index, term, length = _HEADER.unpack_from(blob)
-    if magic != _MAGIC or not _VERSION <= version <= _VERSION_WITH_CLUSTER:
+    if magic != _MAGIC or not 1 <= version <= _VERSION:
         raise SnapshotError("not a snapshot of this version")
     packed = memoryview(blob)[_HEADER_BYTES:]
     if _CRC.unpack_from(blob, _HEADER.size)[0] != zlib.crc32(packed, zlib.crc32(blob[: _HEADER.size])):
@@ -101,15 +87,14 @@ def decode_snapshot(blob: bytes) -> Snapshot:
         raise SnapshotError(f"cannot be unpacked: {error}") from error
     if len(state) != length or not unpacker.eof:
         raise SnapshotError(f"unpacks to something else than the {length} bytes it states")
-    if version == _VERSION:
+    if version == 1:
         return Snapshot(index, term, state)
-    at = _CLUSTER_BYTES if version == _VERSION_WITH_CLUSTER else 0
+    at = CLUSTER_BYTES if version == _VERSION else 0
     begin = at + _LENGTH.size
-    end = begin + (_LENGTH.unpack_from(state, at)[0] if len(state) >= begin else 0)
-    if len(state) < begin or end > len(state) or (end == begin and not at):
+    end = begin + int.from_bytes(state[at:begin])
+    if end > len(state) or (end == begin and not at):
         raise SnapshotError("holds no whole Raft configuration")
-    cluster_id = str(uuid.UUID(bytes=state[:at])) if at else ""
-    return Snapshot(index, term, state[end:], state[begin:end], cluster_id)
+    return Snapshot(index, term, state[end:], state[begin:end], unpack_cluster_id(state[:at]))
 
 
 class WriteState(Enum):
@@ -131,43 +116,31 @@ class SnapshotStore:
     def __init__(self, path: Path | None) -> None:
         self._path = path
         self._blob: bytes | None = None
-        self._index = 0
+        self.index = 0  # what the newest snapshot covers
         self._lock = threading.Lock()
         self._writing = 0
         self._writer: threading.Thread | None = None
         self._write_error: Exception | None = None
         self._outgoing: dict[str, tuple[bytes, int]] = {}
         self._incoming: bytearray | None = None
-        self.cluster_id = ""
-        """The id of the cluster, once it is known: a snapshot of another is refused."""
-
-    @property
-    def index(self) -> int:
-        """The index the newest snapshot covers; 0 when there is none."""
-        return self._index
+        self.cluster_id = ""  # once it is known, a snapshot of another cluster is refused
 
     def load(self) -> Snapshot | None:
-        """Return the snapshot on disk, None when there is none; raises ConfigError when it is damaged or of another cluster."""
+        """Return the snapshot on disk, if any; raises ConfigError if it is damaged or of another cluster."""
         if self._path is None:
             return None
         try:
-            blob = self._path.read_bytes()
+            snapshot = decode_snapshot(self._path.read_bytes())
         except FileNotFoundError:
             return None
-        try:
-            snapshot = decode_snapshot(blob)
         except SnapshotError as error:
-            raise ConfigError(
-                f"{self._path}: offset 0: the Raft snapshot is damaged ({error}); "
-                "restore this server's data directory or remove it and rejoin"
-            ) from error
+            raise ConfigError(f"{self._path}: offset 0: the Raft snapshot is damaged ({error}); {REMEDY}") from error
         if difference(self.cluster_id, snapshot.cluster_id):
             raise ConfigError(
                 f"{self._path}: offset 0: the Raft snapshot is of cluster {snapshot.cluster_id}, and the Raft log beside "
-                f"it of cluster {self.cluster_id}: one of the two was copied from another cluster; "
-                "restore this server's data directory or remove it and rejoin"
+                f"it of cluster {self.cluster_id}: one of the two was copied from another cluster; {REMEDY}"
             )
-        self._index = snapshot.index
+        self.index = snapshot.index
         return snapshot
 
     def written_at(self) -> float | None:
@@ -178,16 +151,9 @@ class SnapshotStore:
             return None
 
     def begin_write(
-        self,
-        index: int,
-        term: int,
-        dump: Callable[[], bytes],
-        finished: Callable[[], None],
-        configuration: bytes = b"",
+        self, index: int, term: int, dump: Callable[[], bytes], finished: Callable[[], None], configuration: bytes = b""
     ) -> None:
-        """Encode and write a snapshot on a thread of its own, which calls *finished* at its end.
-
-        It says that it is of `cluster_id`.
+        """Encode and write a snapshot on a new thread, which calls *finished* at its end.
 
         Never by fork: a fork of a process with threads may deadlock the child, and copies its memory.
         """
@@ -222,13 +188,9 @@ class SnapshotStore:
             self._writer.join(timeout_seconds)
 
     def next_piece(self, receiver: str) -> tuple[bytes, bool, bool]:
-        """Return (data, first, last) of the transfer to *receiver*, which begins when none runs.
-
-        Raises LookupError when there is no snapshot.
-        """
-        blob, sent = self._outgoing.get(receiver, (b"", 0))
-        if not blob:
-            blob = self._read()
+        """Return (data, first, last) of the transfer to *receiver*, which begins if none runs."""
+        blob, sent = self._outgoing.get(receiver) or (self._path.read_bytes() if self._path else self._blob, 0)
+        assert blob is not None, "the log is cut only after a snapshot"
         data = blob[sent : sent + PIECE_BYTES]
         last = sent + len(data) == len(blob)
         if last:
@@ -242,14 +204,11 @@ class SnapshotStore:
         self._outgoing.pop(receiver, None)
 
     def receive(self, data: bytes, *, first: bool, last: bool) -> Snapshot | None:
-        """Take a piece and return the snapshot once it is whole and stored; raises SnapshotError.
-
-        A piece without its beginning is ignored: the transfer was begun before this server (re)started.
-        """
+        """Take a piece, and return the snapshot once it is whole and stored; raises SnapshotError."""
         if first:
             self._incoming = bytearray()
         if self._incoming is None:
-            return None
+            return None  # the transfer began before this server started
         self._incoming += data
         if len(self._incoming) > STATE_BYTES_MAX:
             self._incoming = None
@@ -265,17 +224,10 @@ class SnapshotStore:
 
     def _keep(self, index: int, blob: bytes) -> None:
         with self._lock:
-            if index < self._index:
+            if index < self.index:
                 return  # a newer one arrived from the leader while this one was written
             if self._path is None:
                 self._blob = blob
             else:
                 replace_durably(self._path, blob)
-            self._index = index
-
-    def _read(self) -> bytes:
-        if self._path is not None:
-            return self._path.read_bytes()
-        if self._blob is None:
-            raise LookupError("there is no snapshot to send")
-        return self._blob
+            self.index = index

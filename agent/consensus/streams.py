@@ -1,6 +1,5 @@
 """A TLS connection that behaves like a non-blocking socket: what it cannot do at once raises BlockingIOError."""
 
-import contextlib
 import ssl
 
 _RECORD_BYTES = 16 * 1024
@@ -15,12 +14,9 @@ class TlsStream:
 
     def __init__(self, secured: ssl.SSLSocket) -> None:
         self._secured = secured
+        self.fileno, self.close = secured.fileno, secured.close
         self.wants_write = False
-        """Reading goes on once there is room to write: the far side changed its key and wants it answered."""
-
-    def fileno(self) -> int:
-        """Return the descriptor that a selector watches."""
-        return self._secured.fileno()
+        """Reading needs room to write: the far side has changed its key and wants an answer."""
 
     def recv(self, size: int, /) -> bytes:
         """Return what has come, at most a record more than *size*.
@@ -57,8 +53,3 @@ class TlsStream:
         if data and not sent:
             raise BlockingIOError
         return sent
-
-    def close(self) -> None:
-        """Close it."""
-        with contextlib.suppress(OSError):
-            self._secured.close()

@@ -23,7 +23,7 @@ import msgspec
 from agent.consensus import codec
 from agent.consensus.codec import Accepted, CodecError, Hello, Message, Refused, decode_handshake, encode_frame
 from agent.consensus.connections import Connection, NotProved, Sockets
-from agent.consensus.greeting import trouble_with
+from agent.consensus.identity import trouble_with
 from agent.consensus.resolver import Resolver, split_address
 from agent.errors import ConfigError
 from agent.tls.contexts import TlsKeeper

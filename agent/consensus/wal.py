@@ -14,7 +14,7 @@ from pathlib import Path
 
 from agent.consensus.durable_files import replace_durably, sync_folder, write_durably
 from agent.consensus.raft_log import RaftLog, lacks_room
-from agent.consensus.wal_format import RecordKind, Vote, encode_vote, pack_record, read_record, segment_header
+from agent.consensus.wal_format import RecordKind, Vote, pack_record, read_record, segment_header
 from agent.consensus.wal_replay import DAMAGE_FILE, Segment, replay, segment_path
 from telemetry.clock import Clock
 
@@ -222,7 +222,7 @@ class FileLog(RaftLog):
             raise OSError(errno.EIO, f"offset {offset}: {newest.size_bytes} bytes were synced", str(newest.path))
 
     def _replace_vote(self, vote: Vote) -> None:
-        replace_durably(self._folder / "vote", encode_vote(vote))
+        replace_durably(self._folder / "vote", vote.encode())
 
     def _begin_next_segment(self) -> None:
         """Begin the next segment; while there is no room for one, this one grows on."""

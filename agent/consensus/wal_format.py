@@ -1,16 +1,14 @@
-"""The bytes of the durable log: segments, records, and what may have become of the last of them. Pure.
+"""The bytes of the Raft log. Pure.
 
-A segment is a header followed by records::
+A segment is a header followed by records, all big-endian::
 
-    header: magic 8 | version u32 | sequence u64 | from version 2 on the id of the cluster 16 | crc32 u32
-    record: marker 4 | crc32 u32 | length u32 | kind u8 | index u64 | term u64 | wall milliseconds u64 | payload
+    header: magic 8 | version u32 | sequence u64 | cluster id 16, zeros while it is unknown | crc32 of all before u32
+    record: marker 4 | crc32 of all after u32 | length u32 | kind u8 | index u64 | term u64 | wall ms u64 | payload
 
-all big-endian; the checksum of a record covers everything after itself, that of a header everything before. A segment
-that was begun before the id of the cluster was known has version 1.
+Version 2 is written. Version 1 has no cluster id.
 
-Behind the last whole record there may be bytes that are none. Either a crash cut a write short that nobody was answered
-for (a tear: the record ends early, or in zeros), or a record was whole once and is damaged now. `judge_tail` tells them
-apart, and says of damage how many records it can have been.
+Other bytes may follow the last whole record. Either a crash tore a write that was never acknowledged: then the record
+ends early, or in zeros. Or a whole record was damaged later. `judge_tail` tells the two apart.
 """
 
 import struct
@@ -20,6 +18,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import Enum, IntEnum, auto
 from itertools import islice
+from typing import Annotated, ClassVar, Self
 
 import msgspec
 
@@ -29,18 +28,12 @@ SECTOR_BYTES = 512
 """What a disk writes whole. Where only the length of a file was written, it reads as zeros."""
 
 _SEGMENT_MAGIC = b"ORAFTLOG"
-_SEGMENT_VERSION = 1
-_SEGMENT_VERSION_WITH_CLUSTER = 2
+_SEGMENT_VERSION = 2
 _SEGMENT_HEADER = struct.Struct(">8sIQ")
 _CRC = struct.Struct(">I")
-_CLUSTER_BYTES = 16
 CLUSTER_AT = _SEGMENT_HEADER.size
-"""Where the id of the cluster stands in a segment that has it."""
-
-SEGMENT_HEADER_BYTES = _SEGMENT_HEADER.size + _CRC.size
-"""Of a segment without the id of its cluster."""
-
-SEGMENT_HEADER_BYTES_MAX = SEGMENT_HEADER_BYTES + _CLUSTER_BYTES
+CLUSTER_BYTES = 16
+SEGMENT_HEADER_BYTES = CLUSTER_AT + CLUSTER_BYTES + _CRC.size
 RECORD_MARKER = b"\xd7\x0c\xa5\x1e"
 _RECORD_BODY = struct.Struct(">IBQQQ")
 _LENGTH = struct.Struct(">I")
@@ -57,9 +50,6 @@ _ZEROS_MIN = 8
 
 _ENDS_MAX = 16
 """Markers behind a damaged record that are tried as its end: what it holds may be full of them."""
-
-_DAMAGE_MAGIC = b"ORAFTDMG"
-_VOTE_MAGIC = b"ORAFTVOT"
 
 
 class RecordKind(IntEnum):
@@ -84,31 +74,48 @@ class Record:
     end: int
 
 
-class Damage(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """That the end of a log was damaged and cut off, and what it may have held.
+class Sealed(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
+    """The content of a small file: magic 8 | crc32 of the rest u32 | MessagePack."""
 
-    `file`, `offset` and `cut_bytes` say where. Entries up to `kept_index` were left, none for 0. What is lost had
-    indexes up to `lost_index` and terms up to `term`. `single`: it was one record.
-    """
+    magic: ClassVar[bytes]
 
+    def encode(self) -> bytes:
+        """Return the bytes of the file."""
+        body = msgspec.msgpack.encode(self)
+        return self.magic + _CRC.pack(zlib.crc32(body)) + body
+
+    @classmethod
+    def decode(cls, content: bytes) -> Self:
+        """Return what the file holds; raises ValueError if it is damaged."""
+        body = content[len(cls.magic) + _CRC.size :]
+        if not content.startswith(cls.magic + _CRC.pack(zlib.crc32(body))):
+            raise ValueError("the checksum does not match")
+        try:
+            return msgspec.msgpack.decode(body, type=cls)
+        except msgspec.DecodeError as error:
+            raise ValueError(str(error)) from error
+
+
+class Damage(Sealed, frozen=True):
+    """Where the damaged end of a log was cut off, and what it may have held."""
+
+    magic = b"ORAFTDMG"
     file: str
     offset: int
     cut_bytes: int
-    kept_index: int
-    lost_index: int
-    term: int
-    single: bool
+    kept_index: int  # the last entry that is left; 0 for none
+    lost_index: int  # the highest index that can be lost
+    term: int  # the highest term that can be lost
+    single: bool  # it was one record
 
 
-class Vote(msgspec.Struct, frozen=True, array_like=True, forbid_unknown_fields=True):
-    """The newest term that a server has seen, whom it voted for in it, its cluster, and the newest segment of its log.
+class Vote(Sealed, frozen=True):
+    """A server's term and vote, its cluster, and its newest segment. An empty id and segment 0 are unknown."""
 
-    An empty id, and a segment 0, are not known.
-    """
-
+    magic = b"ORAFTVOT"
     term: int
     voted_for: str | None
-    cluster_id: str = ""
+    cluster_id: Annotated[str, msgspec.Meta(pattern=r"^([0-9a-f]{8}(-[0-9a-f]{4}){4}[0-9a-f]{8})?$")] = ""
     newest_segment: int = 0
 
 
@@ -140,25 +147,29 @@ class Tail:
     records_max: int
 
 
+def pack_cluster_id(cluster_id: str) -> bytes:
+    """Return the bytes of a UUID; zeros for an empty one."""
+    return uuid.UUID(cluster_id).bytes if cluster_id else bytes(CLUSTER_BYTES)
+
+
+def unpack_cluster_id(packed: bytes) -> str:
+    """Return the UUID in *packed*; empty for zeros or no bytes."""
+    return str(uuid.UUID(bytes=packed)) if any(packed) else ""
+
+
 def segment_header(sequence: int, cluster_id: str = "") -> bytes:
-    """Return the header of the segment *sequence* of the cluster *cluster_id*, a UUID, empty while it is not known."""
-    version = _SEGMENT_VERSION_WITH_CLUSTER if cluster_id else _SEGMENT_VERSION
-    header = _SEGMENT_HEADER.pack(_SEGMENT_MAGIC, version, sequence)
-    if cluster_id:
-        header += uuid.UUID(cluster_id).bytes
+    """Return the header of a segment."""
+    header = _SEGMENT_HEADER.pack(_SEGMENT_MAGIC, _SEGMENT_VERSION, sequence) + pack_cluster_id(cluster_id)
     return header + _CRC.pack(zlib.crc32(header))
 
 
 def read_segment_header(data: bytes) -> SegmentHead | None:
-    """Return the header of the segment that begins with *data*, None when that is no undamaged one."""
-    if len(data) < SEGMENT_HEADER_BYTES:
+    """Return the header at the start of *data*; None if it is damaged."""
+    magic, version, sequence = _SEGMENT_HEADER.unpack(data[:CLUSTER_AT].ljust(CLUSTER_AT))
+    end = CLUSTER_AT + (CLUSTER_BYTES if version == _SEGMENT_VERSION else 0)
+    if magic != _SEGMENT_MAGIC or version not in {1, 2} or not data.startswith(_CRC.pack(zlib.crc32(data[:end])), end):
         return None
-    _, version, sequence = _SEGMENT_HEADER.unpack_from(data)
-    cluster_id = ""
-    if version == _SEGMENT_VERSION_WITH_CLUSTER and len(data) >= SEGMENT_HEADER_BYTES_MAX:
-        cluster_id = str(uuid.UUID(bytes=data[CLUSTER_AT : CLUSTER_AT + _CLUSTER_BYTES]))
-    header = segment_header(sequence, cluster_id)
-    return SegmentHead(sequence, cluster_id, len(header)) if data.startswith(header) else None
+    return SegmentHead(sequence, unpack_cluster_id(data[CLUSTER_AT:end]), end + _CRC.size)
 
 
 def pack_record(kind: RecordKind, index: int, term: int, wall_ms: int, payload: bytes) -> bytes:
@@ -213,47 +224,6 @@ def judge_tail(data: bytes, offset: int) -> Tail:
         return Tail(TailKind.DAMAGED, 1)
     several = end is not None or size > _ENTRY_BYTES_MAX
     return Tail(TailKind.SEVERAL if several else TailKind.DAMAGED, max(1, size // _ENTRY_BYTES_MIN))
-
-
-def encode_vote(vote: Vote) -> bytes:
-    """Return the bytes of the file that keeps *vote*."""
-    return _sealed(_VOTE_MAGIC, msgspec.msgpack.encode(vote))
-
-
-def decode_vote(content: bytes) -> Vote:
-    """Return what the file with *content* keeps; raises ValueError when it is damaged."""
-    try:
-        vote = msgspec.msgpack.decode(_unsealed(_VOTE_MAGIC, content), type=Vote)
-        return (
-            vote if not vote.cluster_id else msgspec.structs.replace(vote, cluster_id=str(uuid.UUID(vote.cluster_id)))
-        )
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise ValueError(str(error)) from error
-
-
-def encode_damage(damage: Damage) -> bytes:
-    """Return the bytes by which *damage* outlives the process."""
-    return _sealed(_DAMAGE_MAGIC, msgspec.msgpack.encode(damage))
-
-
-def decode_damage(content: bytes) -> Damage:
-    """Return the damage that *content* tells of; raises ValueError when it is damaged itself."""
-    try:
-        return msgspec.msgpack.decode(_unsealed(_DAMAGE_MAGIC, content), type=Damage)
-    except (msgspec.DecodeError, UnicodeDecodeError) as error:
-        raise ValueError(str(error)) from error
-
-
-def _sealed(magic: bytes, body: bytes) -> bytes:
-    return magic + _CRC.pack(zlib.crc32(body)) + body
-
-
-def _unsealed(magic: bytes, content: bytes) -> bytes:
-    """Return what `_sealed` was given; raises ValueError."""
-    body = content[len(magic) + _CRC.size :]
-    if content != _sealed(magic, body):
-        raise ValueError("the checksum does not match")
-    return body
 
 
 def _markers(data: bytes, offset: int) -> Iterator[int]:

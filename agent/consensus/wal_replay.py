@@ -150,7 +150,7 @@ def _note_damage(log: Replayed, tail: Tail, cut_bytes: int) -> None:
         lost, term = max(lost, before.lost_index), max(term, before.term)
         single = single and before.single and (before.file, before.offset) == place
     log.damage = Damage(*place, cut_bytes, kept, lost, term, single)
-    replace_durably(log.folder / DAMAGE_FILE, layout.encode_damage(replace(log.damage, file=segment.path.name)))
+    replace_durably(log.folder / DAMAGE_FILE, replace(log.damage, file=segment.path.name).encode())
 
 
 def _check(log: Replayed) -> None:
@@ -187,7 +187,7 @@ def _require_term(log: Replayed, seen: int) -> None:
 def read_vote(folder: Path) -> Vote:
     """Return term, vote and cluster id of the log in *folder*; raises ConfigError."""
     try:
-        return layout.decode_vote((folder / "vote").read_bytes())
+        return Vote.decode((folder / "vote").read_bytes())
     except FileNotFoundError:
         return Vote(0, None)
     except ValueError as error:
@@ -196,7 +196,7 @@ def read_vote(folder: Path) -> Vote:
 
 def _read_damage(folder: Path) -> Damage | None:
     try:
-        damage = layout.decode_damage((folder / DAMAGE_FILE).read_bytes())
+        damage = Damage.decode((folder / DAMAGE_FILE).read_bytes())
     except FileNotFoundError:
         return None
     except ValueError as error:

@@ -9,7 +9,7 @@ import zlib
 from itertools import product
 
 from agent.consensus.codec import AppendEntries, InstallSnapshot, RequestVote, TimeoutNow, encode_frame
-from agent.consensus.greeting import hello_of
+from agent.consensus.identity import hello_of
 from agent.consensus.snapshot_store import Snapshot, encode_snapshot
 from agent.gossip import wire
 from agent.gossip.horizon import AHEAD, ANSWER_ROOM

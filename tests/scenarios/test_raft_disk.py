@@ -32,7 +32,7 @@ def test_an_emptied_log_of_a_server_that_voted_is_refused(tmp_path):
     (segment,) = tmp_path.glob("log-*.wal")
     segment.write_bytes(segment.read_bytes()[:SEGMENT_HEADER_BYTES])
 
-    with pytest.raises(ConfigError, match=r"log-0+1\.wal: offset 24: .*no record to begin with.*rejoin"):
+    with pytest.raises(ConfigError, match=r"log-0+1\.wal: offset 40: .*no record to begin with.*rejoin"):
         FileLog(tmp_path, ManualClock())
 
 

@@ -148,7 +148,7 @@ def _snapshot_over_newer_log(storage, snapshot):
 
 def _older_snapshot_kept(store, index, blob):
     replace_durably(store._path, blob)
-    store._index = index
+    store.index = index
 
 
 def _leader_does_not_sync(storage, *, leading):
@@ -221,10 +221,10 @@ PLANTED = {
     ),
     "no-fsync": Planted(0, "entries count as durable without fsync", FileLog, "sync", _sync_without_fsync),
     "leader-does-not-sync": Planted(
-        23, "a leader counts its own entries without making them durable", Storage, "sync", _leader_does_not_sync
+        29, "a leader counts its own entries without making them durable", Storage, "sync", _leader_does_not_sync
     ),
     "written-without-room": Planted(
-        8, "what a full disk did not take counts as durable", FileLog, "sync", _written_without_room
+        28, "what a full disk did not take counts as durable", FileLog, "sync", _written_without_room
     ),
     "end-not-cut": Planted(
         8,
@@ -266,7 +266,7 @@ PLANTED = {
         "judge_tail",
         lambda data, offset: Tail(TailKind.TORN, 0),
     ),
-    "stale-read": Planted(41, "a barrier is passed without a majority", Writes, "append_queued", _barrier_at_once),
+    "stale-read": Planted(54, "a barrier is passed without a majority", Writes, "append_queued", _barrier_at_once),
     "unconfirmed-read": Planted(2, "a read is answered without a round", ReadRounds, "settle", _unconfirmed),
     "old-round": Planted(
         2, "an answer to what was sent before a read came confirms it", ReadRounds, "acknowledge", _any_round
@@ -279,7 +279,7 @@ PLANTED = {
         2, "a snapshot that comes late replaces a newer log and state", Storage, "install", _snapshot_over_newer_log
     ),
     "older-snapshot-kept": Planted(
-        6, "a snapshot that was slow to write replaces a newer one", SnapshotStore, "_keep", _older_snapshot_kept
+        10, "a snapshot that was slow to write replaces a newer one", SnapshotStore, "_keep", _older_snapshot_kept
     ),
     "old-term-by-counting": Planted(
         2, "an entry of an earlier term is committed by counting", Progress, "committable", _commit_by_counting
@@ -309,7 +309,7 @@ PLANTED = {
         _change_at_once,
     ),
     "change-not-taken-back": Planted(
-        60, "a change counts on when its entry was overwritten", Configurations, "truncate_from", _change_stays
+        54, "a change counts on when its entry was overwritten", Configurations, "truncate_from", _change_stays
     ),
     "change-not-in-snapshot": Planted(
         5, "a restart from a snapshot forgets the group", Storage, "_restore", _change_not_in_snapshot

@@ -19,7 +19,7 @@ from agent.consensus.configuration import first_configuration
 from agent.consensus.engine.engine import Engine
 from agent.consensus.engine.writes import Proposal
 from agent.consensus.engine_parts import Compaction, Context, Timing
-from agent.consensus.greeting import hello_of
+from agent.consensus.identity import hello_of
 from agent.consensus.raft_log import RaftLog
 from agent.consensus.replicator import Peer, RaftState
 from agent.consensus.snapshot_store import SnapshotStore, WriteState

@@ -71,7 +71,7 @@ WRONG = {
     "a log compacted without its snapshot": (
         SnapshotStore,
         "_keep",
-        lambda store, index, blob: setattr(store, "_index", index),
+        lambda store, index, blob: setattr(store, "index", index),
     ),
 }
 

@@ -7,7 +7,7 @@ import pytest
 from agent.consensus.codec import PreVoteReply
 from agent.consensus.configuration import Configuration, ConfiguredServer
 from agent.consensus.engine_parts import Compaction
-from agent.consensus.greeting import hello_of
+from agent.consensus.identity import hello_of
 from agent.consensus.replicator import Peer, RaftState, Standing
 from agent.errors import NotLeader, Overloaded, RequestRefused
 from telemetry.catalogue import raft

@@ -1,23 +1,17 @@
-"""A server whose log lost its end to damage: it is *recovering*, and must not vote until its peers gave it back.
+"""Healing: a server whose last record was damaged must not vote until a leader has given the entry back.
 
-The damaged record may be one that it answered for. A majority that stored it, this server among them, could then elect
-a leader that never had it. So it neither votes nor stands for election; it follows a leader, and
-acknowledges what it really holds. It is healed as soon as its log is what it would be, had nothing been damaged:
+It may have acknowledged that entry. With its vote, a majority could elect a leader that never had it. So it only
+follows, and acknowledges what it really holds. It is healed as soon as one of these is true:
 
-- a leader vouched for its log up to the last index that can have been lost. Every leader whose election this server
-  took no part in has what was committed before it, so what it sends there is the lost entry, or proves that it was not
-  committed;
-- or one record was lost and a leader replaced what stands before it: the lost one would have been replaced with it;
-- or a leader vouched for an entry of a later term than any that can have been lost, by which all older ones that follow
-  would have been replaced;
-- or a snapshot covers it.
+- A leader or a snapshot vouches for its log up to the last index that can be lost. A leader that was elected without
+  this server has everything that was committed, so it sends the lost entry or proves that it was not committed.
+- One record was lost, and a leader replaces an entry before it. The lost one would have been replaced too.
+- A leader vouches for an entry of a later term than any that can be lost. That would have replaced them too.
 
-An answer that was given before the damage counts on: the leader that counts it has the entry, and while it leads, or
-others of its majority live, it cannot be lost; if they do not, nobody is elected.
+An acknowledgement from before the damage still counts. The leader that counts it has the entry, and it cannot be lost
+while that leader or another server of its majority lives. If none does, nobody is elected.
 
-Source: Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018: a damaged entry is no missing
-one, and its server must not let a log that lacks it win. CTRL keeps identifiers beside the entries to ask for each; with
-one record at the end, its place in the log is enough.
+Source: Alagappan et al., "Protocol-Aware Recovery for Consensus-Based Storage", FAST 2018.
 """
 
 import logging
@@ -33,6 +27,7 @@ _FIRST_REMINDER_SECONDS = 5.0
 _REMIND_SECONDS = 60.0
 """How often the log says that this server waits."""
 
+_LED = "and the log of the leader does not reach beyond what may be lost: the next writes heal it"
 _UNLED = (
     "and no leader is heard: start the other servers; if so many of them say the same or are gone that the rest is no "
     "majority, nobody can be elected: stop all, copy their data directories away, and name the servers in "
@@ -48,71 +43,45 @@ class Healing:
         self._held = False
         self._replaced_at = math.inf
         self._remind_at = clock.monotonic() + _FIRST_REMINDER_SECONDS
-        if log.damage is not None:
-            logger.warning(
-                "raft: recovering: the end of the log was damaged, and this server neither votes nor stands for "
-                "election until a leader has replicated it file=%s offset=%d lost_index=%d last_index=%d",
-                log.damage.file,
-                log.damage.offset,
-                log.damage.lost_index,
-                log.last_index,
-            )
+        self._warn(
+            "recovering: the end of the log was damaged, and this server neither votes nor stands for election until a "
+            "leader has replicated it"
+        )
 
     def vouched(self, index: int, term: int) -> None:
-        """Take that a leader, or a snapshot, vouches for the log up to the entry *index*, which has *term*."""
+        """Note that a leader or a snapshot vouches for the log up to *index*, which has *term*."""
         damage = self._log.damage
         if damage is not None and (index >= min(damage.lost_index, self._replaced_at) or term > damage.term):
             self._held = True
 
     def replaced(self, index: int) -> None:
-        """Take that a leader has other entries from *index* on than stood here.
-
-        One record behind the end of this log would have gone with them; of several, some may have replaced the same.
-        """
-        damage = self._log.damage
-        if damage is not None and damage.single:
+        """Note that a leader replaced the entries from *index* on. Of several lost records, one may have done so too."""
+        if self._log.damage is not None and self._log.damage.single:
             self._replaced_at = min(self._replaced_at, index)
 
     def settle(self) -> None:
-        """End the recovery, if it is over and what ended it is durable by now."""
-        if not self._held:
-            return
-        self._log.heal()
-        self._held = False
-        self._logger.warning(
-            "raft: healed: the log has again what it lost, and this server votes last_index=%d",
-            self._log.last_index,
-        )
+        """End the recovery, durably, if the log is whole again."""
+        if self._held:
+            self._log.heal()
+            self._held = False
+            said = "raft: healed: the log has again what it lost, and this server votes last_index=%d"
+            self._logger.warning(said, self._log.last_index)
 
     def accept_loss(self) -> None:
-        """End the recovery by an operator's word: what was lost is lost."""
-        damage = self._log.damage
-        if damage is None:
-            return
+        """End the recovery because an operator gives the lost entries up."""
+        self._warn("healed: by peers.json what was damaged is given up")
         self._log.heal()
-        self._logger.warning(
-            "raft: healed: by peers.json what was damaged is given up file=%s offset=%d lost_index=%d",
-            damage.file,
-            damage.offset,
-            damage.lost_index,
-        )
 
     def remind(self, *, led: bool) -> None:
-        """Say now and then that this server still waits: for a leader, and what can be done; or, *led*, for its log."""
-        damage = self._log.damage
-        if damage is None or self._clock.monotonic() < self._remind_at:
-            return
-        self._remind_at = self._clock.monotonic() + _REMIND_SECONDS
-        self._logger.warning(
-            "raft: recovering, %s file=%s offset=%d lost_index=%d last_index=%d",
-            "and the log of the leader does not reach beyond what may be lost: the next writes heal it"
-            if led
-            else _UNLED,
-            damage.file,
-            damage.offset,
-            damage.lost_index,
-            self._log.last_index,
-        )
+        """Log now and then what this server waits for."""
+        if self._log.damage is not None and self._clock.monotonic() >= self._remind_at:
+            self._remind_at = self._clock.monotonic() + _REMIND_SECONDS
+            self._warn(f"recovering, {_LED if led else _UNLED}")
+
+    def _warn(self, what: str) -> None:
+        if (damage := self._log.damage) is not None:
+            said = "raft: %s file=%s offset=%d lost_index=%d last_index=%d"
+            self._logger.warning(said, what, damage.file, damage.offset, damage.lost_index, self._log.last_index)
 
     def require_snapshot(self, *, there: bool) -> None:
         """Raise ConfigError when nothing was left of the log, and no snapshot is *there* to begin with."""

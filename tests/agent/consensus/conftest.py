@@ -8,7 +8,7 @@ import socket
 import pytest
 
 from agent.consensus.engine_parts import Timing
-from agent.consensus.greeting import hello_of
+from agent.consensus.identity import hello_of
 from agent.consensus.pysyncobj_replicator import PysyncobjReplicator, RaftSettings
 from agent.consensus.replicator import Peer, RaftState
 from agent.consensus.transport import TcpTransport, TransportSettings

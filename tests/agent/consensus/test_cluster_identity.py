@@ -18,10 +18,7 @@ from agent.consensus.wal_format import (
     CLUSTER_AT,
     RECORD_MARKER,
     SEGMENT_HEADER_BYTES,
-    SEGMENT_HEADER_BYTES_MAX,
     Vote,
-    decode_vote,
-    encode_vote,
     read_segment_header,
     segment_header,
 )
@@ -192,22 +189,20 @@ def test_the_id_survives_with_the_log(tmp_path):
 
     assert (OURS, 4, "id-2", 7) == (again.cluster_id, again.term, again.voted_for, again.entries[-1][1])
     heads = [read_segment_header(path.read_bytes()) for path in segments(tmp_path)]
-    assert [(1, "", SEGMENT_HEADER_BYTES), (2, OURS, SEGMENT_HEADER_BYTES_MAX)] == [
+    assert [(1, "", SEGMENT_HEADER_BYTES), (2, OURS, SEGMENT_HEADER_BYTES)] == [
         (head.sequence, head.cluster_id, head.size_bytes) for head in heads
     ]
 
 
 def test_each_byte_of_a_header_counts():
-    """The id's too. One of an earlier version is read all the same, and so is a vote of a term and a name."""
+    """The id's too. A vote file with only a term and a name is read."""
     header = segment_header(7, OURS)
 
-    for at in range(SEGMENT_HEADER_BYTES_MAX):
+    for at in range(SEGMENT_HEADER_BYTES):
         assert read_segment_header(header[:at] + bytes([header[at] ^ 1]) + header[at + 1 :] + bytes(40)) is None
         assert read_segment_header(header[:at]) is None
-    assert bytes.fromhex("4f524146544c4f47000000010000000000000007e1d2c8fa")[:20] == segment_header(7)[:20]
-    assert 24 == len(segment_header(7)) == SEGMENT_HEADER_BYTES
-    assert Vote(1, None) == decode_vote(b"ORAFTVOT" + zlib.crc32(b"\x92\x01\xc0").to_bytes(4) + b"\x92\x01\xc0")
-    assert Vote(1, "a", OURS) == decode_vote(encode_vote(Vote(1, "a", OURS)))
+    assert Vote(1, None) == Vote.decode(b"ORAFTVOT" + zlib.crc32(b"\x92\x01\xc0").to_bytes(4) + b"\x92\x01\xc0")
+    assert Vote(1, "a", OURS) == Vote.decode(Vote(1, "a", OURS).encode())
 
 
 @pytest.mark.parametrize("which", ["newest segment", "first segment", "vote", "vote without an id", "last entry"])
@@ -230,7 +225,7 @@ def test_files_of_another_cluster_stop_the_start(tmp_path, which):
             place, said = f"{segments(ours)[0]}: offset ", ""
         case _:
             cluster_id = THEIRS if which == "vote" else ""
-            (ours / "vote").write_bytes(encode_vote(Vote(9, "id-1", cluster_id)))
+            (ours / "vote").write_bytes(Vote(9, "id-1", cluster_id).encode())
             place, said = "", f"and of {cluster_id or 'a cluster without an id'} {said}"
     before = [path.read_bytes() for path in segments(ours)]
 

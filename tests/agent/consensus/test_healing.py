@@ -239,11 +239,11 @@ def test_the_only_record_of_a_log_is_replaced_by_the_snapshot(made, tmp_path):
     log.close()
     (segment,) = (tmp_path / "raft").glob("*.wal")
     content = bytearray(segment.read_bytes())
-    content[30] ^= 1
+    content[46] ^= 1
     segment.write_bytes(content)
 
     for _ in range(2):
-        with pytest.raises(ConfigError, match=rf"^{segment}: offset 24: the only record .* no snapshot; restore"):
+        with pytest.raises(ConfigError, match=rf"^{segment}: offset 40: the only record .* no snapshot; restore"):
             started(made, tmp_path, "127.0.0.1:2")
     (tmp_path / "raft" / "snapshot").write_bytes(encode_snapshot(Snapshot(9, 2, b"")))
     assert not started(made, tmp_path)

@@ -52,7 +52,7 @@ def test_frames_are_cut_wherever_the_stream_breaks():
     bodies = [body for byte in stream for body in reader.feed(bytes([byte]))]
 
     assert MESSAGES == [decode_message(body) for body in bodies]
-    assert 0 == reader.buffered_bytes
+    assert not reader._buffer
 
 
 @pytest.mark.parametrize(

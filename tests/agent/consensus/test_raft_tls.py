@@ -169,11 +169,11 @@ def test_a_handshake_that_is_abandoned_is_closed(files):
     ours, theirs = socket.socketpair()
     ours.setblocking(False)
 
-    number = making.begin(ours, is_server=True, deadline=clock.monotonic() + 0.05)
-    making.abandon(number)
+    handshake = making.begin(ours, pytest.fail, is_server=True, deadline=clock.monotonic() + 0.05)
+    making.abandon(handshake)
 
     assert told.wait(5)
-    assert [] == list(making.take())
+    making.deliver()
     assert b"" == theirs.recv(1)
     making.close()
     theirs.close()
@@ -181,6 +181,8 @@ def test_a_handshake_that_is_abandoned_is_closed(files):
 
 class Odd:
     """An SSL socket that says what a test wants, one thing a call."""
+
+    fileno = close = None
 
     def __init__(self, *script, pending=0):
         self.script, self.left = list(script), pending
@@ -228,14 +230,16 @@ def test_a_thread_that_failed_is_replaced(files, monkeypatch, caplog):
     for ours, _ in (first, second):
         ours.setblocking(False)
 
-    making.begin(first[0], is_server=True, deadline=clock.monotonic() + 0.05)
+    outcomes = []
+    making.begin(first[0], outcomes.append, is_server=True, deadline=clock.monotonic() + 0.05)
     assert b"" == first[1].recv(1)
     making._thread.join(5)
     monkeypatch.setattr(handshakes.Handshakes, "_turn", turn)
-    number = making.begin(second[0], is_server=True, deadline=clock.monotonic() + 0.05)
+    making.begin(second[0], outcomes.append, is_server=True, deadline=clock.monotonic() + 0.05)
 
     assert told.wait(5)
-    assert [(number, None)] == [(outcome.number, outcome.stream) for outcome in making.take()]
+    making.deliver()
+    assert ["the handshake did not end in time"] == outcomes
     assert any("failed by a bug" in line for line in caplog.messages)
     making.close()
     first[1].close()

@@ -8,7 +8,7 @@ import pytest
 
 from agent.consensus import codec, transport
 from agent.consensus.codec import Accepted, FrameReader, Hello, Refused, TimeoutNow, decode_handshake, encode_frame
-from agent.consensus.greeting import hello_of
+from agent.consensus.identity import hello_of
 from agent.errors import ConfigError
 from tests.agent.consensus.conftest import free_port, poll_until
 

@@ -15,8 +15,6 @@ from agent.consensus.wal_format import (
     RecordKind,
     Tail,
     TailKind,
-    decode_damage,
-    encode_damage,
     judge_tail,
     pack_record,
     read_record,
@@ -122,11 +120,11 @@ def test_a_record_full_of_markers_is_judged_at_once(monkeypatch):
 def test_what_was_lost_outlives_the_process_undamaged():
     """Every byte of the note is under its checksum."""
     damage = Damage("log-1.wal", 90, 50, 6, 7, 3, True)
-    encoded = encode_damage(damage)
+    encoded = damage.encode()
 
-    assert damage == decode_damage(encoded)
+    assert damage == Damage.decode(encoded)
     for at in range(len(encoded)):
         with pytest.raises(ValueError, match="checksum"):
-            decode_damage(flipped(encoded, at))
+            Damage.decode(flipped(encoded, at))
     with pytest.raises(ValueError, match="checksum"):
-        decode_damage(b"")
+        Damage.decode(b"")
