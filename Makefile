@@ -97,7 +97,7 @@ upgrade: $(TESTS) ## Upgrade a running cluster of the release, one agent at a ti
 	@$(BIN)/python -m tests.integration.upgrade --from $(FROM)
 
 corpus: $(TESTS) nomad ## Run the job files of tests/jobs/corpus on this agent and on a real Nomad, and compare.
-	@WITH_NOMAD=1 $(BIN)/pytest -rs tests/jobs/test_corpus.py
+	@$(BIN)/pytest -rs tests/jobs/test_corpus.py
 
 crash-points: $(TESTS) ## Cut, tear and damage a server's log, vote and snapshot at every byte, and open what is left. Minutes.
 	@$(BIN)/python -m tests.sim.crash_points $(ARGS)

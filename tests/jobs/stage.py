@@ -43,7 +43,7 @@ class _Files(SimpleHTTPRequestHandler):
 
 
 @contextlib.contextmanager
-def stage(nomad=None, first_port=61_000):
+def stage(nomad=None, first_port=61_000, *, small_chroot=True):
     """Yield the agent once its node is ready. Its tasks end with it."""
     with contextlib.ExitStack() as stack:
         # Not below pytest's folder, which tasks that run as nobody cannot enter.
@@ -56,7 +56,7 @@ def stage(nomad=None, first_port=61_000):
         ports = Ports.free()
         config = _CONFIG.format(
             ports=ports, raft="" if nomad else f"raft = {ports.raft}", files=server.server_port, folder=folder,
-            low=first_port, high=first_port + 499, chroot=_chroot(),
+            low=first_port, high=first_port + 499, chroot=_chroot() if small_chroot else "",
         )  # fmt: skip
         agent = Agent(folder, "dev", config, ports, "-dev")
         if nomad:

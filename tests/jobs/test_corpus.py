@@ -2,7 +2,6 @@
 
 import contextlib
 import json
-import os
 
 import pytest
 
@@ -16,10 +15,10 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 EXPECTED = json.loads(RECORDED.read_text())
 
 
-@pytest.fixture(scope="module", params=["outrider", "nomad"] if os.environ.get("WITH_NOMAD") else ["outrider"])
+@pytest.fixture(scope="module", params=["outrider", "nomad"])
 def runs(request):
-    """All files, run side by side. `make corpus` also runs them on a real Nomad, which checks the recording."""
-    nomad = (newest_nomad() or pytest.fail("`make nomad` fetches a Nomad")) if request.param == "nomad" else None
+    """All files, run side by side. The run on a real Nomad checks the recording."""
+    nomad = (newest_nomad() or pytest.skip("`make nomad` fetches a Nomad")) if request.param == "nomad" else None
     with stage(nomad) as agent:
         yield started(agent)
         assert "Traceback" not in agent.text() + agent.errors()
