@@ -135,7 +135,7 @@ def _read(path: Path) -> Choice | None:
         kept = msgspec.json.decode(path.read_bytes(), type=_File)
     except FileNotFoundError:
         return None
-    except (OSError, msgspec.MsgspecError) as error:
+    except (OSError, msgspec.MsgspecError, UnicodeDecodeError) as error:
         raise ConfigError(
             f"{path} cannot be read: {error}; restore it: without it this server cannot know its group"
         ) from error

@@ -53,7 +53,7 @@ class StateStore:
         for path in sorted(self._records.glob(f"*{_SUFFIX}")):
             try:
                 record = _DECODER.decode(path.read_bytes())
-            except (OSError, msgspec.MsgspecError) as error:
+            except (OSError, msgspec.MsgspecError, UnicodeDecodeError) as error:
                 self._logger.error("state of an allocation is unreadable: file=%s reason=%s", path, error)  # noqa: TRY400 - the reason says it all
                 path.rename(path.with_suffix(".damaged"))
                 continue

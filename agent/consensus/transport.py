@@ -310,7 +310,7 @@ class TcpTransport:
             split_address(node)
         except ValueError:
             return None
-        if not self._admits(hello):
+        if node == self._hello.raft_address or not self._admits(hello):
             return None
         self._log.info("raft: admitted a server that is no peer yet name=%s node=%s", hello.name, node)
         self._outgoing[node] = _Outgoing(node, self._now(), is_guest=True)

@@ -67,7 +67,7 @@ def read_json(body: bytes) -> Any:
     """Return what *body* says, without members that are null; raises RequestRefused with status 400."""
     try:
         return _without_nulls(_FAST.decode(body), DEPTH_MAX)
-    except (msgspec.DecodeError, RecursionError):
+    except (msgspec.DecodeError, RecursionError, UnicodeDecodeError):
         return _without_nulls(_slowly(body), DEPTH_MAX)
 
 

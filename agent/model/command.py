@@ -287,7 +287,7 @@ def decode(data: bytes) -> AnyCommand:
         raise ValueError(f"command version {data[:1].hex() or 'missing'}, this server knows {VERSION}")
     try:
         return _DECODER.decode(memoryview(data)[1:])
-    except msgspec.MsgspecError as error:
+    except (msgspec.MsgspecError, UnicodeDecodeError) as error:
         raise ValueError(f"damaged command: {error}") from error
 
 

@@ -118,7 +118,7 @@ class Trunk:
         except grpc.aio.AioRpcError as error:
             failure = UnsupportedError if error.code() is grpc.StatusCode.UNIMPLEMENTED else BrokenError
             reason = error.details() or reason
-        except msgspec.MsgspecError as error:
+        except (msgspec.MsgspecError, UnicodeDecodeError) as error:
             reason = f"damaged answer: {error}"
         finally:
             self.ended = True

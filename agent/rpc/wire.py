@@ -95,7 +95,7 @@ def decode(kind: type[T], data: bytes) -> T:
     """Return the *kind* in *data*; raises RequestRefused (400) when the bytes are no such thing."""
     try:
         value: T = _decoder(kind).decode(data)
-    except msgspec.MsgspecError as error:
+    except (msgspec.MsgspecError, UnicodeDecodeError) as error:
         raise errors.RequestRefused(f"not a {kind.__name__}: {error}", 400) from error
     return value
 
@@ -117,7 +117,7 @@ def decode_error(data: bytes) -> errors.OutriderError:
     """Return the error in *data*, of the class it had; raises ValueError when the bytes hold none."""
     try:
         body = _ERROR_DECODER.decode(data)
-    except msgspec.MsgspecError as error:
+    except (msgspec.MsgspecError, UnicodeDecodeError) as error:
         raise ValueError(f"damaged error: {error}") from error
     match body.kind:
         case ErrorKind.NOT_LEADER:

@@ -86,7 +86,7 @@ def read_archive(data: bytes) -> Archive:
     _check_sums(members)
     try:
         meta = msgspec.json.decode(members[_META], type=Meta)
-    except msgspec.MsgspecError as error:
+    except (msgspec.MsgspecError, UnicodeDecodeError) as error:
         raise ArchiveError(f"{_META} is not what a snapshot says of itself: {error}") from error
     dumped = members[_STATE]
     if meta.size != len(dumped):

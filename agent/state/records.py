@@ -25,7 +25,7 @@ def put(draft: Draft, command: PutRecord) -> Result:
     """Insert or replace a record."""
     try:
         record = unpack(command.record)
-    except (KeyError, msgspec.MsgspecError) as error:
+    except (KeyError, msgspec.MsgspecError, UnicodeDecodeError) as error:
         return Result(index=draft.index, error=f"damaged record: {error}", status=500)
     if problem := _conflict(draft.get(type(record), record.key), command.check_index):
         return Result(index=draft.index, error=problem, status=CONFLICT_STATUS)

@@ -192,7 +192,7 @@ def load(data: bytes) -> State:
     try:
         image = _DECODER.decode(payload)
         return _rebuild(image, _joined(_parts(image)), upgraded=data[4] > 1)
-    except (msgspec.MsgspecError, zlib.error, LookupError) as error:
+    except (msgspec.MsgspecError, zlib.error, LookupError, UnicodeDecodeError) as error:
         raise ValueError(f"damaged snapshot: {error}") from error
 
 

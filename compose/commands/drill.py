@@ -366,7 +366,7 @@ class _Stages:
 def _read(file: Path) -> Scoreboard:
     try:
         return from_json(file.read_bytes())
-    except msgspec.MsgspecError as error:
+    except (msgspec.MsgspecError, UnicodeDecodeError) as error:
         raise click.UsageError(f"{file}: {error}; give a scoreboard.json that a drill has written") from error
 
 

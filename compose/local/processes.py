@@ -195,5 +195,5 @@ def _read_state(folder: Path) -> list[Started]:
     """Return what an earlier command remembered; nothing where there is no file or one that cannot be read."""
     try:
         return msgspec.json.decode((folder / "state.json").read_bytes(), type=list[Started])
-    except (FileNotFoundError, msgspec.MsgspecError):
+    except (FileNotFoundError, msgspec.MsgspecError, UnicodeDecodeError):
         return []

@@ -320,5 +320,5 @@ def decode_events(line: bytes) -> list[Event]:
 def _decoded(decoder: msgspec.json.Decoder[Any], body: bytes) -> Any:
     try:
         return decoder.decode(body)
-    except msgspec.MsgspecError as error:
+    except (msgspec.MsgspecError, UnicodeDecodeError) as error:
         raise BodyError(f"the body is not a Nomad's: {error}") from error

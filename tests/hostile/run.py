@@ -224,7 +224,7 @@ def _judge(agents, before):
     wrong = []
     for agent in agents:
         if agent.process.poll() is not None:
-            wrong.append(f"{agent.name} ended with {agent.process.poll()}: {agent.errors()[-500:]}")
+            wrong.append(f"{agent.name} ended with {agent.process.poll()}: {(agent.text() + agent.errors())[-1500:]}")
             continue
         growth = agent.resident_bytes - before[agent.name]
         if growth > GROWTH_BYTES_MAX:
