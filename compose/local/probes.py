@@ -126,11 +126,7 @@ class Probes:
         try:
             answer = self.session.get(url, timeout=ASK_TIMEOUT_SECONDS, **self._shown())
             return msgspec.json.decode(answer.content, type=kind) if answer.ok else None
-        except (
-            OSError,
-            msgspec.MsgspecError,
-            UnicodeDecodeError,
-        ):  # what requests raises is an OSError, as a file that is missing is
+        except (OSError, msgspec.MsgspecError, UnicodeDecodeError):  # requests raises OSErrors, too
             return None
 
     def _shown(self) -> dict[str, Any]:

@@ -1,6 +1,9 @@
 """Links that come and go with the servers of a group, and guests: servers that no configuration names yet."""
 
-from agent.consensus.codec import TimeoutNow
+import socket
+
+from agent.consensus.codec import TimeoutNow, encode_frame
+from agent.consensus.identity import hello_of
 from tests.agent.consensus.conftest import free_port, poll_until
 
 
@@ -64,3 +67,16 @@ def test_a_peer_that_was_taken_for_a_guest_is_known_by_its_configured_address(li
     assert poll_until(lambda: one.connected(f"localhost:{second}") and two.connected(f"localhost:{first}"), one, two)
     assert one.identity(f"127.0.0.1:{second}") is None
     assert two.identity(f"127.0.0.1:{first}") is None
+
+
+def test_no_guest_has_this_servers_own_address(linked):
+    """The server would dial itself."""
+    port = free_port()
+    links, ear = linked("one", port, [], admits=lambda _hello: True)
+    hello = hello_of("id-other", "other", (f"127.0.0.1:{port}", ""), "global")
+
+    with socket.create_connection(("127.0.0.1", port)) as stranger:
+        stranger.sendall(encode_frame(hello) + encode_frame(TimeoutNow(1)))
+        assert poll_until(lambda: links.counters["connections_refused"], links)
+
+    assert [] == ear.messages
