@@ -69,9 +69,11 @@ def _policy(kind: type[P], default: P | None, *given: Body) -> P | None:
 
 
 def _shared(posted: Body, name: str) -> Body:
-    """Return a block of the job; nothing for one of zeros, which is how a Nomad shows that there is none."""
+    """Return a block of the job. Zeros are values: `max_parallel = 0` and `attempts = 0` turn something off."""
     found = _block(posted, name)
-    return found if any(found.values()) else {}
+    # Nomad shows a missing block as zeros and empty texts, and ignores zeros in a block that the type does not have.
+    is_missing = "" in found.values() or (name != "Reschedule" and posted.get("Type") in ("batch", "sysbatch"))
+    return {} if is_missing and not any(found.values()) else found
 
 
 def _block(body: Body, name: str) -> Body:
