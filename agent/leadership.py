@@ -25,7 +25,7 @@ class Phase(Enum):
     DEPOSED = auto()
     """The duties must stop, even if the server is elected again at once: another may have led in between."""
     RESTORED = auto()
-    """The duties must start anew: what they remember belongs to the state before a restored snapshot."""
+    """The duties must restart: what they remember belongs to the state before a restored snapshot."""
 
 
 class Leadership:
@@ -62,7 +62,7 @@ class Leadership:
             if self.phase is Phase.DEPOSED:
                 self._logger.warning("cluster leadership lost")
             else:
-                self._logger.info("leadership is taken up anew: a snapshot was restored")
+                self._logger.info("restarting the leader's duties: a snapshot was restored")
             await self._duties.revoke()
 
     async def until(self, condition: Callable[[], bool]) -> None:

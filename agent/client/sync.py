@@ -36,7 +36,7 @@ class HeartbeatStatus:
 
 
 class NodeSync:
-    """One loop: register, send heartbeats; register again if the servers no longer know the node."""
+    """One loop: register, send heartbeats; register again if the servers do not know the node."""
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""Links between the servers of a group: whom we dial, whom we accept, and who is who. Polled in the Raft thread.
+"""Dials, accepts and identifies the other servers of a group. Polled in the Raft thread.
 
 Each server dials every peer. It sends on the connections that it dialled and listens on those that it accepted, so each
 direction fails alone. Both sides say hello, and the listening side accepts or refuses.
@@ -55,7 +55,7 @@ class Listener(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class TransportSettings:
-    """Where to listen, and whom to dial."""
+    """The address to listen on, and the peers to dial."""
 
     hello: Hello
     bind_address: str

@@ -240,7 +240,7 @@ PLANTED = {
     "vote-counted-twice": Planted(10, "a vote that comes twice counts twice", Elections, "count_vote", _votes_as_list),
     "two-votes-a-term": Planted(1, "a server votes again in the same term", Elections, "answer_vote", _vote_again),
     "vote-for-a-short-log": Planted(
-        3, "a vote goes to whoever asks, however short its log", Elections, "_is_up_to_date", lambda *_: True
+        3, "a vote goes to any candidate, however short its log", Elections, "_is_up_to_date", lambda *_: True
     ),
     "old-acknowledgement": Planted(
         1, "an acknowledgement of an earlier term counts", Engine, "_on_reply", _any_acknowledgement

@@ -72,7 +72,7 @@ class Membership:
         return changed
 
     def note_removals(self, changed: Configuration, index: int) -> None:
-        """Remember whom the entry at *index* removes."""
+        """Remember which servers the entry at *index* removes."""
         nodes = {self._node_of(server) for server in changed.servers}
         self._removed |= dict.fromkeys(set(self.others) - nodes, index)
         for node in nodes:

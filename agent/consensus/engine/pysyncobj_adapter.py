@@ -60,7 +60,7 @@ class Pysyncobj(Transport):  # type: ignore[misc] # pysyncobj has no types
         self.takers: set[str] = raft._SyncObj__connectedNodes  # only these get appends
 
     def replicate_to(self, nodes: Iterable[str]) -> None:
-        """Name the followers."""
+        """Set the followers."""
         # A dict instead of pysyncobj's set: its order is the same in every process, so a seed replays a simulation.
         self._raft._SyncObj__otherNodes = dict.fromkeys(nodes)
 

@@ -23,7 +23,7 @@ class Proposal:
         self.command, self.finish, self._claimed = bytes([kind]) + command, finish, Lock()
 
     def claim(self) -> bool:
-        """Return True to whoever asks first: the leader that appends it, or the caller that gives up."""
+        """Return True only once: to the leader that appends it, or to the caller that gives up."""
         return self._claimed.acquire(blocking=False)
 
 
