@@ -10,6 +10,7 @@
     │   └── Overloaded         a bounded queue is full
     ├── UnknownOutcome         a write may or may not have happened; ask before repeating it
     └── RequestRefused         give up: the request itself is wrong; carries the HTTP status
+        ├── PermissionDenied   403
         └── NotFound           404
 
 Anything else that escapes is a bug.
@@ -66,6 +67,13 @@ class RequestRefused(OutriderError):
     def __init__(self, message: str, status: int = 500) -> None:
         super().__init__(message)
         self.status = status
+
+
+class PermissionDenied(RequestRefused):
+    """The sender lacks the right. The message never has its token."""
+
+    def __init__(self, message: str = "Permission denied") -> None:
+        super().__init__(message, 403)
 
 
 class NotFound(RequestRefused):

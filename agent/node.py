@@ -34,7 +34,7 @@ from agent.model.alloc import Allocation
 from agent.model.base import AllocID
 from agent.model.node import DriverInfo, Node
 from agent.model.times import rfc3339
-from agent.rpc.caller import Caller
+from agent.rpc.caller import Caller, WithToken, node_token
 from agent.tasks import Tasks
 from telemetry.catalogue import client as catalogue
 from telemetry.catalogue import outrider
@@ -64,6 +64,10 @@ class ClientAgent:
         """*caller* reaches the servers: a `ServerPool`, or the server in the same process. Nothing starts yet."""
         self._settings = settings
         self._caller = caller
+        self.own_caller = WithToken(
+            caller, lambda: node_token(self._node.id, self._node.secret_id) if self._node else ""
+        )
+        """For what this client asks for itself."""
         self._recorder = recorder
         self._clock = clock
         self._made_at = clock.monotonic()
@@ -113,9 +117,9 @@ class ClientAgent:
         who = await asyncio.to_thread(self._prepare)
         self._node = await asyncio.to_thread(self._fingerprint, who)
         self._sync = NodeSync(
-            self.node, self._settings.region, self._caller, self._clock, self._rng, self._logger, self._know_servers
+            self.node, self._settings.region, self.own_caller, self._clock, self._rng, self._logger, self._know_servers
         )
-        self._allocs = AllocSync(who.node_id, self._caller, self._context(), self._rng)
+        self._allocs = AllocSync(who.node_id, self.own_caller, self._context(), self._rng)
         self._allocs.restore()
         self._sync.on_registered(self._allocs.begin_anew)
         self._background.spawn("client-heartbeat", self._sync.run, restart=True)
@@ -251,8 +255,8 @@ class ClientAgent:
             rng=self._rng,
             logger=self._logger,
             background=self._background,
-            caller=self._caller,
-            volumes=Volumes(self._settings, self._caller, self._logger),
+            caller=self.own_caller,
+            volumes=Volumes(self._settings, self.own_caller, self._logger),
             on_change=self._changed,
             on_tally=self._telemetry.tally,
             on_hook=lambda alloc, hook, seconds: self._telemetry.hook(self.node(), alloc, hook, seconds),

@@ -12,16 +12,19 @@ import ssl
 import sys
 import threading
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from importlib.metadata import version as distribution_version
 from typing import TYPE_CHECKING, Any
 
 from agent import banner, certificates, logs, pauses
+from agent.acl.remembered import RememberedRights
+from agent.acl.rights import Rights
 from agent.client.alloc_files import AllocFiles
 from agent.collection import Collection
 from agent.config.load import LoadedConfig
 from agent.config.schema import AgentConfig
 from agent.data_dir import DataDir
-from agent.errors import ConfigError, NoClusterLeader, OutriderError
+from agent.errors import ConfigError, NoClusterLeader, OutriderError, PermissionDenied
 from agent.http.api import AgentHealth, AllocTasks, HealthCheck
 from agent.http.server import HttpServer
 from agent.metrics_bodies import MetricsBodies
@@ -81,6 +84,12 @@ class AgentProcess:
         self._gossip: Gossip | None = None
         self._client: ClientAgent | None = None
         self._remote: RpcClient | None = None
+        acl = self._config.acl
+        ttl_seconds = (
+            0.0 if server.enabled else min(acl.token_ttl_seconds, acl.policy_ttl_seconds, acl.role_ttl_seconds)
+        )
+        self._rights = RememberedRights(ttl_seconds, self._clock)
+        self.acl_enabled = acl.enabled
         self._http: list[HttpServer] = []
         self._collection = Collection(self._registry, self._clock, self._config.telemetry.collection_interval_seconds)
         self.version = distribution_version("outrider")
@@ -219,6 +228,19 @@ class AgentProcess:
         assert self._client is not None, "an agent is a server or a client"
         return self._client.caller
 
+    async def rights(self, token: str, region: str) -> Rights:
+        """Return what *token* may do in *region*; raises as a call."""
+        if self._server is not None and region == self.region:
+            with suppress(PermissionDenied):  # a follower may not know a new token yet
+                return self._server.context.who(m.Request(auth_token=token)).rights
+        return await self._rights.of(self.caller, token, region)
+
+    async def _members(self) -> list[dict[str, Any]]:
+        if self._server is not None:
+            return self._server.members()
+        assert self._client is not None, "an agent is a server or a client"
+        return (await self._client.own_caller.call(m.STATUS_MEMBERS, m.Request(self.region), HEALTH_SECONDS)).members
+
     @property
     def is_server(self) -> bool:
         """Whether the agent runs a server."""
@@ -277,22 +299,18 @@ class AgentProcess:
 
     async def members(self) -> dict[str, Any]:
         """Return the body of /v1/agent/members."""
-        answer = await self.caller.call(m.STATUS_MEMBERS, m.Request(region=self.region), HEALTH_SECONDS)
         return {
             "ServerName": self._config.name,
             "ServerRegion": self.region,
             "ServerDC": self._config.datacenter,
-            "Members": answer.members,
+            "Members": await self._members(),
         }
 
     async def regions(self) -> list[str]:
         """Return the body of /v1/regions: a client asks a server."""
-        if self._server is not None:
-            return self._server.regions()
         from agent.members import regions_of  # noqa: PLC0415 - a client needs no gossip
 
-        answer = await self.caller.call(m.STATUS_MEMBERS, m.Request(region=self.region), HEALTH_SECONDS)
-        return regions_of(answer.members, self.region)
+        return regions_of(await self._members(), self.region)
 
     @property
     def gossip(self) -> "Gossip | None":

@@ -39,7 +39,7 @@ def config_body(config: AgentConfig, version: str) -> dict[str, Any]:
             "Serf": config.addresses.serf,
         },
         "AdvertiseAddrs": {"HTTP": config.advertise.http, "RPC": config.advertise.rpc, "Serf": config.advertise.serf},
-        "ACL": {"Enabled": False},
+        "ACL": {"Enabled": config.acl.enabled},
         "Autopilot": _autopilot(config.autopilot),
         "TLSConfig": _tls(config.tls),
         "Server": _server(config),
@@ -111,6 +111,7 @@ def _server(config: AgentConfig) -> dict[str, Any]:
     server = config.server
     return {
         "Enabled": server.enabled,
+        "AuthoritativeRegion": server.authoritative_region,
         "BootstrapExpect": server.bootstrap_expect,
         "DataDir": str(server.data_dir or ""),
         "NumSchedulers": server.num_schedulers,

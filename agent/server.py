@@ -14,23 +14,29 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Any, Protocol
 
+from agent.acl.replication import Replication
 from agent.config.schema import AgentConfig
 from agent.consensus.engine_parts import Timing
 from agent.consensus.replicator import Fsm, Observer, Peer, Replicator, ReplicatorStatus, Standing
-from agent.endpoints import search, services
+from agent.endpoints import scheduler, search, services
+from agent.endpoints.acl import AclEndpoint
 from agent.endpoints.alloc import AllocEndpoint
 from agent.endpoints.children import ChildrenEndpoint
 from agent.endpoints.context import Context
 from agent.endpoints.deployments import DeploymentEndpoint
-from agent.endpoints.dispatch import Dispatch, Remote
+from agent.endpoints.dispatch import Dispatch
 from agent.endpoints.evaluation import EvalEndpoint
 from agent.endpoints.events import EventsEndpoint
+from agent.endpoints.guard import guarded
 from agent.endpoints.health import HealthWatch, others
 from agent.endpoints.job import JobEndpoint
 from agent.endpoints.job_changes import JobChangesEndpoint
+from agent.endpoints.keyring import KeyringEndpoint
+from agent.endpoints.login import LoginEndpoint
 from agent.endpoints.names import NamesEndpoint
 from agent.endpoints.node import NodeEndpoint
 from agent.endpoints.operator import Group, OperatorEndpoint
+from agent.endpoints.regions import Regions
 from agent.endpoints.replicated import ReplicatedState
 from agent.endpoints.snapshots import SnapshotEndpoint
 from agent.endpoints.system import SystemEndpoint
@@ -44,11 +50,12 @@ from agent.leader.surroundings import Surroundings
 from agent.leadership import Leadership, Phase
 from agent.members import STATE_TAG, Member, gossip_body, member_body, regions_of
 from agent.membership import Membership
+from agent.model.acl import ServerSecret
 from agent.model.autopilot import initial_config
 from agent.model.command import AnyCommand, Result, decode_result, encode
 from agent.model.ids import random_id
 from agent.rpc import methods as m
-from agent.rpc.caller import Dispatcher
+from agent.rpc.caller import Dispatcher, Remote, WithToken
 from agent.rpc.client import RpcClient
 from agent.rpc.service import RpcServer
 from agent.state.store import Changes
@@ -168,7 +175,16 @@ class ServerAgent:
         self._membership = self._make_membership()
         self._remote = outside.remote
         self.context = self._context()
-        self.caller = Dispatch(self.context, self._handlers(), self._remote, identity.peer.rpc_address)
+        regions = Regions(config.region, gossip.members if gossip else list, self._remote, clock)
+        handlers = guarded(self.context, self._handlers())
+        self.caller = Dispatch(self.context, handlers, self._remote, identity.peer.rpc_address, regions)
+        self.own_caller = WithToken(
+            self.caller, lambda: (self.replicated.state.get(ServerSecret, "") or ServerSecret()).secret
+        )
+        """For what this server asks for itself."""
+        self.replication = Replication(self._surroundings(), self.caller, config)
+        if config.acl.enabled and config.authoritative_region != config.region:
+            self.duties.more["acl-replication"] = self.replication.run
         self._rpc = outside.listen(self.caller)
         self._pool = ThreadPoolExecutor(max_workers=1, thread_name_prefix="scheduler")
         self.workers = self._make_workers()
@@ -230,7 +246,7 @@ class ServerAgent:
             async with asyncio.timeout(LEAVE_RAFT_SECONDS):
                 while self._membership is not None and self._is_one_of_several():
                     with suppress(OutriderError):
-                        await self.caller.call(m.OPERATOR_RAFT_REMOVE_PEER, request, LEAVE_RAFT_SECONDS)
+                        await self.own_caller.call(m.OPERATOR_RAFT_REMOVE_PEER, request, LEAVE_RAFT_SECONDS)
                     await asyncio.sleep(LEAVE_LOOK_SECONDS)
 
     def _is_one_of_several(self) -> bool:
@@ -324,6 +340,7 @@ class ServerAgent:
             logger=self._logger,
             rng=self._rng,
             all_current=self._all_current,
+            config=self._config,
         )
 
     def _all_current(self) -> bool:
@@ -349,11 +366,12 @@ class ServerAgent:
             name=self._config.name,
             region=self._config.region,
             datacenter=self._config.datacenter,
+            config=self._config,
         )
 
     def _handlers(self) -> "dict[Any, Any]":
         context = self.context
-        jobs = JobEndpoint(context)
+        jobs, keyring, acl = JobEndpoint(context), KeyringEndpoint(context), AclEndpoint(context, lambda: self.caller)
         return {
             **NodeEndpoint(context).handlers(),
             **jobs.handlers(),
@@ -364,7 +382,11 @@ class ServerAgent:
             **NamesEndpoint(context).handlers(),
             **ChildrenEndpoint(context).handlers(),
             **DeploymentEndpoint(context).handlers(),
-            **VariablesEndpoint(context).handlers(),
+            **VariablesEndpoint(context, keyring).handlers(),
+            **keyring.handlers(),
+            **acl.handlers(),
+            **LoginEndpoint(context, acl).handlers(),
+            **scheduler.handlers(context),
             **VolumesEndpoint(context).handlers(),
             **services.handlers(context),
             **search.handlers(context),
@@ -391,7 +413,7 @@ class ServerAgent:
     def _make_workers(self) -> list[Worker]:
         count = self._config.server.num_schedulers
         around = WorkerSurroundings(
-            caller=self.caller,
+            caller=self.own_caller,
             state=lambda: self.replicated.state,
             wait_for_index=self.replicated.wait_for_index,
             new_id=random_id,

@@ -44,6 +44,7 @@ from agent.errors import ConfigError
     metavar="ADDR[,ADDR]",
     help="Servers a client talks to; repeatable or separated by commas.",
 )
+@click.option("--acl-enabled", is_flag=True, default=None, help="Check the token of every request.")
 @click.option("--node-class", help="Class of a client.")
 @click.option("--node-pool", help="Node pool of a client.")
 @click.option("--meta", multiple=True, metavar="KEY=VALUE", help="Metadata of a client; repeatable.")
@@ -65,7 +66,7 @@ def agent(configs: tuple[str, ...], meta: tuple[str, ...], **given: object) -> N
             data_dir=_text(given["data_dir"]), bind=_text(given["bind"]), log_level=_text(given["log_level"]),
             log_json=_bool(given["log_json"]), bootstrap_expect=_number(given["bootstrap_expect"]),
             join=_list(given["join"]), retry_join=_list(given["retry_join"]), servers=_list(given["servers"]),
-            encrypt=_text(given["encrypt"]),
+            encrypt=_text(given["encrypt"]), acl_enabled=_bool(given["acl_enabled"]),
             node_class=_text(given["node_class"]), node_pool=_text(given["node_pool"]), meta=_pairs(meta),
         )  # fmt: skip
 

@@ -16,12 +16,15 @@ from agent.client.drivers.base import Driver, TaskSpec
 from agent.client.drivers.docker import Docker
 from agent.client.environment import TaskPaths, Words, task_env
 from agent.client.task_files import TaskFiles
+from agent.client.task_identities import TaskIdentities
 from agent.client.template.files import TemplateFiles, read_env
 from agent.client.template.functions import SIZE_MAX
-from agent.client.template.sources import Sources
+from agent.client.template.sources import CALL_SECONDS, Sources
 from agent.model import blocks
 from agent.model.alloc import Allocation
 from agent.model.job import Resources, Task, TaskGroup
+from agent.rpc.acl import SIGN_IDENTITY, SignRequest
+from agent.rpc.caller import WithToken, node_token
 
 
 class Preparation:
@@ -33,6 +36,7 @@ class Preparation:
         self._context = context
         self._alloc = alloc
         self._group = group
+        self._identity_env: dict[str, dict[str, str]] = {}
         self._shared_made = False
         self._making_shared = asyncio.Lock()
         docker = context.drivers.get(Docker.name) if any(task.driver == Docker.name for task in group.tasks) else None
@@ -78,9 +82,24 @@ class Preparation:
 
     def templates(self, task: Task) -> TemplateFiles:
         """Return what writes the templates of *task*."""
-        sources = Sources(self._context.caller, self._context.settings.region, self._alloc.namespace)
+        node = self._context.node()
+        as_task = WithToken(
+            self._context.caller, partial(node_token, node.id, node.secret_id, self._alloc.id, task.name)
+        )
+        sources = Sources(as_task, self._context.settings.region, self._alloc.namespace)
         return TemplateFiles(
             blocks.read_all(blocks.Template, task.templates), self._files(task), self.words(task), sources
+        )
+
+    def identities(self, task: Task) -> TaskIdentities:
+        """Return what gives *task* its workload identities."""
+
+        async def sign(name: str) -> str:
+            asked = SignRequest(self._context.settings.region, alloc_id=self._alloc.id, task=task.name, name=name)
+            return (await self._context.caller.call(SIGN_IDENTITY, asked, CALL_SECONDS)).jwt
+
+        return TaskIdentities(
+            blocks.identities_of(task), sign, self._files(task), self._identity_env.setdefault(task.name, {})
         )
 
     def words(self, task: Task, more: dict[str, str] | None = None) -> Words:
@@ -91,6 +110,7 @@ class Preparation:
             paths = TaskPaths(str(directory.shared), str(directory.local(task.name)), str(directory.secrets(task.name)))
         inherited = os.environ if driver is not None and driver.inherits_env else {}
         node, region = context.node(), context.settings.region
+        more = self._identity_env.get(task.name, {}) | (more or {})
         return Words(task_env(self._alloc, task, node, region, paths, inherited, more), node, region)
 
     async def spec(self, task: Task, run: int) -> TaskSpec:

@@ -14,6 +14,7 @@ from agent.client.context import RunnerContext
 from agent.client.drivers.base import Command, DriverError, TaskHandle, TaskSpec
 from agent.client.preparation import Preparation
 from agent.client.services import Checks, Offer, offers
+from agent.client.task_identities import TaskIdentities
 from agent.client.task_logs import TaskLog
 from agent.client.task_runner import (
     Aborted,
@@ -40,7 +41,7 @@ from agent.client.template.watcher import TemplateWatcher
 from agent.config.units import format_duration
 from agent.errors import RequestRefused
 from agent.model.alloc import Allocation, AllocDeploymentStatus, ClientStatus, TaskState, TaskStateInfo
-from agent.model.blocks import Check, Update, read
+from agent.model.blocks import Check, Update, identities_of, read
 from agent.model.health import verdict
 from agent.model.job import SECOND_NS, LogConfig, Task, TaskGroup
 from agent.model.times import unix_nanoseconds
@@ -66,6 +67,7 @@ class AllocRunner:
         self._timers: dict[str, asyncio.TimerHandle] = {}
         self._preparing: dict[str, asyncio.Task[None]] = {}
         self._templates: dict[str, tuple[TemplateWatcher, asyncio.Task[None]]] = {}
+        self._identities: dict[str, tuple[TaskIdentities, asyncio.Task[None]]] = {}
         self._leaving: set[str] = set()
         """Tasks whose services are withdrawn while their shutdown delay runs."""
         self._predecessors: Sequence[AllocRunner] = ()
@@ -157,8 +159,8 @@ class AllocRunner:
             self._lives[name] = after
             self._save()
             self._perform(name, effects)
-            if after.phase is Phase.RUNNING and self._tasks[name].templates:
-                self._watch_templates(name)
+            if after.phase is Phase.RUNNING:
+                self._spawn(name, "resume", partial(self._watch_inputs, self._tasks[name]))
         self._publish()
         self.start()
 
@@ -192,6 +194,11 @@ class AllocRunner:
         assert life.handle is not None
         spec = await self._preparation.spec(running, life.info.restarts)
         return self._preparation.driver(running).command(life.handle, spec, words, terminal=terminal)
+
+    def is_isolated(self, task: str) -> bool:
+        """Return whether the driver of *task*, or without a name of every task, isolates it from the node."""
+        drivers = (self._context.drivers.get(each.driver) for each in self._tasks.values() if task in {"", each.name})
+        return all(driver is not None and driver.isolated for driver in drivers)
 
     def restart(self, task: str = "") -> None:
         """Restart *task*, or every running task; raises RequestRefused if none runs."""
@@ -228,8 +235,9 @@ class AllocRunner:
         self._lives[name] = after
         if after.phase is Phase.DEAD:
             self._clear_timer(name)
-            if name in self._templates:
-                self._templates.pop(name)[1].cancel()
+            for watchers in (self._templates, self._identities):
+                if name in watchers:
+                    watchers.pop(name)[1].cancel()
         if after is not before:
             self._save()
             self._log_change(name, before, after)
@@ -383,11 +391,24 @@ class AllocRunner:
             if task.artifacts:
                 self.post(task.name, Note("Downloading Artifacts", "Client is downloading artifacts"))
             await self._preparation.fetch_inputs(task)
-        if task.templates:
-            await self._watch_templates(task.name).ready.wait()
+        await self._watch_inputs(task)
         spec = await self._preparation.spec(task, info.restarts)
         await self._preparation.driver(task).fetch(spec)
         return spec
+
+    async def _watch_inputs(self, task: Task) -> None:
+        """Return once the task has its identities, and then its templates, which may use them."""
+        name = task.name
+        if identities_of(task):
+            if name not in self._identities:
+                identities = self._preparation.identities(task)
+                run = partial(
+                    identities.run, partial(self.post, name), task_runs=self._lives[name].phase is Phase.RUNNING
+                )
+                self._identities[name] = identities, self._spawn(name, "identities", run)
+            await self._identities[name][0].ready.wait()
+        if task.templates and self._lives[name].phase is not Phase.DEAD:
+            await self._watch_templates(name).ready.wait()
 
     def _watch_templates(self, name: str) -> TemplateWatcher:
         if name not in self._templates:

@@ -23,6 +23,7 @@ from agent.config.options import read_options
 from agent.config.reader import Problem, Setting, Value, show_value
 from agent.config.schema import (
     ALL_SCHEDULERS,
+    AclSettings,
     Addresses,
     Advertise,
     AgentConfig,
@@ -108,6 +109,7 @@ def build(
             **_fields(settings, "plugin.docker.config.", DOCKER),
             **_fields(settings, "plugin.docker.config.volumes.", DOCKER_VOLUMES),
         ),
+        acl=AclSettings(**_fields(settings, "acl.", _block(AGENT, "acl"))),
         autopilot=_autopilot(settings),
         telemetry=TelemetryConfig(**_fields(settings, "telemetry.", TELEMETRY)),
         tls=TlsSettings(**_fields(settings, "tls.", _block(AGENT, "tls"))),
@@ -330,7 +332,7 @@ def _check_servers(config: AgentConfig, problems: Problems) -> None:
             "server.bootstrap_expect is not set and retry_join names no other server: this one would wait for ever; "
             "set bootstrap_expect = 1 for a cluster of one, or list the others in retry_join",
         )
-    elif expected == 1 and len(servers) > 1:
+    elif expected == 1 and len(servers) > 1 and not config.server.authoritative_region:
         me = config.advertise.serf
         remedy = (
             f'where the list names this server, write it as {me}, as its host name "{config.hostname}" or as '
@@ -397,6 +399,14 @@ def _check_client(config: AgentConfig, problems: Problems) -> None:
 def _warnings(config: AgentConfig) -> list[str]:
     """Return warnings about values that are allowed but rarely intended."""
     found = list(config.telemetry.warnings())
+    if config.acl.enabled and not config.tls.rpc and not config.dev:
+        found.append(
+            "acl is enabled without tls.rpc: anyone who reaches the RPC or Raft port can bypass it; enable TLS."
+        )
+    if config.acl.enabled and config.authoritative_region != config.region and not config.acl.replication_token:
+        found.append(
+            f'acl.replication_token is not set, so this region gets no policies: set it to a management token of region "{config.authoritative_region}".'
+        )
     if config.tls.rpc and not config.tls.verify_server_hostname:
         found.append(
             "tls.verify_server_hostname = false: whoever has any certificate of the CA, a client's too, may act as a "

@@ -58,6 +58,8 @@ class AgentFlags:
     node_class: str | None = None
     node_pool: str | None = None
     meta: Mapping[str, str] | None = None
+    acl_enabled: bool | None = None
+    acl_replication_token: str | None = None
 
 
 _FLAG_PATHS = {
@@ -78,6 +80,8 @@ _FLAG_PATHS = {
     "node_class": "client.node_class",
     "node_pool": "client.node_pool",
     "meta": "client.meta",
+    "acl_enabled": "acl.enabled",
+    "acl_replication_token": "acl.replication_token",
 }
 
 # Source: Nomad's DevConfig. The temporary data directory is made by whoever starts the agent.
@@ -301,7 +305,7 @@ def _flag_settings(flags: AgentFlags, environ: Mapping[str, str]) -> tuple[bool,
 def _from_environment(name: str, text: str) -> object:
     """Return the value of a variable in the type of its flag. Raises ValueError."""
     match name:
-        case "dev" | "server" | "client" | "log_json":
+        case "dev" | "server" | "client" | "log_json" | "acl_enabled":
             if text.lower() not in {"true", "false", "1", "0"}:
                 raise ValueError("write true or false")
             return text.lower() in {"true", "1"}

@@ -60,7 +60,7 @@ class Reading:
                 if old.value:
                     self.ignored.append(
                         f"{new.position}: {path}{show_value(new.value)} has no effect, because an empty value does not "
-                        f"override {path}{show_value(old.value)} of {old.position}."
+                        f"override {path}{'' if _is_secret(path) else show_value(old.value)} of {old.position}."
                     )
                 continue
             self.settings[path] = new
@@ -185,10 +185,11 @@ def _read_key(item: ast.Attribute | ast.Block, key: Key, path: str, reading: Rea
     try:
         value = _value_of(item, key)
     except HclError as error:
-        reading.problems.append(Problem(error.position, f"{path}: {error.args[0].split(': ', 1)[-1]}."))
+        said = "put it in quotes" if _is_secret(path) else error.args[0].split(": ", 1)[-1]
+        reading.problems.append(Problem(error.position, f"{path}: {said}."))
         return
     except ValueError as error:
-        shown = "" if isinstance(item, ast.Block) else show(item.value)
+        shown = "" if isinstance(item, ast.Block) or _is_secret(path) else show(item.value)
         reading.problems.append(Problem(item.position, f"{path}{shown}: {error}."))
         return
     if key.state is State.PROTECTIVE:
@@ -200,6 +201,10 @@ def _read_key(item: ast.Attribute | ast.Block, key: Key, path: str, reading: Rea
     if previous is not None and isinstance(previous.value, dict) and isinstance(value, dict):
         value = {**previous.value, **value}
     reading.settings[path] = Setting(value, item.position, key.merge)
+
+
+def _is_secret(path: str) -> bool:
+    return path.endswith(("token", ".encrypt", ".auth"))
 
 
 def _value_of(item: ast.Attribute | ast.Block, key: Key) -> Value:

@@ -81,10 +81,33 @@ class ServerConfig:
     max_heartbeats_per_second: float = 50.0
     failover_heartbeat_ttl_seconds: float = 300.0
     rejoin_after_leave: bool = False
-    encrypt: str = ""
+    encrypt: str = field(default="", repr=False)
     gossip_timings: str = "lan"
     gossip_label: str = ""
     server_join: ServerJoin = field(default_factory=ServerJoin)
+    authoritative_region: str = ""
+    oidc_issuer: str = ""
+    root_key_rotation_threshold_seconds: float = 720 * 3600.0
+    job_gc_interval_seconds: float = 300.0
+    node_gc_interval_seconds: float = 300.0
+    eval_gc_threshold_seconds: float = 3600.0
+    job_gc_threshold_seconds: float = 4 * 3600.0
+    node_gc_threshold_seconds: float = 24 * 3600.0
+    deployment_gc_threshold_seconds: float = 3600.0
+    acl_token_gc_threshold_seconds: float = 3600.0
+
+
+@dataclass(frozen=True, slots=True)
+class AclSettings:
+    """The acl block. A client remembers a token's rights for the shortest of the three `*_ttl`."""
+
+    enabled: bool = False
+    replication_token: str = field(default="", repr=False)
+    token_ttl_seconds: float = 30.0
+    policy_ttl_seconds: float = 30.0
+    role_ttl_seconds: float = 30.0
+    token_min_expiration_ttl_seconds: float = 60.0
+    token_max_expiration_ttl_seconds: float = 24 * 3600.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -209,3 +232,9 @@ class AgentConfig:
     tls: TlsSettings = field(default_factory=TlsSettings)
     raw_exec_enabled: bool = False
     docker: DockerSettings = field(default_factory=DockerSettings)
+    acl: AclSettings = field(default_factory=AclSettings)
+
+    @property
+    def authoritative_region(self) -> str:
+        """Where policies, roles and global tokens are written."""
+        return self.server.authoritative_region or self.region

@@ -30,7 +30,6 @@ ADVERTISE = BlockSpec(
     keys=tuple(working(name, Kind.STRING, why, field="") for name, why in _LISTENERS),
 )
 
-_NO_ACL = "access control is not there yet; set it to false, and keep the agent on a network you trust"
 
 TLS = BlockSpec(
     "tls",
@@ -68,18 +67,14 @@ ACL = BlockSpec(
     "acl",
     "who may do what",
     keys=(
-        protective("enabled", Kind.BOOL, _NO_ACL),
+        working("enabled", Kind.BOOL, "checks the token of every request"),
+        working("replication_token", Kind.STRING, "a management token of the authoritative region"),
         *(
-            moot(name, "has no effect while enabled is false")
-            for name in (
-                "policy_ttl",
-                "replication_token",
-                "role_ttl",
-                "token_max_expiration_ttl",
-                "token_min_expiration_ttl",
-                "token_ttl",
-            )
+            working(f"{name}_ttl", Kind.DURATION, "how long a client remembers a token's rights", minimum=0)
+            for name in ("token", "policy", "role")
         ),
+        working("token_min_expiration_ttl", Kind.DURATION, "the shortest life of a token that expires", minimum=1),
+        working("token_max_expiration_ttl", Kind.DURATION, "the longest life of a token that expires", minimum=1),
     ),
 )
 

@@ -48,13 +48,11 @@ _LEGACY_JOIN = (
 )
 
 _KEYS_WITHOUT_EFFECT = (
-    "acl_token_gc_threshold", "authoritative_region", "batch_eval_gc_threshold", "csi_plugin_gc_threshold",
-    "csi_volume_claim_gc_interval", "csi_volume_claim_gc_threshold", "deployment_gc_threshold", "enable_event_broker",
-    "eval_gc_threshold", "event_buffer_size", "job_default_priority", "job_gc_interval", "job_gc_threshold",
-    "job_max_count", "job_max_priority", "job_max_source_size", "job_tracked_versions", "license_path",
-    "node_gc_interval", "node_gc_threshold", "non_voting_server", "oidc_issuer", "protocol_version", "raft_protocol",
-    "raft_snapshot_interval", "redundancy_zone", "root_key_gc_interval", "root_key_gc_threshold",
-    "root_key_rotation_threshold", "start_timeout", "upgrade_version",
+    "batch_eval_gc_threshold", "csi_plugin_gc_threshold", "csi_volume_claim_gc_interval", "csi_volume_claim_gc_threshold",
+    "enable_event_broker", "event_buffer_size", "job_default_priority", "job_max_count", "job_max_priority",
+    "job_max_source_size", "job_tracked_versions", "license_path", "non_voting_server", "protocol_version",
+    "raft_protocol", "raft_snapshot_interval", "redundancy_zone", "root_key_gc_interval", "root_key_gc_threshold",
+    "start_timeout", "upgrade_version",
 )  # fmt: skip
 _BLOCKS_WITHOUT_EFFECT = (
     "client_introduction", "default_scheduler_config", "plan_rejection_tracker", "raft_boltdb", "raft_logstore",
@@ -103,6 +101,17 @@ SERVER = BlockSpec(
             "failover_heartbeat_ttl", Kind.DURATION, "what clients get after an election, to find the leader", minimum=1
         ),
         working("rejoin_after_leave", Kind.BOOL, "joins again after a graceful leave"),
+        working("authoritative_region", Kind.STRING, "where policies, roles and global tokens are written"),
+        working("oidc_issuer", Kind.STRING, "the URL that workload identities name as their issuer"),
+        working("root_key_rotation_threshold", Kind.DURATION, "age at which the root key is replaced", minimum=1),
+        *(
+            working(f"{name}_gc_interval", Kind.DURATION, "time between garbage collections", minimum=1)
+            for name in ("job", "node")
+        ),
+        *(
+            working(f"{name}_gc_threshold", Kind.DURATION, "how long one is kept after its end", minimum=0)
+            for name in ("eval", "job", "node", "deployment", "acl_token")
+        ),
         *_LEGACY_JOIN,
         working(
             "encrypt", Kind.STRING, "key that encrypts gossip, 16, 24 or 32 bytes in base64, until a keyring is there"

@@ -7,6 +7,7 @@ import contextlib
 import msgspec
 
 from agent.endpoints.context import Context, Handlers
+from agent.endpoints.scheduler import require_registration
 from agent.errors import NotFound, RequestRefused
 from agent.model.base import JobID
 from agent.model.blocks import Parameterized, read
@@ -40,6 +41,7 @@ class ChildrenEndpoint:
 
     async def dispatch(self, request: changes.JobDispatchRequest) -> changes.JobDispatchResponse:
         """Start a parameterized job, unless a child with the same idempotency token exists."""
+        require_registration(self._context, request)
         context, parent, token = self._context, self._parent(request), request.idempotency_token
         if problem := _problem(parent, request):
             raise RequestRefused(problem, 400)

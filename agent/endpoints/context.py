@@ -3,11 +3,13 @@
 import asyncio
 import logging
 from collections.abc import Awaitable, Callable, Iterable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
 import msgspec
 
+from agent.acl.principal import SERVER, Principal, Principals
+from agent.config.schema import AgentConfig
 from agent.consensus.replicator import ReplicatorStatus
 from agent.endpoints.replicated import ReplicatedState
 from agent.errors import NotFound
@@ -16,7 +18,8 @@ from agent.model.alloc import Allocation
 from agent.model.command import AnyCommand, DeleteRecord, PutRecord, Result
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job
-from agent.model.records import Identified, Record, pack
+from agent.model.kinds import pack
+from agent.model.records import Identified, Record
 from agent.rpc.methods import Method, Request, Response
 from agent.rpc.records import Asked, Found
 from agent.state.store import State, Table
@@ -57,6 +60,14 @@ class Context:
     """This server's node name, as a label of the `outrider_*` series."""
     region: str
     datacenter: str
+    config: AgentConfig = field(default_factory=AgentConfig)
+    principals: Principals = field(default_factory=Principals)
+
+    def who(self, request: Request) -> Principal:
+        """Return the sender of *request*, who without ACLs may do everything; raises as `Principals.of`."""
+        return (
+            self.principals.of(request.auth_token, self.state, self.clock.wall()) if self.config.acl.enabled else SERVER
+        )
 
     @property
     def state(self) -> State:

@@ -6,22 +6,23 @@ election.
 
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
-from typing import Any, Protocol, TypeVar
+from typing import Any, TypeVar
 
 import msgspec
 
 from agent.consensus.replicator import Peer
 from agent.endpoints.context import Context, Handlers
+from agent.endpoints.regions import Regions
 from agent.errors import (
     NoClusterLeader,
     NotLeader,
     OutriderError,
     Overloaded,
-    RequestRefused,
     UnknownOutcome,
     Unreachable,
 )
 from agent.rpc import methods as m
+from agent.rpc.caller import Caller, Remote
 from agent.rpc.methods import Access, Method, Request, Response
 from telemetry.catalogue.rpc import LATENCIES
 
@@ -48,17 +49,13 @@ _REPEATED = frozenset({m.JOB_REGISTER.name, m.JOB_DEREGISTER.name})
 that a repeated write counts once."""
 
 
-class Remote(Protocol):
-    """Sends a call to another server."""
-
-    def call(self, address: str, method: Method[Q, R], request: Q, timeout_seconds: float) -> Coroutine[Any, Any, R]:
-        """Return the answer of the server at *address*."""
-
-
 class Dispatch:
     """Answers requests here or forwards them; implements `rpc.caller.Caller` and `rpc.caller.Dispatcher`."""
 
-    def __init__(self, context: Context, handlers: Handlers, remote: Remote, own_address: str) -> None:
+    def __init__(
+        self, context: Context, handlers: Handlers, remote: Remote, own_address: str, regions: Caller | None = None
+    ) -> None:
+        self._regions = regions or Regions(context.region, list, remote, context.clock)
         self._context = context
         self._handlers = {method.name: handler for method, handler in handlers.items()}
         self._remote = remote
@@ -73,7 +70,7 @@ class Dispatch:
     async def call(self, method: Method[Q, R], request: Q, timeout_seconds: float) -> R:
         """Answer *request*, or forward it to the leader; raises as `rpc.caller.Caller.call`."""
         if request.region != self._context.region:
-            raise RequestRefused("No path to region")
+            return await self._regions.call(method, request, timeout_seconds)
         if not _wants_leader(method, request):
             return await self._here(method, request)
         return await self._at_leader(method, request, timeout_seconds)

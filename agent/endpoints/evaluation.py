@@ -58,9 +58,14 @@ class EvalEndpoint:
         )
 
     async def count(self, request: m.Request) -> m.CountResponse:
-        """Return how many evaluations `list_evals` would return."""
+        """Return how many evaluations `list_evals` would show to the sender."""
+        rights = self._context.who(request).rights
         return await self._context.read(
-            request, (Table.EVALS,), lambda state: m.CountResponse(count=len(evals_asked(state, request)))
+            request,
+            (Table.EVALS,),
+            lambda state: m.CountResponse(
+                count=sum(rights.may_in(each.namespace, "read-job") for each in evals_asked(state, request))
+            ),
         )
 
     async def allocations(self, request: m.EvalSpecificRequest) -> m.AllocListResponse:
@@ -79,7 +84,8 @@ class EvalEndpoint:
         deadline = clock.monotonic() + min(request.timeout_seconds, DEQUEUE_TIMEOUT_SECONDS_MAX)
         while True:
             self._assert_leader()
-            delivery = duties.broker.dequeue(request.schedulers, clock.monotonic())
+            is_paused = self._context.state.scheduler_config.pause_eval_broker
+            delivery = None if is_paused else duties.broker.dequeue(request.schedulers, clock.monotonic())
             if delivery is not None:
                 return self._delivered(delivery)
             duties.work_ready.clear()

@@ -13,6 +13,7 @@ from itertools import takewhile
 import msgspec
 
 from agent.endpoints.context import Context, Handlers
+from agent.model.node import Node
 from agent.model.records import Deployment, ServiceRegistration
 from agent.rpc.events import EVENT_STREAM, Change, EventsResponse
 from agent.rpc.methods import Request
@@ -26,6 +27,7 @@ ENOUGH = 256
 
 _KINDS = {
     "register_node": "NodeRegistration",
+    "deregister_node": "NodeDeregistration",
     "node_status_update": "NodeEvent",
     "node_eligibility_update": "NodeDrain",
     "node_drain_update": "NodeDrain",
@@ -105,8 +107,9 @@ class EventsEndpoint:
         for allocation in filter(None, map(state.alloc, changes.allocs)):
             # As in Nomad: a job is many times as large as its allocation.
             yield Change(index=index, kind=kind, allocation=msgspec.structs.replace(allocation, job=None))
-        for node in filter(None, map(state.node, changes.nodes)):
-            yield Change(index=index, kind=kind, node=node)
+        for node_id in changes.nodes:
+            if node := Node(id=node_id) if changes.kind == "deregister_node" else state.node(node_id):
+                yield Change(index=index, kind=kind, node=msgspec.structs.replace(node, secret_id=""))
 
     def _on_changes(self, changes: Changes) -> None:
         if changes.replaced:

@@ -6,6 +6,7 @@ import msgspec
 
 from agent.endpoints.context import Context, Handlers, jobs_asked
 from agent.endpoints.names import misplaced
+from agent.endpoints.scheduler import require_registration
 from agent.errors import NotFound, RequestRefused
 from agent.model import limits
 from agent.model.alloc import Allocation, AllocStub, ClientStatus
@@ -42,6 +43,7 @@ class JobEndpoint:
 
     async def register(self, request: m.JobRegisterRequest) -> m.JobRegisterResponse:
         """Create or change a job, with the evaluation that places it; raises RequestRefused if the job is invalid."""
+        require_registration(self._context, request)
         job = checked(request.job, self._context.state)
         context = self._context
         now_ns = context.now_ns()

@@ -84,7 +84,7 @@ class JobChangesEndpoint:
                 f'job "{request.job_id}" in namespace "{request.namespace}" at version {request.job_version} not found'
             )
             raise RequestRefused(text, 404)
-        return await self._replace(request.region, current, wanted)
+        return await self._replace(request, current, wanted)
 
     async def stable(self, request: changes.JobStableRequest) -> m.Response:
         """Mark a version of a job as stable, or as not."""
@@ -111,7 +111,7 @@ class JobChangesEndpoint:
             msgspec.structs.replace(each, count=request.count) if each is group else each
             for each in current.task_groups
         ]
-        return await self._replace(request.region, current, msgspec.structs.replace(current, task_groups=groups))
+        return await self._replace(request, current, msgspec.structs.replace(current, task_groups=groups))
 
     async def evaluate(self, request: m.JobSpecificRequest) -> m.JobRegisterResponse:
         """Create a new evaluation of a job."""
@@ -142,11 +142,12 @@ class JobChangesEndpoint:
             raise RequestRefused(f'job "{request.job_id}" not found', 404)
         return job
 
-    async def _replace(self, region: str, current: Job, job: Job) -> m.JobRegisterResponse:
+    async def _replace(self, request: m.Request, current: Job, job: Job) -> m.JobRegisterResponse:
         """Register *job* in place of *current*; refused if the job has changed meanwhile."""
         return await self._jobs.register(
             m.JobRegisterRequest(
-                region=region,
+                region=request.region,
+                auth_token=request.auth_token,
                 namespace=job.namespace,
                 job=msgspec.structs.replace(job, stop=False, version_tag=None),
                 enforce_index=True,

@@ -1,11 +1,14 @@
 """Clients: registration, heartbeats, their allocations and what becomes of them. Source: nomad/node_endpoint.go."""
 
+from msgspec.structs import replace
+
 from agent.endpoints.context import Context, Handlers
 from agent.errors import NotFound, RequestRefused
 from agent.leader.node_evals import evals_for_node
 from agent.model.alloc import Allocation, ClientStatus
 from agent.model.base import JobKey, NodeID
 from agent.model.command import (
+    DeregisterNodes,
     RegisterNode,
     UpdateAllocsFromClient,
     UpdateNodeDrain,
@@ -18,6 +21,7 @@ from agent.model.node import Eligibility, Node, NodeEvent, NodeStatus, NodeStub
 from agent.model.records import HostVolume
 from agent.model.times import rfc3339_seconds
 from agent.rpc import methods as m
+from agent.rpc.records import NODE_PURGE, Asked
 from agent.state.drains import NODE_NOT_FOUND
 from agent.state.nodes import DRAINING
 from agent.state.store import State, Table
@@ -41,6 +45,7 @@ class NodeEndpoint:
             m.NODE_GET_ALLOCS: self.get_allocs,
             m.NODE_GET_CLIENT_ALLOCS: self.get_client_allocs,
             m.NODE_LIST: self.list_nodes,
+            NODE_PURGE: self.purge,
         }
 
     async def register(self, request: m.NodeRegisterRequest) -> m.NodeUpdateResponse:
@@ -142,6 +147,15 @@ class NodeEndpoint:
         )
         return context.fresh(answer, result.index)
 
+    async def purge(self, request: Asked) -> m.NodeUpdateResponse:
+        """Remove a node, and replace its allocations. A client that still runs registers again."""
+        context = self._context
+        if (node := context.state.node(request.key)) is None:
+            raise NotFound(NODE_NOT_FOUND)
+        evals = evals_for_node(context.state, node, context.new_id, context.now_ns())
+        result = await context.propose(DeregisterNodes(context.new_id(), context.now_ns(), [node.id], evals))
+        return self._answer(node.id, None, result.index, evals)
+
     async def update_alloc(self, request: m.AllocUpdateRequest) -> m.Response:
         """Update allocations with a client's report; a failed one gets an evaluation of its job."""
         context = self._context
@@ -153,9 +167,11 @@ class NodeEndpoint:
         return context.fresh(m.Response(), index)
 
     async def get_node(self, request: m.NodeSpecificRequest) -> m.NodeResponse:
-        """Return one node."""
+        """Return one node, without its secret."""
         return await self._context.read(
-            request, (Table.NODES,), lambda state: m.NodeResponse(node=state.node(request.node_id))
+            request,
+            (Table.NODES,),
+            lambda state: m.NodeResponse(node=(node := state.node(request.node_id)) and replace(node, secret_id="")),
         )
 
     async def list_nodes(self, request: m.NodeListRequest) -> m.NodeListResponse:

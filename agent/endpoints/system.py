@@ -19,5 +19,5 @@ class SystemEndpoint:
     async def collect_garbage(self, request: m.Request) -> m.Response:
         """Remove everything that may go, however young."""
         del request
-        await self._context.duties.collector.collect(Ages(ended=0, job=0))
+        await self._context.duties.collector.collect(Ages(0, 0, 0, 0, 0))
         return self._context.fresh(m.Response(), self._context.state.index)

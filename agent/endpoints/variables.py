@@ -1,7 +1,4 @@
-"""Variables, their locks, and the keys that encrypt them. Source: nomad/variables_endpoint.go, keyring_endpoint.go.
-
-The keys are part of the state, as with Nomad's default keyring: a whole snapshot reveals the variables.
-"""
+"""Variables and their locks. Source: nomad/variables_endpoint.go."""
 
 import asyncio
 import os
@@ -13,10 +10,10 @@ from msgspec.structs import replace
 
 from agent.config.units import parse_duration
 from agent.endpoints.context import ALL_NAMESPACES, Context, Handlers
+from agent.endpoints.keyring import KeyringEndpoint, without_secrets
 from agent.errors import RequestRefused
 from agent.model.records import Lock, RootKey, Variable, scoped
 from agent.rpc import records as r
-from agent.rpc.methods import Response
 from agent.state.records import CONFLICT_STATUS
 from agent.state.store import State
 
@@ -28,9 +25,10 @@ _RESERVED = re.compile(r"nomad(?:/(?!jobs(?:/|$)|job-templates/).*)?")
 
 
 class VariablesEndpoint:
-    """`Variables.*` and `Keyring.*`."""
+    """`Variables.*` and `Keyring.Rotate`."""
 
-    def __init__(self, context: Context) -> None:
+    def __init__(self, context: Context, keyring: KeyringEndpoint) -> None:
+        self._keyring = keyring
         self._context = context
         self._writing = asyncio.Lock()
 
@@ -41,9 +39,7 @@ class VariablesEndpoint:
             r.VARIABLE_LIST: finder(Variable, listed),
             r.VARIABLE_READ: finder(Variable, lambda state, asked: _shown(state, scoped(asked.namespace, asked.key))),
             r.VARIABLE_APPLY: self.apply,
-            r.KEYRING_LIST: finder(RootKey, lambda state, _: [replace(key, secret=b"") for key in _keys(state)]),
             r.KEYRING_ROTATE: self.rotate,
-            r.KEYRING_DELETE: self.delete_key,
         }
 
     async def apply(self, request: r.Put[Variable]) -> r.Found[Variable]:
@@ -83,29 +79,18 @@ class VariablesEndpoint:
                 now_ns = context.now_ns()
                 items = asked.items or (_opened(context.state, old) if old else {})
                 new = replace(asked, lock=lock, create_time=old.create_time if old else now_ns, modify_time=now_ns)
-                key = (_keys(context.state) or [await self._new_key()])[-1]
+                key = await self._keyring.active()
                 await context.put(_sealed(new, items, key), old.modify_index if old else 0)
 
     async def rotate(self, request: r.Put[RootKey]) -> r.Found[RootKey]:
         """Make a new key the active one; with the operation "full", encrypt every variable with it."""
         context = self._context
-        key = await self._new_key()
+        key = await self._keyring.active(new=True)
         for each in context.state.all(Variable) if request.operation == "full" else ():
             async with self._writing:
                 if (old := context.state.get(Variable, each.key)) is not None:
                     await context.put(_sealed(old, _opened(context.state, old), key), old.modify_index)
-        return context.fresh(r.Found(records=[replace(key, secret=b"")]), context.state.index)
-
-    async def delete_key(self, request: r.Asked) -> Response:
-        """Remove a key that is neither active nor in use."""
-        if any(key.key_id == request.key for key in _keys(self._context.state)[-1:]):
-            raise RequestRefused("active root key cannot be deleted - call rotate first", 400)
-        return await self._context.delete(RootKey, request.key, "root key not found")
-
-    async def _new_key(self) -> RootKey:
-        key = RootKey(key_id=self._context.new_id(), secret=os.urandom(32), create_time=self._context.now_ns())
-        await self._context.put(key)
-        return key
+        return context.fresh(r.Found(records=[without_secrets(key)]), context.state.index)
 
 
 def listed(state: State, asked: r.Asked) -> list[Variable]:
@@ -119,10 +104,6 @@ def _shown(state: State, key: str, *, with_lock: bool = True) -> list[Variable]:
     return (
         [replace(found, items=_opened(state, found), data=b"", lock=found.lock if with_lock else None)] if found else []
     )
-
-
-def _keys(state: State) -> list[RootKey]:
-    return sorted(state.all(RootKey), key=lambda key: key.create_index)
 
 
 def _sealed(variable: Variable, items: dict[str, str], key: RootKey) -> Variable:

@@ -45,7 +45,10 @@ class VolumesEndpoint:
             elif request.operation == "delete":
                 if users := _users(context.state, old):
                     raise RequestRefused(f"volume {old.id} is in use by allocations: {', '.join(users)}", 400)
-                await context.put(replace(old, state=VolumeState.DELETING))
+                if context.state.node(old.node_id) is None:
+                    await context.delete(HostVolume, old.id, "volume not found")
+                else:
+                    await context.put(replace(old, state=VolumeState.DELETING))
             elif asked.state == old.state == VolumeState.DELETING:
                 await context.delete(HostVolume, old.id, "volume not found")
             elif old.state == VolumeState.PENDING:

@@ -7,6 +7,7 @@ Source: bodies recorded from Nomad 2.0.5.
 from aiohttp import web
 
 from agent.errors import RequestRefused
+from agent.http.access import in_namespace, in_region
 from agent.http.api import AgentApi
 from agent.http.query import ask, read_query
 from agent.http.reply import Handler, Reply, Route, get, one_reply, read_reply, text_reply
@@ -15,7 +16,7 @@ from agent.rpc.methods import STATUS_ABSENT, Response
 NOT_BUILT = 501
 """The status for what this agent cannot do. Nomad uses it for features of its paid edition."""
 
-_PARTS = "agent client deployment jobs node operator plugin quota recommendation scaling sentinel system volume"
+_PARTS = "acl agent client deployment jobs node operator plugin quota recommendation scaling sentinel system volume"
 _OF_NOMAD = tuple(f"/v1/{part}" for part in _PARTS.split())
 """Where Nomad has endpoints that this agent lacks."""
 
@@ -27,8 +28,6 @@ async def no_items(api: AgentApi, request: web.Request) -> Reply:
 
 def no_route(path: str) -> Reply:
     """Return the answer for a path that no route has."""
-    if path.startswith("/v1/acl/"):
-        return text_reply("ACL support disabled", 400)
     if path.startswith(_OF_NOMAD):
         return text_reply("this endpoint is not supported by this version of Outrider", NOT_BUILT)
     return text_reply("there is no such endpoint; check the path", 404)
@@ -59,10 +58,11 @@ async def _freshness(api: AgentApi, request: web.Request) -> Response:
 _JOB = "/v1/job/{job_id:.+}"
 
 ROUTES = (
-    get("/v1/scaling/policies", no_items),
-    get("/v1/plugins", no_items),
-    get(f"{_JOB}/submission", unknown("job source not found")),
+    get("/v1/scaling/policies", no_items, in_namespace("list-scaling-policies")),
+    get("/v1/plugins", no_items, in_region(lambda rights, _: rights.may("plugin", "list"))),
+    get(f"{_JOB}/submission", unknown("job source not found"), in_namespace("read-job")),
     not_built(f"{_JOB}/{{word:actions?}}", "actions"),
     not_built(f"{_JOB}/versions/{{name}}/tag", "tags of job versions"),
+    not_built("/v1/acl/token/onetime", "one-time tokens"),
     not_built("/v1/volume/host/register", "registered volumes"),
 )

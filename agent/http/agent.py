@@ -6,6 +6,7 @@ import msgspec
 from aiohttp import web
 
 from agent.errors import RequestRefused
+from agent.http.access import nothing, on_agent
 from agent.http.api import AgentApi, GossipApi
 from agent.http.decode import decode_body, read_body
 from agent.http.failures import INVALID_METHOD
@@ -105,12 +106,14 @@ _KEYRING = frozenset({"list", "install", "use", "remove"})
 
 
 ROUTES = (
-    get("/v1/agent/self", self_info),
-    get("/v1/agent/members", members),
-    get("/v1/agent/health", health),
-    get("/v1/agent/servers", servers),
-    get("/v1/regions", regions),
-    write("/v1/agent/join", join),
-    write("/v1/agent/force-leave", force_leave),
-    Route("/v1/agent/keyring/{operation}", {"GET": keyring, "PUT": keyring, "POST": keyring}),
+    get("/v1/agent/self", self_info, on_agent("agent", "read")),
+    get("/v1/agent/members", members, on_agent("node", "read")),
+    get("/v1/agent/health", health, nothing),
+    get("/v1/agent/servers", servers, on_agent("agent", "read")),
+    get("/v1/regions", regions, nothing),
+    write("/v1/agent/join", join, on_agent("agent", "write")),
+    write("/v1/agent/force-leave", force_leave, on_agent("agent", "write")),
+    Route(
+        "/v1/agent/keyring/{operation}", {"GET": keyring, "PUT": keyring, "POST": keyring}, on_agent("agent", "write")
+    ),
 )

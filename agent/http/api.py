@@ -5,8 +5,10 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Protocol
 
+from agent.acl.rights import Rights
 from agent.client.alloc_files import AllocFiles
 from agent.client.drivers.base import Command
+from agent.model.alloc import Allocation
 from agent.model.base import AllocID
 from agent.rpc.caller import Caller
 
@@ -57,6 +59,13 @@ class AllocTasks(Protocol):
     def checks(self) -> Mapping[str, Any]:
         """The last result of each check."""
 
+    @property
+    def alloc(self) -> Allocation:
+        """The allocation."""
+
+    def is_isolated(self, task: str) -> bool:
+        """Return whether the driver of *task* isolates it from the node."""
+
     async def command(self, task: str, words: Sequence[str], *, terminal: bool = False) -> Command:
         """Return how to run *words* inside *task*; raises OutriderError."""
 
@@ -73,6 +82,13 @@ class AgentApi(Protocol):
     @property
     def caller(self) -> Caller:
         """The remote procedures: a server answers itself or forwards, a client asks its servers."""
+
+    @property
+    def acl_enabled(self) -> bool:
+        """Whether the agent checks tokens."""
+
+    async def rights(self, token: str, region: str) -> Rights:
+        """Return what *token* may do in *region*; raises as a call."""
 
     @property
     def is_server(self) -> bool:

@@ -12,7 +12,7 @@ from agent.config.units import format_duration, parse_duration_nanoseconds
 from agent.errors import RequestRefused
 from agent.http.api import AgentApi
 from agent.http.decode import decode_body, read_body
-from agent.http.query import CALL_TIMEOUT_SECONDS, ask, read_query
+from agent.http.query import CALL_TIMEOUT_SECONDS, ask, check_index, read_query
 from agent.http.reply import Reply, Route, json_reply
 from agent.model.autopilot import AutopilotConfig
 from agent.model.base import Model
@@ -47,10 +47,7 @@ async def set_configuration(api: AgentApi, request: web.Request) -> Reply:
     """Change the settings, with `?cas=INDEX` only if they have not changed since that index. Answer whether it did."""
     query = read_query(api, request)
     config = _config(decode_body(await read_body(request), ConfigurationBody))
-    text = request.query.get("cas", "")
-    if text and not (text.isascii() and text.isdigit() and len(text) < 20):
-        raise RequestRefused(f"Error parsing cas value: {text} is no index", 400)
-    asked = AutopilotSetConfigRequest(region=query.region, config=config, check_index=int(text) if text else None)
+    asked = AutopilotSetConfigRequest(region=query.region, config=config, check_index=check_index(request))
     response = await api.caller.call(OPERATOR_AUTOPILOT_SET_CONFIG, asked, CALL_TIMEOUT_SECONDS)
     return json_reply(response.updated)
 

@@ -14,6 +14,7 @@ from aiohttp import web
 
 from agent.client import commands
 from agent.errors import OutriderError, RequestRefused
+from agent.http.access import on_alloc
 from agent.http.api import AgentApi
 from agent.http.failures import id_in_path
 from agent.http.query import boolean
@@ -131,4 +132,4 @@ async def _show(socket: web.WebSocketResponse, name: str, reader: asyncio.Stream
             await socket.send_str(msgspec.json.encode({name: {"data": data}}).decode())
 
 
-ROUTES = (get("/v1/client/allocation/{alloc_id}/exec", execute),)
+ROUTES = (get("/v1/client/allocation/{alloc_id}/exec", execute, on_alloc("alloc-exec")),)

@@ -14,6 +14,7 @@ from aiohttp import web
 
 from agent.client.alloc_files import PART_BYTES, AllocFiles, TaskOutput
 from agent.errors import RequestRefused
+from agent.http.access import on_alloc
 from agent.http.api import AgentApi
 from agent.http.failures import id_in_path
 from agent.http.query import boolean
@@ -176,10 +177,10 @@ def _number(request: web.Request, name: str) -> int:
 
 
 ROUTES = (
-    get("/v1/client/fs/ls/{alloc_id}", on_files(listed)),
-    get("/v1/client/fs/stat/{alloc_id}", on_files(stated)),
-    get("/v1/client/fs/cat/{alloc_id}", on_files(whole)),
-    get("/v1/client/fs/readat/{alloc_id}", on_files(part)),
-    get("/v1/client/fs/stream/{alloc_id}", on_files(streamed)),
-    get("/v1/client/fs/logs/{alloc_id}", on_files(logged)),
+    get("/v1/client/fs/ls/{alloc_id}", on_files(listed), on_alloc("read-fs")),
+    get("/v1/client/fs/stat/{alloc_id}", on_files(stated), on_alloc("read-fs")),
+    get("/v1/client/fs/cat/{alloc_id}", on_files(whole), on_alloc("read-fs")),
+    get("/v1/client/fs/readat/{alloc_id}", on_files(part), on_alloc("read-fs")),
+    get("/v1/client/fs/stream/{alloc_id}", on_files(streamed), on_alloc("read-fs")),
+    get("/v1/client/fs/logs/{alloc_id}", on_files(logged), on_alloc("read-logs")),
 )

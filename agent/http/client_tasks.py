@@ -8,6 +8,7 @@ from collections.abc import Callable
 from aiohttp import web
 
 from agent.errors import RequestRefused
+from agent.http.access import on_agent, on_alloc
 from agent.http.api import AgentApi, AllocTasks
 from agent.http.decode import decode_body, read_body
 from agent.http.failures import id_in_path
@@ -80,10 +81,10 @@ def on_tasks(act: Callable[[AllocTasks, bytes], None]) -> Handler:
 
 
 ROUTES = (
-    get("/v1/client/stats", host),
-    get("/v1/client/allocation/{alloc_id}/checks", checks),
-    get("/v1/allocation/{alloc_id}/checks", checks),
-    get("/v1/client/allocation/{alloc_id}/stats", stats),
-    write("/v1/client/allocation/{alloc_id}/restart", on_tasks(restart)),
-    write("/v1/client/allocation/{alloc_id}/signal", on_tasks(signal)),
+    get("/v1/client/stats", host, on_agent("node", "read")),
+    get("/v1/client/allocation/{alloc_id}/checks", checks, on_alloc("read-job")),
+    get("/v1/allocation/{alloc_id}/checks", checks, on_alloc("read-job")),
+    get("/v1/client/allocation/{alloc_id}/stats", stats, on_alloc("read-job")),
+    write("/v1/client/allocation/{alloc_id}/restart", on_tasks(restart), on_alloc("alloc-lifecycle")),
+    write("/v1/client/allocation/{alloc_id}/signal", on_tasks(signal), on_alloc("alloc-lifecycle")),
 )

@@ -15,8 +15,7 @@ from agent.http.api import AgentApi
 from agent.http.bodies import allocation_body, evaluation_body, node_body
 from agent.http.query import CALL_TIMEOUT_SECONDS, Query, read_query
 from agent.http.reply import Reply, get
-from agent.rpc.events import EVENT_STREAM, Change, EventsResponse
-from agent.rpc.methods import Request
+from agent.rpc.events import EVENT_STREAM, Change, EventsRequest, EventsResponse
 
 HEARTBEAT_SECONDS = 10.0
 """After as long without news an empty object is sent, so that the reader knows that the connection works."""
@@ -33,7 +32,7 @@ async def stream(api: AgentApi, request: web.Request) -> Reply:
     query = read_query(api, request)
     topics = read_topics(request.query.getall("topic", [ALL]))
     # The index itself is included; nothing of interest happens at the first.
-    first = await _asked(api, query, max(1, query.min_query_index - 1) if query.min_query_index else 0, 0.0)
+    first = await _asked(api, query, topics, max(1, query.min_query_index - 1) if query.min_query_index else 0, 0.0)
     return Reply(b"", parts=_lines(api, query, topics, first))
 
 
@@ -48,9 +47,16 @@ def read_topics(texts: Iterable[str]) -> Topics:
     return topics
 
 
-async def _asked(api: AgentApi, query: Query, after: int, seconds: float) -> EventsResponse:
+async def _asked(api: AgentApi, query: Query, topics: Topics, after: int, seconds: float) -> EventsResponse:
     # Any server can tell: what is not applied there yet comes later.
-    asked = Request(region=query.region, allow_stale=True, min_query_index=after, max_query_time_seconds=seconds)
+    asked = EventsRequest(
+        region=query.region,
+        namespace=query.namespace,
+        topics=tuple(topics),
+        allow_stale=True,
+        min_query_index=after,
+        max_query_time_seconds=seconds,
+    )
     return await api.caller.call(EVENT_STREAM, asked, CALL_TIMEOUT_SECONDS)
 
 
@@ -62,7 +68,7 @@ async def _lines(api: AgentApi, query: Query, topics: Topics, answer: EventsResp
             if events:
                 yield msgspec.json.encode({"Index": index, "Events": events}) + b"\n"
         try:
-            answer = await _asked(api, query, answer.after, HEARTBEAT_SECONDS)
+            answer = await _asked(api, query, topics, answer.after, HEARTBEAT_SECONDS)
         except OutriderError:
             return
         if answer.gap:

@@ -12,7 +12,7 @@ from agent.errors import RequestRefused
 from agent.http.api import AgentApi
 from agent.http.bodies import evaluation_body, register_body
 from agent.http.decode import decode_body, optional_body, read_as, read_body, read_json
-from agent.http.jobs import one_namespace, posted_job, scale_status
+from agent.http.jobs import one_namespace, placed, posted_job, scale_status
 from agent.http.query import CALL_TIMEOUT_SECONDS, read_query
 from agent.http.reply import Reply, Route, write, write_reply
 from agent.model.base import JobID, Model
@@ -110,13 +110,8 @@ async def plan(api: AgentApi, request: web.Request) -> Reply:
     job = posted_job(body)
     if job.id != request.match_info["job_id"]:
         raise RequestRefused("Job ID does not match", 400)
-    namespace = one_namespace(job.namespace if posted.job.get("Namespace") else query.namespace)
-    asked = changes.JobPlanRequest(
-        region=query.region,
-        namespace=namespace,
-        job=msgspec.structs.replace(job, region=query.region, namespace=namespace),
-        diff=posted.diff,
-    )
+    job = placed(job, posted.job, query, request)
+    asked = changes.JobPlanRequest(region=job.region, namespace=job.namespace, job=job, diff=posted.diff)
     response = await api.caller.call(changes.JOB_PLAN, asked, CALL_TIMEOUT_SECONDS)
     answer = {
         "Annotations": response.annotations, "FailedTGAllocs": response.failed_tg_allocs, "Diff": response.diff,

@@ -8,6 +8,7 @@ import msgspec
 from aiohttp import web
 
 from agent.errors import ConfigError, RequestRefused
+from agent.http.access import in_namespace
 from agent.http.api import AgentApi
 from agent.http.bodies import (
     alloc_stub_body,
@@ -20,7 +21,7 @@ from agent.http.bodies import (
     validate_body,
 )
 from agent.http.decode import decode_body, read_as, read_body, read_json
-from agent.http.query import CALL_TIMEOUT_SECONDS, R, ask, boolean, read_query
+from agent.http.query import CALL_TIMEOUT_SECONDS, Query, R, ask, boolean, read_query
 from agent.http.reply import (
     Reply,
     Route,
@@ -87,13 +88,11 @@ async def register(api: AgentApi, request: web.Request) -> Reply:
     named = request.match_info.get("job_id")
     if named is not None and named != job.id:
         raise RequestRefused("Job ID does not match", 400)
-    if posted.job.get("Region") and job.region not in {api.region, "global"}:
-        raise RequestRefused("No path to region", 500)
-    namespace = one_namespace(job.namespace if posted.job.get("Namespace") else query.namespace)
+    job = placed(job, posted.job, query, request)
     asked = m.JobRegisterRequest(
-        region=query.region,
-        namespace=namespace,
-        job=msgspec.structs.replace(job, region=query.region, namespace=namespace),
+        region=job.region,
+        namespace=job.namespace,
+        job=job,
         enforce_index=posted.enforce_index,
         job_modify_index=posted.job_modify_index,
     )
@@ -184,9 +183,9 @@ async def validate(api: AgentApi, request: web.Request) -> Reply:
     body = read_json(await read_body(request))
     if not read_as(body, RegisterBody).job:
         raise RequestRefused("Job must be specified", 400)
-    job = posted_job(body)
+    job = placed(posted_job(body), body["Job"], query, request)
     response = await api.caller.call(
-        m.JOB_VALIDATE, m.JobValidateRequest(region=query.region, job=job), CALL_TIMEOUT_SECONDS
+        m.JOB_VALIDATE, m.JobValidateRequest(region=job.region, namespace=job.namespace, job=job), CALL_TIMEOUT_SECONDS
     )
     return json_reply(validate_body(response.problem, response.warnings))
 
@@ -207,6 +206,13 @@ def posted_job(body: Any) -> Job:
         raise RequestRefused(f"json: {error}", 400) from error
 
 
+def placed(job: Job, posted: dict[str, Any], query: Query, request: web.Request) -> Job:
+    """Return *job* with its region and namespace. As in Nomad, the query's region wins, and the job's namespace."""
+    names_region = not request.query.get("region") and job.region not in {"", "global"}
+    namespace = one_namespace(job.namespace if posted.get("Namespace") else query.namespace)
+    return msgspec.structs.replace(job, region=job.region if names_region else query.region, namespace=namespace)
+
+
 def one_namespace(namespace: str) -> str:
     """Return *namespace*; refuses "*", which means all."""
     if namespace == "*":
@@ -219,7 +225,7 @@ _ID = "{job_id:.+}"
 # The longer paths come first: an id may itself hold slashes.
 ROUTES = (
     Route("/v1/jobs", {"GET": jobs, "POST": register, "PUT": register}),
-    write("/v1/jobs/parse", parse),
+    write("/v1/jobs/parse", parse, in_namespace("parse-job")),
     get(f"/v1/job/{_ID}/allocations", allocations),
     get(f"/v1/job/{_ID}/evaluations", evaluations),
     get(f"/v1/job/{_ID}/summary", summary),

@@ -3,6 +3,7 @@
 from aiohttp import web
 
 from agent.errors import RequestRefused
+from agent.http.access import nothing
 from agent.http.api import AgentApi
 from agent.http.reply import JSON, PROMETHEUS, Reply, get, takes_gzip, wants_indented
 
@@ -19,4 +20,4 @@ async def metrics(api: AgentApi, request: web.Request) -> Reply:
     return Reply(text, content_type=PROMETHEUS, headers=headers)
 
 
-ROUTES = (get("/v1/metrics", metrics),)
+ROUTES = (get("/v1/metrics", metrics, nothing),)

@@ -10,6 +10,7 @@ from aiohttp import web
 
 from agent import logs
 from agent.errors import RequestRefused
+from agent.http.access import on_agent
 from agent.http.api import AgentApi
 from agent.http.query import boolean
 from agent.http.relay import RELAYED, relay_to_node
@@ -56,4 +57,4 @@ async def _parts(handler: _Lines, *, plain: bool) -> AsyncIterator[bytes]:
         logging.getLogger().removeHandler(handler)
 
 
-ROUTES = (get("/v1/agent/monitor", monitor),)
+ROUTES = (get("/v1/agent/monitor", monitor, on_agent("agent", "read")),)

@@ -7,6 +7,7 @@ import msgspec
 from aiohttp import web
 
 from agent.errors import RequestRefused
+from agent.http.access import in_region
 from agent.http.api import AgentApi
 from agent.http.bodies import job_stub_body, meta
 from agent.http.decode import decode_body, read_body
@@ -79,6 +80,7 @@ async def fuzzy(api: AgentApi, request: web.Request) -> Reply:
     return read_reply(response, {"Matches": matches, "Truncations": response.truncations, **meta(response)})
 
 
+_READS_POOL = in_region(lambda rights, request: rights.may("node_pool", "read", request.match_info["key"]))
 _POOL, _NAMESPACE = putting(NodePool, r.NODE_POOL_PUT), putting(Namespace, r.NAMESPACE_PUT)
 
 ROUTES = (
@@ -87,8 +89,8 @@ ROUTES = (
         "/v1/node/pool/{key}",
         {"GET": showing(r.NODE_POOL_LIST, "node pool not found"), "DELETE": removing(r.NODE_POOL_DELETE), **_POOL},
     ),
-    get("/v1/node/pool/{key}/nodes", pool_nodes),
-    get("/v1/node/pool/{key}/jobs", pool_jobs),
+    get("/v1/node/pool/{key}/nodes", pool_nodes, _READS_POOL),
+    get("/v1/node/pool/{key}/jobs", pool_jobs, _READS_POOL),
     get("/v1/namespaces", listing(r.NAMESPACE_LIST)),
     Route("/v1/namespace", _NAMESPACE),
     Route(

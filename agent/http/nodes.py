@@ -12,6 +12,7 @@ from agent.http.reply import Reply, get, json_reply, one_reply, paged, read_head
 from agent.model.base import Model, NodeID
 from agent.model.node import DrainSpec
 from agent.rpc import methods as m
+from agent.rpc.records import NODE_PURGE
 
 
 class EligibilityBody(Model, frozen=True):
@@ -84,7 +85,15 @@ async def allocations(api: AgentApi, request: web.Request) -> Reply:
     return read_reply(response, [allocation_body(alloc) for alloc in response.allocs])
 
 
+async def purge(api: AgentApi, request: web.Request) -> Reply:
+    """Remove a node, and replace its allocations."""
+    response = await ask(api, NODE_PURGE, read_query(api, request), key=id_in_path(request, "node"))
+    indexes = dict.fromkeys(("EvalCreateIndex", "NodeModifyIndex", "Index"), response.index)
+    return write_reply(response, {"EvalIDs": response.eval_ids or None, **indexes})
+
+
 ROUTES = (
+    write("/v1/node/{node_id}/purge", purge),
     get("/v1/nodes", nodes),
     get("/v1/node/{node_id}/allocations", allocations),
     write("/v1/node/{node_id}/eligibility", set_eligibility),

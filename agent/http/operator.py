@@ -1,13 +1,17 @@
-"""For operators: /v1/operator/raft/configuration, raft/peer, raft/transfer-leadership and autopilot/health."""
+"""For operators: /v1/operator/raft, /autopilot/health and /scheduler, and /v1/system/gc."""
 
 from aiohttp import web
 
 from agent.errors import RequestRefused
 from agent.http.api import AgentApi
-from agent.http.query import CALL_TIMEOUT_SECONDS, ask, read_query
-from agent.http.reply import Reply, Route, get, json_reply, write
+from agent.http.bodies import meta
+from agent.http.decode import decode_body, read_body
+from agent.http.query import CALL_TIMEOUT_SECONDS, ask, check_index, read_query
+from agent.http.reply import Reply, Route, get, json_reply, read_reply, write, write_reply
+from agent.model.records import SchedulerConfig
 from agent.rpc import methods as m
 from agent.rpc.job_changes import SYSTEM_GC
+from agent.rpc.records import SCHEDULER_GET, SCHEDULER_SET
 
 GC_SECONDS = 60.0
 """Deadline of a garbage collection: thousands of dead jobs are removed one by one."""
@@ -78,7 +82,21 @@ async def collect_garbage(api: AgentApi, request: web.Request) -> Reply:
     return Reply(b"", content_type="")
 
 
+async def scheduler(api: AgentApi, request: web.Request) -> Reply:
+    """Answer with the settings of the schedulers."""
+    response = await ask(api, SCHEDULER_GET, read_query(api, request))
+    return read_reply(response, {"SchedulerConfig": response.records[0], **meta(response)})
+
+
+async def set_scheduler(api: AgentApi, request: web.Request) -> Reply:
+    """Change them, with `?cas=INDEX` only if they have not changed since that index."""
+    posted = decode_body(await read_body(request), SchedulerConfig)
+    response = await ask(api, SCHEDULER_SET, read_query(api, request), record=posted, check_index=check_index(request))
+    return write_reply(response, {"Updated": not response.conflict, "Index": response.index})
+
+
 ROUTES = (
+    Route("/v1/operator/scheduler/configuration", {"GET": scheduler, "PUT": set_scheduler, "POST": set_scheduler}),
     write("/v1/system/gc", collect_garbage),
     get("/v1/operator/raft/configuration", raft_configuration),
     Route("/v1/operator/raft/peer", {"DELETE": remove_peer}),

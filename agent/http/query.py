@@ -64,6 +64,29 @@ def read_query(api: AgentApi, request: web.Request, *, filters: bool = False) ->
     return parse_query(request.query, api.region, random.random(), filters=filters)
 
 
+def region_of(api: AgentApi, request: web.Request) -> str:
+    """Return the region that *request* asks."""
+    return request.query.get("region") or api.region
+
+
+def token_of(request: web.Request) -> str:
+    """Return the token in `X-Nomad-Token`, or the bearer token. Characters that no token has become "?"."""
+    token = request.headers.get("X-Nomad-Token")
+    if not token:
+        scheme, _, token = request.headers.get("Authorization", "").partition(" ")
+        if scheme.lower() != "bearer":
+            return ""
+    return token.strip().encode("ascii", "replace").decode()
+
+
+def check_index(request: web.Request) -> int | None:
+    """Return the index in `?cas`; raises RequestRefused."""
+    text = request.query.get("cas", "")
+    if text and not (text.isascii() and text.isdigit() and len(text) < 20):
+        raise RequestRefused(f"Error parsing cas value: {text} is no index", 400)
+    return int(text) if text else None
+
+
 async def ask(api: AgentApi, method: Method[Q, R], query: Query, **about: Any) -> R:
     """Call *method* with the options of *query*, and with its own fields in *about*."""
     return await api.caller.call(method, method.request(**query.options(), **about), CALL_TIMEOUT_SECONDS)
@@ -72,11 +95,9 @@ async def ask(api: AgentApi, method: Method[Q, R], query: Query, **about: Any) -
 def parse_query(params: Mapping[str, str], region: str, jitter: float, *, filters: bool = False) -> Query:
     """Return the options in *params*, for an agent of *region*; *jitter* in [0, 1) lengthens a wait.
 
-    Raises RequestRefused: 500 for another region, 400 for an invalid option, and for a filter unless *filters* is set.
+    Raises RequestRefused (400) for an invalid option, and for a filter unless *filters* is set.
     """
     wanted = params.get("region") or region
-    if wanted != region:
-        raise RequestRefused("No path to region", 500)
     if params.get("filter") and not filters:
         raise RequestRefused("there is no filter for this path; leave out the parameter filter", 400)
     index = _index(params)

@@ -17,8 +17,9 @@ from yarl import URL
 from agent.errors import RequestRefused, Unreachable
 from agent.http.api import AgentApi
 from agent.http.decode import read_body
-from agent.http.query import CALL_TIMEOUT_SECONDS
+from agent.http.query import CALL_TIMEOUT_SECONDS, region_of, token_of
 from agent.http.reply import Reply
+from agent.model.alloc import Allocation
 from agent.model.base import AllocID, NodeID
 from agent.model.node import Node
 from agent.rpc.methods import ALLOC_GET_ALLOC, NODE_GET_NODE, AllocSpecificRequest, NodeSpecificRequest
@@ -42,7 +43,7 @@ async def relay_to_node(api: AgentApi, request: web.Request, node_id: str) -> Re
     """Return the answer of a node's agent; raises as `relay`."""
     if not node_id or RELAYED in request.headers:
         raise RequestRefused("No local Node and node_id not provided", 400)
-    return await _asked(api, request, await _node(api, node_id))
+    return await _asked(api, request, await _node(api, request, node_id, "agent"))
 
 
 async def relay_socket(api: AgentApi, request: web.Request, alloc_id: AllocID, near: web.WebSocketResponse) -> None:
@@ -51,7 +52,11 @@ async def relay_socket(api: AgentApi, request: web.Request, alloc_id: AllocID, n
     try:
         async with (
             aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(sock_connect=CONNECT_SECONDS)) as session,
-            session.ws_connect(_url(request, node), ssl=api.relay_tls or True, headers={RELAYED: "true"}) as far,
+            session.ws_connect(
+                _url(request, node),
+                ssl=api.relay_tls or True,
+                headers={RELAYED: "true", "X-Nomad-Token": token_of(request)},
+            ) as far,
         ):
             onward = asyncio.create_task(_pass_on(near, far), name="relay-socket")
             try:
@@ -72,19 +77,24 @@ async def _pass_on(source: Any, target: Any) -> None:
         await target.close(code=code, message=(message.extra or "").encode())
 
 
-async def _node_of(api: AgentApi, request: web.Request, alloc_id: AllocID) -> Node:
+async def alloc_elsewhere(api: AgentApi, request: web.Request, alloc_id: AllocID) -> Allocation:
+    """Return at least the namespace and node of an allocation that this agent does not run; raises as `relay`."""
     unknown = RequestRefused(f'Unknown allocation "{alloc_id}"', 404)
     if RELAYED in request.headers:
         raise unknown
-    asked = AllocSpecificRequest(region=api.region, alloc_id=alloc_id)
+    asked = AllocSpecificRequest(region=region_of(api, request), alloc_id=alloc_id, to_reach=True)
     alloc = (await api.caller.call(ALLOC_GET_ALLOC, asked, CALL_TIMEOUT_SECONDS)).alloc
     if alloc is None:
         raise unknown
-    return await _node(api, alloc.node_id)
+    return alloc
 
 
-async def _node(api: AgentApi, node_id: str) -> Node:
-    about = NodeSpecificRequest(region=api.region, node_id=NodeID(node_id))
+async def _node_of(api: AgentApi, request: web.Request, alloc_id: AllocID) -> Node:
+    return await _node(api, request, (await alloc_elsewhere(api, request, alloc_id)).node_id, alloc_id)
+
+
+async def _node(api: AgentApi, request: web.Request, node_id: str, to_reach: str) -> Node:
+    about = NodeSpecificRequest(region=region_of(api, request), node_id=NodeID(node_id), to_reach=to_reach)
     node = (await api.caller.call(NODE_GET_NODE, about, CALL_TIMEOUT_SECONDS)).node
     if node is None or not node.http_addr:
         raise RequestRefused(f"No path to node {node_id}", 404)
@@ -107,7 +117,7 @@ async def _asked(api: AgentApi, request: web.Request, node: Node) -> Reply:
             data=body,
             ssl=api.relay_tls or True,
             allow_redirects=False,
-            headers={RELAYED: "true", "Accept-Encoding": "identity"},
+            headers={RELAYED: "true", "X-Nomad-Token": token_of(request), "Accept-Encoding": "identity"},
         )
     except (aiohttp.ClientError, TimeoutError, OSError) as error:
         await session.close()

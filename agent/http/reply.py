@@ -45,6 +45,7 @@ class Reply:
 
 
 Handler = Callable[[AgentApi, web.Request], Awaitable[Reply]]
+Need = Callable[[AgentApi, web.Request], Awaitable[bool]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,16 +54,18 @@ class Route:
 
     path: str
     handlers: Mapping[str, Handler]
+    needs: Need | None = None
+    """Who may ask, from `http.access`; None for a route that only calls the servers."""
 
 
-def get(path: str, handler: Handler) -> Route:
+def get(path: str, handler: Handler, needs: Need | None = None) -> Route:
     """Return a route that only reads."""
-    return Route(path, {"GET": handler})
+    return Route(path, {"GET": handler}, needs)
 
 
-def write(path: str, handler: Handler) -> Route:
+def write(path: str, handler: Handler, needs: Need | None = None) -> Route:
     """Return a route for a change. As in Nomad, POST and PUT mean the same."""
-    return Route(path, {"POST": handler, "PUT": handler})
+    return Route(path, {"POST": handler, "PUT": handler}, needs)
 
 
 def json_reply(value: Any, status: int = 200, headers: Mapping[str, str] | None = None) -> Reply:

@@ -14,6 +14,7 @@ from aiohttp.http_exceptions import HttpProcessingError
 from agent.errors import ConfigError, OutriderError, RequestRefused
 from agent.http import (
     absent,
+    acl,
     agent,
     allocations,
     autopilot,
@@ -37,6 +38,7 @@ from agent.http import (
     variables,
     volumes,
 )
+from agent.http.access import admitted
 from agent.http.api import AgentApi
 from agent.http.failures import INVALID_METHOD, failure_reply
 from agent.http.guard import Door, HttpLimits
@@ -50,7 +52,7 @@ ROUTES: tuple[Route, ...] = (
     *agent.ROUTES, *status.ROUTES, *names.ROUTES, *nodes.ROUTES, *absent.ROUTES, *deployments.ROUTES, *services.ROUTES,
     *variables.ROUTES, *volumes.ROUTES, *monitor.ROUTES, *client_exec.ROUTES, *job_changes.ROUTES, *jobs.ROUTES,
     *allocations.ROUTES, *evaluations.ROUTES, *events.ROUTES, *operator.ROUTES, *autopilot.ROUTES, *snapshots.ROUTES,
-    *metrics.ROUTES, *client_files.ROUTES, *client_tasks.ROUTES, *pages.ROUTES,
+    *metrics.ROUTES, *client_files.ROUTES, *client_tasks.ROUTES, *pages.ROUTES, *acl.ROUTES,
 )  # fmt: skip
 
 GZIP_BYTES_MIN = 1024
@@ -182,16 +184,16 @@ class HttpServer:
             if handler is None:
                 raise RequestRefused(INVALID_METHOD, 405)
             _refuse_foreign_page(request)
-            reply = await self._carry_out(handler, request)
+            reply = await self._carry_out(handler, await admitted(self._api, route, request), request)
             return _response(request, reply) if reply.socket is None else reply.socket
 
         return endpoint
 
-    async def _carry_out(self, handler: Handler, request: web.Request) -> Reply:
+    async def _carry_out(self, handler: Handler, api: AgentApi, request: web.Request) -> Reply:
         """Run *handler*. A write continues when its sender disconnects, because its outcome is already on the way."""
         if request.method == "GET":
-            return await self._read(handler, request)
-        task = asyncio.ensure_future(handler(self._api, request))
+            return await self._read(handler, api, request)
+        task = asyncio.ensure_future(handler(api, request))
         self._writes.add(task)
         task.add_done_callback(self._writes.discard)
         try:
@@ -202,14 +204,14 @@ class HttpServer:
         finally:
             del task  # its error would keep this frame, and the frame the task
 
-    async def _read(self, handler: Handler, request: web.Request) -> Reply:
+    async def _read(self, handler: Handler, api: AgentApi, request: web.Request) -> Reply:
         """Run a read; one that blocks is remembered, so that stopping need not wait for it."""
         task = asyncio.current_task()
         if task is None or "index" not in request.query:
-            return await handler(self._api, request)
+            return await handler(api, request)
         self._blocking.add(task)
         try:
-            return await handler(self._api, request)
+            return await handler(api, request)
         finally:
             self._blocking.discard(task)
 

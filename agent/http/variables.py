@@ -9,7 +9,7 @@ from agent.errors import RequestRefused
 from agent.http.api import AgentApi
 from agent.http.decode import optional_body
 from agent.http.query import ask, boolean, read_query
-from agent.http.records import about, listing, removing, showing
+from agent.http.records import about, listing, showing
 from agent.http.reply import Reply, Route, get, json_reply, read_reply, write, write_headers, write_reply
 from agent.model.base import Model
 from agent.model.records import Lock, RootKey, Variable
@@ -59,6 +59,12 @@ async def rotate(api: AgentApi, request: web.Request) -> Reply:
     return write_reply(response, {"Key": _key(response.records[0], active=True), "Index": response.index})
 
 
+async def delete_key(api: AgentApi, request: web.Request) -> Reply:
+    """Remove a root key."""
+    key, force = request.match_info["key"], boolean(request.query, "force", bare=True)
+    return write_reply(await ask(api, r.KEYRING_DELETE, read_query(api, request), key=key, force=force), None)
+
+
 def _variable(variable: Variable) -> dict[str, Any]:
     return {
         key: value
@@ -87,5 +93,5 @@ ROUTES = (
     ),
     get("/v1/operator/keyring/keys", keys),
     write("/v1/operator/keyring/rotate", rotate),
-    Route("/v1/operator/keyring/key/{key}", {"DELETE": removing(r.KEYRING_DELETE)}),
+    Route("/v1/operator/keyring/key/{key}", {"DELETE": delete_key}),
 )

@@ -4,6 +4,7 @@ import msgspec
 from aiohttp import web
 
 from agent.http.absent import no_items
+from agent.http.access import in_namespace
 from agent.http.api import AgentApi
 from agent.http.decode import decode_body, read_body
 from agent.http.query import ask, read_query
@@ -43,8 +44,12 @@ async def delete(api: AgentApi, request: web.Request) -> Reply:
     return write_reply(response, {})
 
 
+async def _lists(api: AgentApi, request: web.Request) -> bool:
+    return request.query.get("type") == "host" or await in_namespace("csi-list-volume")(api, request)
+
+
 ROUTES = (
-    get("/v1/volumes", volumes),
+    get("/v1/volumes", volumes, _lists),
     write("/v1/volume/host/create", create),
     Route("/v1/volume/host/{key}", {"GET": showing(r.VOLUME_LIST, "volume not found"), "DELETE": delete}),
 )

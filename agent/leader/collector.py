@@ -5,13 +5,10 @@ from collections.abc import Iterator, Sequence
 from typing import TypeVar
 
 from agent.errors import OutriderError
-from agent.leader.garbage import Ages, dead_jobs, ended, old_deployments
+from agent.leader.garbage import Ages, dead_jobs, ended, expired_tokens, lost_nodes, old_deployments
 from agent.leader.surroundings import Surroundings
-from agent.model.command import DeleteEvals, DeleteRecord, DeregisterJob
+from agent.model.command import ChangeRecords, DeleteEvals, DeleteRecord, DeregisterJob, DeregisterNodes
 from agent.model.records import Deployment
-
-INTERVAL_SECONDS = 300.0
-"""Time between collections. Source: Nomad, EvalGCInterval."""
 
 IDS_MAX = 1000
 """Ids in one command, which every server applies in one go."""
@@ -27,10 +24,15 @@ class Collector:
 
     async def run(self) -> None:
         """Remove old items until cancelled."""
+        server = self._around.config.server
+        seconds = (
+            server.eval_gc_threshold_seconds, server.job_gc_threshold_seconds, server.node_gc_threshold_seconds,
+            server.deployment_gc_threshold_seconds, server.acl_token_gc_threshold_seconds,
+        )  # fmt: skip
         while True:
-            await asyncio.sleep(INTERVAL_SECONDS)
+            await asyncio.sleep(min(server.job_gc_interval_seconds, server.node_gc_interval_seconds))
             try:
-                await self.collect(Ages())
+                await self.collect(Ages(*(int(each * 1e9) for each in seconds)))
             except OutriderError as error:
                 self._around.logger.warning("garbage not collected: reason=%s", error)
 
@@ -62,10 +64,22 @@ class Collector:
             )
         for key in await asyncio.to_thread(old_deployments, around.state(), around.now_ns(), ages):
             await around.propose(DeleteRecord(around.new_id(), around.now_ns(), Deployment.table, key))
+        if around.state().upgraded:
+            await self._collect_nodes_and_tokens(ages)
         if jobs or evals or allocs:
             around.logger.info(
                 "garbage collected: jobs=%d evaluations=%d allocations=%d", len(jobs), len(evals), len(allocs)
             )
+
+    async def _collect_nodes_and_tokens(self, ages: Ages) -> None:
+        around = self._around
+        for nodes in _parts(await asyncio.to_thread(lost_nodes, around.state(), around.now_ns(), ages)):
+            await around.propose(DeregisterNodes(around.new_id(), around.now_ns(), nodes, if_down=True))
+            around.logger.info("garbage collected: nodes=%d", len(nodes))
+        is_authoritative = around.config.authoritative_region == around.config.region
+        tokens = await asyncio.to_thread(expired_tokens, around.state(), around.now_ns(), ages)
+        for keys in _parts([(each.table, each.key) for each in tokens if is_authoritative or not each.is_global]):
+            await around.propose(ChangeRecords(around.new_id(), around.now_ns(), remove=keys))
 
 
 def _parts(ids: Sequence[T]) -> Iterator[list[T]]:

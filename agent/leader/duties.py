@@ -7,7 +7,7 @@ them the changes from the log, and carries out what is due.
 import asyncio
 import contextlib
 import functools
-from collections.abc import Iterable
+from collections.abc import Awaitable, Callable, Iterable
 
 import msgspec
 
@@ -25,10 +25,20 @@ from agent.leader.periodic import Launcher
 from agent.leader.plan_apply import evaluate_plan
 from agent.leader.plan_queue import PlanQueue
 from agent.leader.surroundings import Surroundings
+from agent.model.acl import ServerSecret
 from agent.model.autopilot import AutopilotConfig
 from agent.model.base import JobKey, NodeID
-from agent.model.command import ApplyPlanResults, UpdateAutopilot, UpdateEvals, UpdateNodeStatus, Upgrade, parts
+from agent.model.command import (
+    ApplyPlanResults,
+    PutRecord,
+    UpdateAutopilot,
+    UpdateEvals,
+    UpdateNodeStatus,
+    Upgrade,
+    parts,
+)
 from agent.model.evaluation import EvalStatus, Evaluation
+from agent.model.kinds import pack
 from agent.model.node import NodeEvent, NodeStatus
 from agent.model.plan import Plan, PlanResult
 from agent.model.times import rfc3339_seconds
@@ -78,6 +88,8 @@ class LeaderDuties:
         self.launcher = Launcher(around)
         self.locks = Locks(around)
         self.collector = Collector(around)
+        self.more: dict[str, Callable[[], Awaitable[None]]] = {}
+        """Further loops that run with the others, by name."""
         self.work_ready = asyncio.Event()
         self._plan_ready = asyncio.Event()
         self._due_changed = asyncio.Event()
@@ -113,6 +125,7 @@ class LeaderDuties:
             ("upgrade", self._upgrade_loop),
             ("collector", self.collector.run),
             ("barrier", self._barrier_loop),
+            *self.more.items(),
         ):
             self._tasks.spawn(f"leader-{name}", loop, restart=True)
         self._took(leader_metrics.ESTABLISH_LEADERSHIP, started)
@@ -132,9 +145,16 @@ class LeaderDuties:
     async def _upgrade(self) -> None:
         if not self._around.state().upgraded and self._around.all_current():
             await self._around.propose(Upgrade(request_id=self._around.new_id(), at=self._around.now_ns()))
+        if self._lacks_secret():
+            secret = pack(ServerSecret(self._around.new_id()))
+            await self._around.propose(PutRecord(self._around.new_id(), self._around.now_ns(), secret))
+
+    def _lacks_secret(self) -> bool:
+        state = self._around.state()
+        return self._around.config.acl.enabled and state.upgraded and state.get(ServerSecret, "") is None
 
     async def _upgrade_loop(self) -> None:
-        while not self._around.state().upgraded:
+        while not self._around.state().upgraded or self._lacks_secret():
             await asyncio.sleep(IDLE_SECONDS)
             with contextlib.suppress(OutriderError):
                 await self._upgrade()

@@ -9,10 +9,13 @@ Source: Nomad, nomad/core_sched.go.
 
 from dataclasses import dataclass
 
+from agent.model.acl import Token
 from agent.model.alloc import Allocation, DesiredStatus
-from agent.model.base import AllocID, EvalID, JobKey
+from agent.model.base import AllocID, EvalID, JobKey, NodeID
 from agent.model.job import SECOND_NS, Job, JobStatus, JobType
+from agent.model.node import NodeStatus
 from agent.model.records import Deployment
+from agent.model.times import unix_nanoseconds
 from agent.state.store import State
 
 _ENDING = frozenset({JobType.BATCH, JobType.SYSBATCH})
@@ -24,6 +27,9 @@ class Ages:
 
     ended: int = 3600 * SECOND_NS
     job: int = 4 * 3600 * SECOND_NS
+    node: int = 24 * 3600 * SECOND_NS
+    deployment: int = 3600 * SECOND_NS
+    token: int = 3600 * SECOND_NS
 
 
 def dead_jobs(state: State, now_ns: int, ages: Ages) -> list[JobKey]:
@@ -62,8 +68,26 @@ def old_deployments(state: State, now_ns: int, ages: Ages) -> list[str]:
     return [
         each.id
         for each in state.all(Deployment)
-        if not each.active and each.modify_time <= now_ns - ages.ended
+        if not each.active and each.modify_time <= now_ns - ages.deployment
         if (job := state.job(each.namespace, each.job_id)) is None or job.version != each.job_version
+    ]
+
+
+def lost_nodes(state: State, now_ns: int, ages: Ages) -> list[NodeID]:
+    """Return the nodes that have been down for long, and on which nothing is left to replace."""
+    return [
+        node.id
+        for node in state.nodes()
+        if node.status == NodeStatus.DOWN and node.status_updated_at * SECOND_NS <= now_ns - ages.node
+        if all(alloc.terminal for alloc in state.allocs_by_node(node.id))
+    ]
+
+
+def expired_tokens(state: State, now_ns: int, ages: Ages) -> list[Token]:
+    """Return the tokens that expired long ago."""
+    before = now_ns - ages.token
+    return [
+        each for each in state.all(Token) if each.expiration_time and unix_nanoseconds(each.expiration_time) <= before
     ]
 
 

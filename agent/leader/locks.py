@@ -8,7 +8,8 @@ from agent.config.units import parse_duration
 from agent.errors import OutriderError
 from agent.leader.surroundings import Surroundings
 from agent.model.command import PutRecord
-from agent.model.records import Variable, pack
+from agent.model.kinds import pack
+from agent.model.records import Variable
 from agent.state.store import Changes
 
 PACE_SECONDS = 1.0

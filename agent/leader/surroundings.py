@@ -3,8 +3,9 @@
 import logging
 import random
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
+from agent.config.schema import AgentConfig
 from agent.model.command import AnyCommand, Result
 from agent.state.store import State
 from telemetry.clock import Clock
@@ -29,6 +30,7 @@ class Surroundings:
     rng: random.Random
     all_current: Callable[[], bool] = lambda: False
     """Whether every server is known to be newer than release 0.1.0."""
+    config: AgentConfig = field(default_factory=AgentConfig)
 
     def now_ns(self) -> int:
         """Return Unix nanoseconds."""

@@ -64,6 +64,8 @@ def of_task(task: Task, group: TaskGroup) -> Iterator[str]:
     yield from _preferences(task.affinities, None)
     for template in read_all(blocks.Template, task.templates):
         yield from (f'Template "{template.dest_path}": {text}' for text in _template(template))
+    for identity in blocks.identities_of(task):
+        yield from (f'Identity "{identity.name}": {text}' for text in _identity(identity))
     for artifact in read_all(blocks.Artifact, task.artifacts):
         if not artifact.getter_source:
             yield "An artifact has no source"
@@ -126,12 +128,26 @@ def _template(template: blocks.Template) -> Iterator[str]:
         yield "it needs a destination, and data or a source"
     yield from _inside("destination", template.dest_path)
     yield from _one_of("change_mode", template.change_mode, "restart", "signal", "script", "noop")
-    if template.change_mode == "signal" and template.change_signal.upper() not in signal.Signals.__members__:
-        yield f'change_signal is "{template.change_signal}"; name a signal such as "SIGHUP"'
+    yield from _signal(template)
     if template.change_mode == "script" and not (template.change_script and template.change_script.command):
         yield 'change_mode "script" needs a change_script with a command'
     if not re.fullmatch(r"0?[0-7]{3}", template.perms):
         yield f'perms is "{template.perms}"; write three octal digits such as "644"'
+
+
+def _identity(identity: blocks.Identity) -> Iterator[str]:
+    if not re.fullmatch(r"[a-zA-Z0-9_-]{1,128}", identity.name):
+        yield "a name has at most 128 letters, digits, - and _"
+    if identity.ttl and identity.ttl < SECOND_NS:
+        yield "ttl must be at least 1s"
+    yield from _inside("filepath", identity.filepath)
+    yield from _one_of("change_mode", identity.change_mode, "noop", "restart", "signal")
+    yield from _signal(identity)
+
+
+def _signal(block: blocks.Template | blocks.Identity) -> Iterator[str]:
+    if block.change_mode == "signal" and block.change_signal.upper() not in signal.Signals.__members__:
+        yield f'change_signal is "{block.change_signal}"; name a signal such as "SIGHUP"'
 
 
 def _preferences(affinities: Any, spreads: Any) -> Iterator[str]:

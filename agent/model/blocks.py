@@ -9,13 +9,13 @@ from typing import Any, TypeVar
 import msgspec
 
 from agent.model.base import Model
-from agent.model.job import SECOND_NS, Constraint, TaskGroup
+from agent.model.job import SECOND_NS, Constraint, Task, TaskGroup
 
 B = TypeVar("B", bound=Model)
 
 NOMAD_PROVIDER = "nomad"
 BRIDGE = "bridge"
-DEFAULT_NETWORK = "default"
+DEFAULT_NETWORK = DEFAULT_IDENTITY = "default"
 
 
 class Update(Model, frozen=True):
@@ -156,6 +156,19 @@ class Artifact(Model, frozen=True):
     getter_headers: dict[str, str] | None = None
     getter_insecure: bool = False
     chown: bool = False
+
+
+class Identity(Model, frozen=True):
+    """A JWT that says which task has it, and where the task finds it."""
+
+    name: str = DEFAULT_IDENTITY
+    audience: list[str] | None = None
+    env: bool = False
+    file: bool = False
+    filepath: str = ""
+    ttl: int = 0
+    change_mode: str = "noop"
+    change_signal: str = ""
 
 
 class Lifecycle(Model, frozen=True):
@@ -303,3 +316,11 @@ def services_of(group: TaskGroup) -> list[tuple[str, Service]]:
 def volumes_of(group: TaskGroup) -> dict[str, Volume]:
     """Return the volumes of *group*, by the names that its tasks use."""
     return {name: read(Volume, each) for name, each in group.volumes.items()} if isinstance(group.volumes, dict) else {}
+
+
+def identities_of(task: Task) -> list[Identity]:
+    """Return the identities that *task* gets in its environment or in a file."""
+    if not task.identity and not task.identities:
+        return []
+    found = [read(Identity, _given(task.identity)), *read_all(Identity, _given(task.identities))]
+    return [each for each in found if each.env or each.file]

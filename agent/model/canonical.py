@@ -138,6 +138,8 @@ def _task(task: Task, restart: RestartPolicy, names: dict[str, str]) -> Task:
     if resources.networks:
         networks = completed_all(blocks.Network, resources.networks, "resources.network")
         resources = msgspec.structs.replace(resources, networks=networks)
+    completed(blocks.Identity, task.identity, "identity")
+    completed_all(blocks.Identity, task.identities, "identity")
     artifacts = completed_all(blocks.Artifact, task.artifacts, "artifact")
     for each in artifacts or ():
         file = each["GetterSource"].partition("?")[0].rpartition("/")[2] if each["GetterMode"] == "file" else ""

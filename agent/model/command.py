@@ -14,8 +14,9 @@ from agent.model.autopilot import AutopilotConfig
 from agent.model.base import AllocID, EvalID, Model, NodeID
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job
+from agent.model.kinds import Packed
 from agent.model.node import DrainSpec, DrainStrategy, Eligibility, Node, NodeEvent
-from agent.model.records import Deployment, Packed
+from agent.model.records import Deployment
 
 VERSION = 1
 
@@ -238,7 +239,24 @@ class DeleteRecord(Command, tag="delete_record", frozen=True):
     check_index: int | None = None
 
 
-AfterUpgrade = UpdateDeployment | MarkJobStable | PutRecord | DeleteRecord
+class ChangeRecords(Command, tag="change_records", frozen=True):
+    """Records are written and removed in one step; `remove` has tables and keys."""
+
+    kind: ClassVar[str] = "change_records"
+    put: list[Packed] = []
+    remove: list[tuple[str, str]] = []
+
+
+class DeregisterNodes(Command, tag="deregister_node", frozen=True):
+    """Nodes are removed, with `if_down` only those that are still down; evaluations for their jobs come with it."""
+
+    kind: ClassVar[str] = "deregister_node"
+    node_ids: list[NodeID]
+    evals: list[Evaluation] = []
+    if_down: bool = False
+
+
+AfterUpgrade = UpdateDeployment | MarkJobStable | PutRecord | DeleteRecord | ChangeRecords | DeregisterNodes
 
 AnyCommand = (
     RegisterNode

@@ -10,7 +10,7 @@ from agent.model import blocks
 from agent.model.job import EphemeralDisk, Job, JobType, Resources, Task, TaskGroup
 
 _IDLE_IN_GROUP = ("disconnect", "max_client_disconnect", "stop_after_client_disconnect", "max_run_duration")
-_IDLE_IN_TASK = ("schedule", "secrets", "actions", "consul", "identities")
+_IDLE_IN_TASK = ("schedule", "secrets", "actions", "consul")
 
 
 def refusal(job: Job) -> str:
@@ -87,8 +87,6 @@ def _of_group(job: Job, group: TaskGroup) -> Iterator[str]:
 
 def _idle_of_task(task: Task) -> Iterator[str]:
     yield from (name for name in _IDLE_IN_TASK if getattr(task, name))
-    if isinstance(task.identity, dict):
-        yield from (f"identity.{name.lower()}" for name in ("Env", "File") if task.identity.get(name))
     if task.resources is not None and task.resources.memory_max_mb > task.resources.memory_mb:
         yield "resources.memory_max"
     if any(template.wait for template in blocks.read_all(blocks.Template, task.templates)):

@@ -1,7 +1,4 @@
-"""The small objects of the state: deployments, services, variables, namespaces and the others, under Nomad's names.
-
-To add a kind, add its class to `KINDS` and its table to `state.store.Table`. Snapshots and `PutRecord` then carry it.
-"""
+"""The small objects of the state: deployments, services, variables, namespaces and the others, under Nomad's names."""
 
 from abc import abstractmethod
 from enum import StrEnum
@@ -262,12 +259,13 @@ class Variable(Record, frozen=True):
 
 
 class RootKey(Record, frozen=True):
-    """A key that encrypts variables; the newest one is active."""
+    """The keys that encrypt variables and sign identities; the newest one is active."""
 
     table: ClassVar[str] = "root_keys"
     key_id: str = ""
     secret: bytes = b""
     create_time: int = 0
+    signing_key: bytes = b""
 
     @property
     def key(self) -> str:
@@ -275,20 +273,25 @@ class RootKey(Record, frozen=True):
         return self.key_id
 
 
-KINDS: dict[str, type[Record]] = {
-    kind.table: kind
-    for kind in (Deployment, ServiceRegistration, HostVolume, Launch, Namespace, NodePool, Variable, RootKey)
-}
+class Single(Record, frozen=True, kw_only=True):
+    """The only record of its table."""
 
-Packed = tuple[str, bytes]
-"""A record of any kind: its table and its MessagePack."""
-
-
-def pack(record: Record) -> Packed:
-    """Return *record* for the log or a snapshot."""
-    return record.table, msgspec.msgpack.encode(record, order="deterministic")
+    @property
+    def key(self) -> str:
+        """Empty."""
+        return ""
 
 
-def unpack(packed: Packed) -> Record:
-    """Return the record; raises KeyError and msgspec.MsgspecError."""
-    return msgspec.msgpack.decode(packed[1], type=KINDS[packed[0]])
+class SchedulerConfig(Single, frozen=True):
+    """How the schedulers work. Preemption and oversubscription are always off."""
+
+    table: ClassVar[str] = "scheduler_config"
+    scheduler_algorithm: str = "binpack"
+    reject_job_registration: bool = False
+    pause_eval_broker: bool = False
+    memory_oversubscription_enabled: bool = False
+    preemption_config: dict[str, bool] = msgspec.field(
+        default_factory=lambda: {
+            f"{name}SchedulerEnabled": False for name in ("System", "Service", "Batch", "SysBatch")
+        }
+    )

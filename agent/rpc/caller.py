@@ -1,6 +1,10 @@
 """The two sides of a remote procedure, as the rest of the agent sees them."""
 
+from collections.abc import Callable, Coroutine
+from dataclasses import dataclass
 from typing import Any, Protocol, TypeVar
+
+import msgspec
 
 from agent.rpc.methods import Method, Request, Response
 
@@ -25,3 +29,33 @@ class Dispatcher(Protocol):
 
     async def dispatch(self, method: Method[Any, Any], request: Request, peer: str) -> Response:
         """Return the answer, or raise an OutriderError, which travels to the caller by its kind."""
+
+
+class Remote(Protocol):
+    """Sends a call to another server."""
+
+    def call(self, address: str, method: Method[Q, R], request: Q, timeout_seconds: float) -> Coroutine[Any, Any, R]:
+        """Return the answer of the server at *address*."""
+
+
+@dataclass(slots=True)
+class WithToken:
+    """A `Caller` that gives a token to every request without one."""
+
+    inner: Caller
+    token: Callable[[], str]
+
+    def call(self, method: Method[Q, R], request: Q, timeout_seconds: float) -> Coroutine[Any, Any, R]:
+        """As `Caller.call`."""
+        if not request.auth_token and (token := self.token()):
+            request = msgspec.structs.replace(request, auth_token=token)
+        return self.inner.call(method, request, timeout_seconds)
+
+
+NODE_MARK = "\n"
+"""Begins and separates the parts of a client's token. No HTTP header can contain it."""
+
+
+def node_token(node_id: str, secret: str, alloc_id: str = "", task: str = "") -> str:
+    """Return the token with which a client speaks for itself, or for one of its tasks."""
+    return NODE_MARK.join(("", node_id, secret, alloc_id, task))

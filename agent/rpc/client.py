@@ -19,6 +19,7 @@ from agent.rpc.credentials import NAME_OPTION, channel_credentials
 from agent.rpc.look import TlsRefused, look
 from agent.rpc.methods import Access, EvalDequeueRequest, Method, Request, Response
 from agent.tls.contexts import Tls, TlsKeeper
+from agent.tls.identity import TlsRole, name_of
 from agent.tls.refusals import Refusals
 from telemetry.recorder import Recorder
 
@@ -99,6 +100,8 @@ class RpcClient:
         self._logger = logger
         self._tls = tls
         self._refusals = Refusals("rpc: no connection to", logger)
+        self._foreign: dict[str, str] = {}
+        """The names in the certificates of other regions' servers, by address."""
         self._explained: dict[str, float] = {}
         if tls is not None:
             tls.on_change(self.renew)
@@ -122,6 +125,8 @@ class RpcClient:
         got no answer; Overloaded and RequestRefused if the server's gRPC refused the call before anything was done.
         """
         data = wire.encode(request)
+        if request.from_region and not request.forwarded:
+            self._foreign[address] = name_of(TlsRole.SERVER, request.region)
         loop = asyncio.get_running_loop()
         deadline = loop.time() + timeout_seconds
         channel = await self._channel(address, deadline)
@@ -193,7 +198,9 @@ class RpcClient:
             name = await self._name_of(address, self._tls.current, deadline)
             channel = self._channels.get(address) or self._open(address, name)
         elif channel is None:
-            channel = self._open(address, self._tls.current.server_name if self._tls is not None else "")
+            channel = self._open(
+                address, self._foreign.get(address, self._tls.current.server_name) if self._tls is not None else ""
+            )
         self._channels.move_to_end(address)
         return channel
 
@@ -236,7 +243,7 @@ class RpcClient:
 
     async def _look_why(self, address: str, tls: Tls) -> None:
         try:
-            await look(address, tls, LOOK_SECONDS)
+            await look(address, tls, LOOK_SECONDS, self._foreign.get(address, ""))
         except TlsRefused as error:
             self._refusals.tell(asyncio.get_running_loop().time(), address, error.reason)
         except Unreachable:

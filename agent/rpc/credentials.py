@@ -4,6 +4,7 @@ gRPC checks the chain and the dates of both certificates, and on the calling sid
 on the names in its certificate, and is checked here before its call is decoded.
 """
 
+import re
 from collections.abc import Iterable, Mapping
 from typing import Any
 
@@ -58,6 +59,10 @@ def refusal(tls: Tls, names: tuple[str, ...], method: Method[Any, Any]) -> str:
     Without verify_server_hostname, any certificate of the CA allows everything, as in Nomad.
     """
     if not tls.settings.verify_server_hostname or is_server(names, tls.region):
+        return ""
+    # Servers of other regions pass on what operators ask. They do not schedule here.
+    is_foreign_server = any(re.fullmatch(r"server\.[^*]+\.nomad", name) for name in names)
+    if is_foreign_server and (method.name not in SERVER_ONLY or method.name.startswith("Operator.")):
         return ""
     listed = ", ".join(names) or "nobody"
     if method.name in SERVER_ONLY:

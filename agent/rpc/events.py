@@ -28,6 +28,12 @@ class Change(Model, frozen=True):
     service: ServiceRegistration | None = None
 
 
+class EventsRequest(Request, frozen=True, kw_only=True):
+    """The topics that the reader follows, and needs the rights for."""
+
+    topics: tuple[str, ...] = ("*",)
+
+
 class EventsResponse(Response, frozen=True, kw_only=True):
     """Changes after `min_query_index` in the order of the log, and after what to ask next.
 
@@ -39,6 +45,6 @@ class EventsResponse(Response, frozen=True, kw_only=True):
     gap: bool = False
 
 
-EVENT_STREAM = Method("Event.Stream", Request, EventsResponse, Access.READ)
+EVENT_STREAM = Method("Event.Stream", EventsRequest, EventsResponse, Access.READ)
 
 METHODS: dict[str, Method[Any, Any]] = {EVENT_STREAM.name: EVENT_STREAM}

@@ -20,8 +20,8 @@ class TlsRefused(Unreachable):
         self.reason = reason
 
 
-async def look(address: str, tls: Tls, timeout_seconds: float) -> str:
-    """Return a name from the certificate at *address*, which the CA has signed.
+async def look(address: str, tls: Tls, timeout_seconds: float, name: str = "") -> str:
+    """Return a name from the certificate at *address*, which the CA has signed. It expects *name*, or a server of this region.
 
     Raises TlsRefused if either side fails the handshake, and Unreachable if nobody answers.
     """
@@ -30,7 +30,7 @@ async def look(address: str, tls: Tls, timeout_seconds: float) -> str:
     try:
         async with asyncio.timeout(timeout_seconds):
             reader, writer = await asyncio.open_connection(
-                host.strip("[]"), int(port), ssl=tls.rpc_client, server_hostname=tls.server_name
+                host.strip("[]"), int(port), ssl=tls.rpc_client, server_hostname=name or tls.server_name
             )
             # In TLS 1.3, the server checks this side's certificate after the handshake. An HTTP/2 server speaks first,
             # so there is always a first byte to wait for.

@@ -4,69 +4,20 @@ The names are Nomad's (`Node.Register`, `Job.Register`, `Eval.Dequeue` …). The
 all use these.
 """
 
-from dataclasses import dataclass
-from enum import Enum
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 from agent.model.alloc import Allocation, AllocStub
 from agent.model.autopilot import AutopilotConfig
-from agent.model.base import DEFAULT_NAMESPACE, AllocID, EvalID, JobID, Model, NodeID
+from agent.model.base import AllocID, EvalID, JobID, Model, NodeID
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job, JobSummary
 from agent.model.node import DrainSpec, Node, NodeEvent, NodeStub
 from agent.model.plan import Plan, PlanResult
 from agent.model.records import HostVolume
-
-
-class Request(Model, frozen=True):
-    """The fields of every request. A blocking query waits until its tables are above `min_query_index`."""
-
-    region: str = "global"
-    namespace: str = DEFAULT_NAMESPACE
-    min_query_index: int = 0
-    max_query_time_seconds: float = 0.0
-    allow_stale: bool = False
-    prefix: str = ""
-    forwarded: bool = False
-    """Set by a server that forwards the request. Its receiver answers or refuses, and never forwards it again."""
-    request_id: str = ""
-    """Identifies a write, so that one that is repeated after a lost answer counts once."""
-
-
-class Response(Model, frozen=True):
-    """The fields of every response: its index, and how fresh it is."""
-
-    index: int = 0
-    last_contact_seconds: float = 0.0
-    known_leader: bool = True
-
-
-class Access(Enum):
-    """Who may answer a request."""
-
-    WRITE = "write"
-    """Only the leader; other servers forward the request."""
-    READ = "read"
-    """The leader, or with `allow_stale` any server."""
-    LEADER_LOCAL = "leader_local"
-    """Only the leader, from its memory: broker, plan queue, heartbeats."""
-    LOCAL = "local"
-    """The server that was asked."""
-
-
-Q = TypeVar("Q", bound=Request)
-R = TypeVar("R", bound=Response)
-
-
-@dataclass(frozen=True, slots=True)
-class Method(Generic[Q, R]):
-    """One remote procedure: `Endpoint.Name` with the types of its request and response."""
-
-    name: str
-    request: type[Q]
-    response: type[R]
-    access: Access
-
+from agent.rpc.base import Access as Access  # noqa: PLC0414 - exported
+from agent.rpc.base import Method as Method  # noqa: PLC0414 - exported
+from agent.rpc.base import Request as Request  # noqa: PLC0414 - exported
+from agent.rpc.base import Response as Response  # noqa: PLC0414 - exported
 
 # --- Node -------------------------------------------------------------------------------------------------------
 
@@ -128,9 +79,10 @@ class NodeDrainUpdateResponse(Response, frozen=True, kw_only=True):
 
 
 class NodeSpecificRequest(Request, frozen=True, kw_only=True):
-    """A question about one node."""
+    """A question about one node. With `to_reach`, an allocation's id or "agent", its address is enough."""
 
     node_id: NodeID
+    to_reach: str = ""
 
 
 class NodeResponse(Response, frozen=True, kw_only=True):
@@ -179,9 +131,10 @@ NODE_GET_CLIENT_ALLOCS = Method("Node.GetClientAllocs", NodeSpecificRequest, Nod
 
 
 class AllocSpecificRequest(Request, frozen=True, kw_only=True):
-    """A question about one allocation."""
+    """A question about one allocation. With `to_reach`, its namespace and node are enough."""
 
     alloc_id: AllocID
+    to_reach: bool = False
 
 
 class AllocsGetRequest(Request, frozen=True, kw_only=True):

@@ -9,10 +9,11 @@ from agent.model.records import (
     NodePool,
     Record,
     RootKey,
+    SchedulerConfig,
     ServiceRegistration,
     Variable,
 )
-from agent.rpc.methods import Access, AllocListResponse, Method, Request, Response
+from agent.rpc.methods import Access, AllocListResponse, Method, NodeUpdateResponse, Request, Response
 
 R = TypeVar("R", bound=Record)
 
@@ -55,6 +56,12 @@ class DeploymentResponse(Response, frozen=True, kw_only=True):
     reverted_job_version: int | None = None
 
 
+class KeyDeleteRequest(Asked, frozen=True, kw_only=True):
+    """With `force`, a key is removed although running tasks may have identities from it."""
+
+    force: bool = False
+
+
 class FuzzyRequest(Request, frozen=True, kw_only=True):
     """A search for names that contain `text`."""
 
@@ -87,7 +94,7 @@ VARIABLE_READ = Method("Variables.Read", Asked, Found[Variable], Access.READ)
 VARIABLE_APPLY = Method("Variables.Apply", Put[Variable], Found[Variable], Access.WRITE)
 KEYRING_LIST = Method("Keyring.List", Asked, Found[RootKey], Access.READ)
 KEYRING_ROTATE = Method("Keyring.Rotate", Put[RootKey], Found[RootKey], Access.WRITE)
-KEYRING_DELETE = Method("Keyring.Delete", Asked, Response, Access.WRITE)
+KEYRING_DELETE = Method("Keyring.Delete", KeyDeleteRequest, Response, Access.WRITE)
 
 VOLUME_LIST = Method("HostVolume.List", Asked, Found[HostVolume], Access.READ)
 VOLUME_APPLY = Method("HostVolume.Apply", Put[HostVolume], Found[HostVolume], Access.WRITE)
@@ -99,6 +106,9 @@ NODE_POOL_LIST = Method("NodePool.List", Asked, Found[NodePool], Access.READ)
 NODE_POOL_PUT = Method("NodePool.UpsertNodePools", Put[NodePool], Response, Access.WRITE)
 NODE_POOL_DELETE = Method("NodePool.DeleteNodePools", Asked, Response, Access.WRITE)
 
+NODE_PURGE = Method("Node.Deregister", Asked, NodeUpdateResponse, Access.WRITE)
+SCHEDULER_GET = Method("Operator.SchedulerGetConfiguration", Asked, Found[SchedulerConfig], Access.READ)
+SCHEDULER_SET = Method("Operator.SchedulerSetConfiguration", Put[SchedulerConfig], Found[SchedulerConfig], Access.WRITE)
 SEARCH_FUZZY = Method("Search.FuzzySearch", FuzzyRequest, FuzzyResponse, Access.READ)
 
 METHODS: dict[str, Method[Any, Any]] = {

@@ -14,7 +14,7 @@ import grpc
 import grpc.aio
 
 from agent.errors import ConfigError, OutriderError, Overloaded, RequestRefused
-from agent.rpc import events, job_changes, records, trunk, wire
+from agent.rpc import acl, events, job_changes, records, trunk, wire
 from agent.rpc.caller import Dispatcher
 from agent.rpc.credentials import names_of_peer, refusal, server_credentials
 from agent.rpc.methods import METHODS, Access, Method
@@ -50,14 +50,20 @@ _LISTS = frozenset({
     "Namespace.ListNamespaces", "Node.GetAllocs", "Node.GetClientAllocs", "Node.List", "NodePool.List",
     "Search.PrefixSearch", "Status.Absent", "Status.Members", "Status.Peers", "Search.FuzzySearch", "Deployment.List",
     "Deployment.Allocations", "HostVolume.List", "Job.Deployments", "Keyring.List", "ServiceRegistration.List",
-    "Variables.List",
+    "Variables.List", "Keyring.ListPublic", *(each.listing.name for each in acl.RECORDS),
 })  # fmt: skip
 """Calls that Nomad counts as lists. Source: Nomad, nomad/*_endpoint.go, MeasureRPCRate."""
 
 _COUNTED_AS_WRITES = frozenset({"Alloc.GetAllocs", "Job.Plan"})
 """They only read, but Nomad counts them as writes: its recorded scrapes have as many writes as calls."""
 
-EVERY_METHOD: dict[str, Method[Any, Any]] = {**METHODS, **job_changes.METHODS, **events.METHODS, **records.METHODS}
+EVERY_METHOD: dict[str, Method[Any, Any]] = {
+    **METHODS,
+    **job_changes.METHODS,
+    **events.METHODS,
+    **records.METHODS,
+    **acl.METHODS,
+}
 """What a server answers, by name."""
 
 _Handler = Callable[[bytes, Any], Awaitable[bytes]]

@@ -124,6 +124,8 @@ def decode_error(data: bytes) -> errors.OutriderError:
             return errors.NotLeader(body.leader)
         case ErrorKind.NO_CLUSTER_LEADER:
             return errors.NoClusterLeader(body.reason)
+        case ErrorKind.REFUSED if body.status == 403:
+            return errors.PermissionDenied(body.message)
         case ErrorKind.REFUSED:
             return errors.RequestRefused(body.message, body.status)
         case _:

@@ -102,6 +102,7 @@ class Placer:
 
     def __init__(self, state: State, job: Job, rng: random.Random) -> None:
         self._state = state
+        self._prefers_empty = state.scheduler_config.scheduler_algorithm == "spread"
         self._job = job
         self._rng = rng
         self._datacenters = tuple(job.datacenters or ("*",))
@@ -233,7 +234,7 @@ class Placer:
             if node.node_class:
                 seen.classes_exhausted[node.node_class] += 1
             return None
-        fit = bin_pack(used, capacity)
+        fit = 1.0 - bin_pack(used, capacity) if self._prefers_empty else bin_pack(used, capacity)
         apart = anti_affinity(self._neighbours.get((node.id, ask.group.name), 0), wanted)
         poor = RESCHEDULE_PENALTY if node.id in penalty else 0.0
         return normalized(fit, apart, poor), node, fit, apart, poor, 0.0, 0.0

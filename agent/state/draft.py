@@ -108,6 +108,12 @@ class Draft:
         self._nodes[node.id] = None
         self._tables.add(Table.NODES)
 
+    def remove_node(self, node_id: NodeID) -> None:
+        """Remove a node; its allocations stay until they are collected."""
+        del self.nodes[node_id]
+        self._nodes[node_id] = None
+        self._tables.add(Table.NODES)
+
     # --- jobs
 
     def put_job(self, job: Job, *, new_version: bool) -> None:

@@ -13,10 +13,12 @@ from agent.model.command import (
     AfterUpgrade,
     AnyCommand,
     ApplyPlanResults,
+    ChangeRecords,
     CompleteNodeDrains,
     DeleteEvals,
     DeleteRecord,
     DeregisterJob,
+    DeregisterNodes,
     MarkJobStable,
     Noop,
     PutRecord,
@@ -124,6 +126,10 @@ def _carry_out(draft: Draft, command: AnyCommand) -> Result:
             return records.put(draft, command)
         case DeleteRecord():
             return records.delete(draft, command)
+        case ChangeRecords():
+            return records.change(draft, command)
+        case DeregisterNodes():
+            nodes.deregister(draft, command)
         case UpdateDeployment():
             return deployments.update(draft, command)
         case MarkJobStable():

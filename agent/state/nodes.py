@@ -4,7 +4,7 @@ from datetime import UTC, datetime, timedelta
 
 import msgspec
 
-from agent.model.command import RegisterNode, Result, UpdateNodeEligibility, UpdateNodeStatus
+from agent.model.command import DeregisterNodes, RegisterNode, Result, UpdateNodeEligibility, UpdateNodeStatus
 from agent.model.node import NODE_EVENTS_MAX, Eligibility, Node, NodeEvent, NodeStatus
 from agent.model.records import NodePool
 from agent.state.draft import Draft
@@ -55,6 +55,15 @@ def register(draft: Draft, command: RegisterNode) -> Result:
         )
     )
     return Result(index=draft.index)
+
+
+def deregister(draft: Draft, command: DeregisterNodes) -> None:
+    """Remove nodes, and insert the evaluations that replace their allocations."""
+    for node in map(draft.nodes.get, command.node_ids):
+        if node is not None and (node.status == NodeStatus.DOWN or not command.if_down):
+            draft.remove_node(node.id)
+    for evaluation in command.evals:
+        draft.put_eval(msgspec.structs.replace(evaluation, node_modify_index=draft.index))
 
 
 def update_status(draft: Draft, command: UpdateNodeStatus) -> Result:

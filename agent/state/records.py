@@ -2,19 +2,9 @@
 
 import msgspec
 
-from agent.model.command import DeleteRecord, PutRecord, Result
-from agent.model.records import (
-    BUILT_IN,
-    KINDS,
-    HostVolume,
-    Named,
-    Namespace,
-    NodePool,
-    Record,
-    RootKey,
-    Variable,
-    unpack,
-)
+from agent.model.command import ChangeRecords, DeleteRecord, PutRecord, Result
+from agent.model.kinds import KINDS, unpack
+from agent.model.records import BUILT_IN, HostVolume, Named, Namespace, NodePool, Record, RootKey, Variable
 from agent.state.draft import Draft
 from agent.state.store import State
 
@@ -47,6 +37,13 @@ def delete(draft: Draft, command: DeleteRecord) -> Result:
             return Result(index=draft.index, error=problem, status=400)
         draft.remove(old)
     return Result(index=draft.index)
+
+
+def change(draft: Draft, command: ChangeRecords) -> Result:
+    """Write and remove several records; one refusal refuses all."""
+    results = [put(draft, PutRecord("", command.at, each)) for each in command.put]
+    results += [delete(draft, DeleteRecord("", command.at, *each)) for each in command.remove]
+    return next((each for each in results if each.error), Result(index=draft.index))
 
 
 def upgrade(draft: Draft) -> None:

@@ -15,7 +15,7 @@ from immutables import Map
 
 from agent.model.alloc import Allocation
 from agent.model.command import RestoreSnapshot, StageSnapshot
-from agent.model.records import KINDS
+from agent.model.kinds import KINDS
 from agent.state.snapshot import load
 from agent.state.store import Staged, State, Table
 

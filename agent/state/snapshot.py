@@ -24,8 +24,9 @@ from agent.model.autopilot import AutopilotConfig
 from agent.model.base import Model
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job, JobSummary
+from agent.model.kinds import Packed, pack, unpack
 from agent.model.node import Node
-from agent.model.records import Packed, Record, pack, unpack
+from agent.model.records import Record
 from agent.state.indexes import index_allocs, index_evals, index_jobs, index_records
 from agent.state.store import Staged, State, Table
 

@@ -18,7 +18,7 @@ from agent.model.base import AllocID, EvalID, JobKey, NodeID
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job, JobSummary
 from agent.model.node import Node
-from agent.model.records import Deployment, HostVolume, Record, scoped
+from agent.model.records import Deployment, HostVolume, Record, SchedulerConfig, scoped
 from agent.state.usage import NOTHING, Usage
 
 JOB_VERSIONS_MAX = 6
@@ -41,6 +41,9 @@ NO_IDS: Ids = Map()
 NO_RECORDS: Map[str, Record] = Map()
 
 
+_DEFAULT_SCHEDULER = SchedulerConfig()
+
+
 class Table(StrEnum):
     """What a blocking query may wait for; each table has the index of its last change."""
 
@@ -57,6 +60,14 @@ class Table(StrEnum):
     NODE_POOLS = "node_pools"
     VARIABLES = "variables"
     ROOT_KEYS = "root_keys"
+    SCHEDULER_CONFIG = "scheduler_config"
+    POLICIES = "acl_policy"
+    ROLES = "acl_roles"
+    TOKENS = "acl_token"
+    AUTH_METHODS = "acl_auth_methods"
+    BINDING_RULES = "acl_binding_rules"
+    ACL_BOOTSTRAP = "acl_bootstrap"
+    SERVER_SECRET = "server_secret"  # noqa: S105 - a table's name
 
 
 class Staged(msgspec.Struct, frozen=True, gc=False):
@@ -137,6 +148,11 @@ class State(msgspec.Struct, frozen=True, gc=False):
         """Return the records of a kind that belong to *owner*."""
         keys = sorted(self.owners.get((kind.table, owner), NO_IDS))
         return cast("list[R]", [self.records[kind.table][key] for key in keys])
+
+    @property
+    def scheduler_config(self) -> SchedulerConfig:
+        """What operators have set, or the defaults."""
+        return self.get(SchedulerConfig, "") or _DEFAULT_SCHEDULER
 
     def deployments_of(self, job: Job) -> list[Deployment]:
         """Return the deployments of *job*, newest first, without those of a purged job of its name."""

@@ -118,9 +118,9 @@ RPC_RAFT_HANDOFF = _arrived(
     "nomad_nomad_rpc_raft_handoff", "Connections of other servers that were taken for Raft.", dots=3
 )
 
-RPC_ACL_LIST = _asked("nomad_nomad_rpc_acl_list", Absent.OUTSIDE)
-RPC_ACL_READ = _asked("nomad_nomad_rpc_acl_read", Absent.OUTSIDE)
-RPC_ACL_WRITE = _asked("nomad_nomad_rpc_acl_write", Absent.OUTSIDE)
+RPC_ACL_LIST = _asked("nomad_nomad_rpc_acl_list")
+RPC_ACL_READ = _asked("nomad_nomad_rpc_acl_read")
+RPC_ACL_WRITE = _asked("nomad_nomad_rpc_acl_write")
 RPC_ALLOC_LIST = _asked("nomad_nomad_rpc_alloc_list")
 RPC_ALLOC_READ = _asked("nomad_nomad_rpc_alloc_read")
 RPC_ALLOC_WRITE = _asked("nomad_nomad_rpc_alloc_write", further=", and each time that a client fetched its allocations")

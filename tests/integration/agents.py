@@ -6,6 +6,7 @@ import resource
 import signal
 import socket
 import subprocess
+import uuid
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -15,6 +16,9 @@ from compose.local.settings import default_agent_command
 from tests.integration.watch import free_ports, wait_until
 
 ADVERTISE = 'advertise { http = "127.0.0.1" rpc = "127.0.0.1" serf = "127.0.0.1" raft = "127.0.0.1" }\n'
+ACL = 'acl { enabled = true token_min_expiration_ttl = "1s" }\n'
+ROOT = str(uuid.uuid4())
+"""The secret of the bootstrap token."""
 STARTED = "agent started! Log data will stream in below"
 
 
@@ -127,6 +131,21 @@ class Agent:
     def put(self, path, body, timeout=12):
         """Write to it."""
         return self._session.put(self.url(path), json=body, timeout=timeout)
+
+    def ask(self, token, method, path, body=None, **options):
+        """Ask it with *token*."""
+        headers = {"X-Nomad-Token": token}
+        return self._session.request(method, self.url(path), json=body, headers=headers, timeout=20, **options)
+
+    def use(self, token):
+        """Send *token* with every later `get` and `put`."""
+        self._session.headers["X-Nomad-Token"] = token
+        return self
+
+    def bootstrap(self):
+        """Create the token `ROOT`, and use it."""
+        wait_until(lambda: self.put("/v1/acl/bootstrap", {"BootstrapSecret": ROOT}).ok, 30, "the bootstrap token")
+        return self.use(ROOT)
 
     def metric(self, name):
         """Return the value of a series without labels, None when it is not there."""

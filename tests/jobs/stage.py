@@ -11,7 +11,7 @@ import threading
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from tests.integration.agents import Agent, Ports
+from tests.integration.agents import ACL, Agent, Ports
 from tests.integration.watch import wait_until
 
 _CONFIG = """
@@ -43,8 +43,8 @@ class _Files(SimpleHTTPRequestHandler):
 
 
 @contextlib.contextmanager
-def stage(nomad=None, first_port=61_000, *, small_chroot=True):
-    """Yield the agent once its node is ready. Its tasks end with it."""
+def stage(nomad=None, first_port=61_000, *, small_chroot=True, acl=False):
+    """Yield the agent once its node is ready. Its tasks end with it. With *acl*, it is asked with the bootstrap token."""
     with contextlib.ExitStack() as stack:
         # Not below pytest's folder, which tasks that run as nobody cannot enter.
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True)))
@@ -58,13 +58,15 @@ def stage(nomad=None, first_port=61_000, *, small_chroot=True):
             ports=ports, raft="" if nomad else f"raft = {ports.raft}", files=server.server_port, folder=folder,
             low=first_port, high=first_port + 499, chroot=_chroot() if small_chroot else "",
         )  # fmt: skip
-        agent = Agent(folder, "dev", config, ports, "-dev")
+        agent = Agent(folder, "dev", config + ACL * acl, ports, "-dev")
         if nomad:
             agent.command = lambda: [str(nomad)]
         stack.callback(agent.close)
         agent.start().ready(90).leads()
         stack.callback(agent.wait, 90)
         stack.callback(agent.kill, signal.SIGINT)
+        if acl:
+            agent.bootstrap()
         wait_until(lambda: any(node["Status"] == "ready" for node in agent.get("/v1/nodes").json()), 60, "a node")
         yield agent
 

@@ -48,6 +48,7 @@ class CannedAgent:
     caller: CannedCaller = field(default_factory=CannedCaller)
     is_server: bool = True
     is_client: bool = False
+    acl_enabled: bool = False
     region: str = "global"
     version: str = "0.1.0"
     found_health: AgentHealth = field(default_factory=lambda: AgentHealth(server=HealthCheck(True, "ok")))

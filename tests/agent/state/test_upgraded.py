@@ -3,7 +3,8 @@
 import msgspec
 
 from agent.model.command import DeleteRecord, PutRecord, RegisterJob, Upgrade
-from agent.model.records import Namespace, NodePool, pack
+from agent.model.kinds import pack
+from agent.model.records import Namespace, NodePool
 from agent.state import snapshot
 from tests.agent.scheduler.test_process import World, job
 

@@ -1,0 +1,81 @@
+"""Workload identities: JWTs that the servers sign for tasks. Source: the claims of Nomad 1.11.3."""
+
+import functools
+from typing import Any
+
+import jwt
+from cryptography.hazmat.primitives import serialization
+from cryptography.hazmat.primitives.asymmetric import rsa
+from jwt.algorithms import RSAAlgorithm
+
+from agent.model.acl import Workload
+from agent.model.alloc import Allocation
+from agent.model.blocks import DEFAULT_IDENTITY, Identity
+from agent.model.job import SECOND_NS
+from agent.model.records import RootKey
+from agent.state.store import State
+
+AUDIENCE = "nomadproject.io"
+ALGORITHM = "RS256"
+
+
+def new_signing_key() -> bytes:
+    """Return a private key; takes a tenth of a second."""
+    key = rsa.generate_private_key(65537, 2048)
+    return key.private_bytes(
+        serialization.Encoding.DER, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
+    )
+
+
+def workload_of(alloc: Allocation, task: str) -> Workload:
+    """Return who a task is. A dispatched or periodic job counts as its parent."""
+    return Workload(alloc.namespace, (alloc.job and alloc.job.parent_id) or alloc.job_id, alloc.task_group, task)
+
+
+def claims_of(alloc: Allocation, task: str, identity: Identity, region: str, now: int) -> dict[str, Any]:
+    """Return what the JWT for one *identity* of a task says; *now* is Unix seconds."""
+    who = workload_of(alloc, task)
+    audience = identity.audience or [AUDIENCE] * (identity.name == DEFAULT_IDENTITY)
+    return {
+        "sub": f"{region}:{who.namespace}:{who.job_id}:{who.group}:{task}:{identity.name}", "iat": now, "nbf": now,
+        "nomad_allocation_id": alloc.id, "nomad_namespace": who.namespace, "nomad_job_id": who.job_id, "nomad_task": task,
+        **({"aud": audience if len(audience) > 1 else audience[0]} if audience else {}),
+        **({"exp": now + identity.ttl // SECOND_NS} if identity.ttl else {}),
+    }  # fmt: skip
+
+
+def sign(claims: dict[str, Any], key: RootKey) -> str:
+    """Return *claims* as a JWT."""
+    return jwt.encode(claims, _private(key.signing_key), ALGORITHM, {"kid": key.key_id})
+
+
+def verified(text: str, state: State) -> dict[str, Any] | None:
+    """Return the claims of a JWT that this region signed for its own API, or None. The caller checks `exp`."""
+    try:
+        key = state.get(RootKey, jwt.get_unverified_header(text).get("kid", ""))
+        if key is None or not key.signing_key:
+            return None
+        public = _private(key.signing_key).public_key()
+        return jwt.decode(
+            text,
+            public,
+            [ALGORITHM],
+            {"verify_exp": False, "verify_nbf": False, "verify_iat": False},
+            audience=AUDIENCE,
+        )
+    except (jwt.PyJWTError, RecursionError):
+        return None
+
+
+def public_key(key: RootKey) -> dict[str, str]:
+    """Return the public part of *key*, as a JWK."""
+    numbers = RSAAlgorithm.to_jwk(_private(key.signing_key).public_key(), as_dict=True)
+    return {"use": "sig", "kty": "RSA", "kid": key.key_id, "alg": ALGORITHM, "n": numbers["n"], "e": numbers["e"]}
+
+
+@functools.lru_cache(maxsize=64)
+def _private(der: bytes) -> rsa.RSAPrivateKey:
+    # A server made the key. Validating it again would hold up the event loop for 50 ms.
+    key = serialization.load_der_private_key(der, None, unsafe_skip_rsa_key_validation=True)
+    assert isinstance(key, rsa.RSAPrivateKey)
+    return key
