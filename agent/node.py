@@ -4,6 +4,8 @@ import asyncio
 import logging
 import os
 import random
+from contextlib import suppress
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -29,9 +31,13 @@ from agent.client.sync import NodeSync
 from agent.client.telemetry import ClientTelemetry
 from agent.client.volumes import Volumes
 from agent.config.units import format_duration
+from agent.consul.agents import attributes_of
+from agent.consul.api import ConsulApi
+from agent.consul.registrar import ROUND_SECONDS, Registrar
 from agent.errors import ConfigError, OutriderError
 from agent.model.alloc import Allocation
 from agent.model.base import AllocID
+from agent.model.blocks import CONSUL_ATTRIBUTE
 from agent.model.node import DriverInfo, Node
 from agent.model.times import rfc3339
 from agent.rpc.caller import Caller, WithToken, node_token
@@ -60,6 +66,7 @@ class ClientAgent:
         clock: Clock,
         logger: logging.Logger,
         rng: random.Random | None = None,
+        consul: Registrar | None = None,
     ) -> None:
         """*caller* reaches the servers: a `ServerPool`, or the server in the same process. Nothing starts yet."""
         self._settings = settings
@@ -68,6 +75,7 @@ class ClientAgent:
             caller, lambda: node_token(self._node.id, self._node.secret_id) if self._node else ""
         )
         """For what this client asks for itself."""
+        self._consul = consul
         self._recorder = recorder
         self._clock = clock
         self._made_at = clock.monotonic()
@@ -119,6 +127,10 @@ class ClientAgent:
         self._sync = NodeSync(
             self.node, self._settings.region, self.own_caller, self._clock, self._rng, self._logger, self._know_servers
         )
+        if self._consul is not None:
+            self._add_attributes({CONSUL_ATTRIBUTE: "true"})
+            meeting = self._background.spawn("client-consul", partial(self._meet_consul, self._consul.api))
+            await asyncio.wait([meeting], timeout=0.5)
         self._allocs = AllocSync(who.node_id, self.own_caller, self._context(), self._rng)
         self._allocs.restore()
         self._sync.on_registered(self._allocs.begin_anew)
@@ -245,6 +257,18 @@ class ClientAgent:
         )
         return node
 
+    async def _meet_consul(self, api: ConsulApi) -> None:
+        while True:
+            with suppress(OutriderError):  # the registrar reports it
+                return self._add_attributes(await attributes_of(api))
+            await asyncio.sleep(ROUND_SECONDS)
+
+    def _add_attributes(self, attributes: dict[str, str]) -> None:
+        assert self._node is not None
+        assert self._sync is not None
+        self._node = msgspec.structs.replace(self._node, attributes=self._node.attributes | attributes)
+        self._sync.register_again()
+
     def _context(self) -> RunnerContext:
         return RunnerContext(
             settings=self._settings,
@@ -257,6 +281,7 @@ class ClientAgent:
             background=self._background,
             caller=self.own_caller,
             volumes=Volumes(self._settings, self.own_caller, self._logger),
+            consul=self._consul,
             on_change=self._changed,
             on_tally=self._telemetry.tally,
             on_hook=lambda alloc, hook, seconds: self._telemetry.hook(self.node(), alloc, hook, seconds),

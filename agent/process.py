@@ -11,8 +11,9 @@ import signal
 import ssl
 import sys
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
+from functools import partial
 from importlib.metadata import version as distribution_version
 from typing import TYPE_CHECKING, Any
 
@@ -23,7 +24,11 @@ from agent.client.alloc_files import AllocFiles
 from agent.collection import Collection
 from agent.config.load import LoadedConfig
 from agent.config.schema import AgentConfig
+from agent.consul.agents import own_services
+from agent.consul.api import ConsulApi
+from agent.consul.registrar import Registrar
 from agent.data_dir import DataDir
+from agent.discovery import discover, sources_of
 from agent.errors import ConfigError, NoClusterLeader, OutriderError, PermissionDenied
 from agent.http.api import AgentHealth, AllocTasks, HealthCheck
 from agent.http.server import HttpServer
@@ -83,6 +88,7 @@ class AgentProcess:
         self._server: ServerAgent | None = None
         self._gossip: Gossip | None = None
         self._client: ClientAgent | None = None
+        self._consul: Registrar | None = None
         self._remote: RpcClient | None = None
         acl = self._config.acl
         ttl_seconds = (
@@ -104,6 +110,10 @@ class AgentProcess:
         Raises ConfigError that says what is not available.
         """
         await self._start_sinks()
+        if self._config.consul.enabled:
+            self._consul = Registrar(
+                ConsulApi(self._config.consul), f"{self._config.name}.{self.region}", self._registry
+            )
         if self._config.server.enabled:
             await self._start_server()
         if self._config.client.enabled:
@@ -111,6 +121,10 @@ class AgentProcess:
         await self._start_http()
         if self._client is not None:
             await self._client.start()
+        if self._consul is not None:
+            # After the client has found its tasks: an earlier round would remove their services.
+            self._consul.want("agent", own_services(self._config))
+            self._tasks.spawn("consul-sync", self._consul.run, restart=True)
         self._registry.register_sampler(self._sample, "agent")
         self._registry.register_sampler(self._process.sample, "process")
         self._process.watch_collections()
@@ -135,6 +149,8 @@ class AgentProcess:
             await self._server.stop()
         if self._remote is not None:
             await self._remote.close()
+        if self._consul is not None:
+            await self._consul.close("agent")
         await asyncio.gather(*(asyncio.to_thread(sink.close) for sink in self._sinks))
         self._data_dir.close()
 
@@ -176,6 +192,11 @@ class AgentProcess:
         )
         self._server, self._gossip = wiring.server, wiring.gossip
         await wiring.start(self._tasks, self._collection)
+        self._discover(lambda: wiring.server.status().leader is None, wiring.gossip.join)
+
+    def _discover(self, lacks: Callable[[], bool], use: Callable[[list[str]], Awaitable[object]]) -> None:
+        if sources := sources_of(self._config, self._consul.api if self._consul else None):
+            self._tasks.spawn("agent-discovery", partial(discover, sources, lacks, use), restart=True)
 
     async def _prepare_client(self) -> None:
         from agent.client.servers import ServerPool  # noqa: PLC0415 - a server needs no drivers
@@ -188,8 +209,11 @@ class AgentProcess:
             caller: Caller = self._server.caller
         else:
             self._remote = RpcClient(self._registry, logging.getLogger("client.rpc"), self._rpc_tls)
-            caller = ServerPool(settings.servers, self._remote, self._clock, random.Random(os.urandom(16)), logger)
-        self._client = ClientAgent(settings, caller, self._registry, self._clock, logger)
+            caller = pool = ServerPool(
+                settings.servers, self._remote, self._clock, random.Random(os.urandom(16)), logger
+            )
+            self._discover(lambda: not pool.connected(), pool.add)
+        self._client = ClientAgent(settings, caller, self._registry, self._clock, logger, consul=self._consul)
         self._registry.register_sampler(self._client.sample, "client")
         self._collection.parts.append(self._client.collect)
 
@@ -295,6 +319,8 @@ class AgentProcess:
             member = next((body for body in self._server.members() if body["Name"] == name), {})
         if self._client is not None:
             stats["client"] = self._client.stats()
+        if self._consul is not None:
+            stats["consul"] = {"address": self._config.consul.address, "status": self._consul.trouble or "ok"}
         return {"config": config_body(self._config, self.version), "member": member, "stats": stats}
 
     async def members(self) -> dict[str, Any]:

@@ -7,6 +7,7 @@ from importlib.metadata import version as distribution_version
 import click
 
 from agent.cli import COMMANDS, SHORTHANDS, SUMMARIES
+from agent.cli.process_list import hide_secrets
 
 _SUITE_COMMANDS: dict[str, tuple[str, str]] = {
     "alert": ("compose.commands.alert:alert_group", "List the alerts, or send a test notification."),
@@ -48,7 +49,7 @@ SECTIONS: tuple[tuple[str, dict[str, tuple[str, str]]], ...] = (
     ("Agent, with Nomad's commands", _AGENT_COMMANDS),
 )
 
-_AGENT_PACKAGES = frozenset({"aiohttp", "cryptography", "grpc", "immutables", "psutil", "pysyncobj"})
+_AGENT_PACKAGES = frozenset({"dns", "jwt", "aiohttp", "cryptography", "grpc", "immutables", "psutil", "pysyncobj"})
 
 
 class LazyGroup(click.Group):
@@ -103,6 +104,7 @@ def outrider() -> None:
 
 def main() -> None:
     """Run the command line."""
+    hide_secrets()
     try:
         outrider(standalone_mode=True)
     except KeyboardInterrupt:

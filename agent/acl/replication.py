@@ -56,10 +56,10 @@ class Replication:
         self._copied_at: float | None = None
 
     @property
-    def age_seconds(self) -> float | None:
-        """Time since this leader last compared its records, or began to lead; None on a follower. From any thread."""
+    def age_seconds(self) -> float:
+        """Time since this leader last compared its records, or began to lead; 0 on a follower. From any thread."""
         copied_at = self._copied_at
-        return None if copied_at is None else self._around.clock.monotonic() - copied_at
+        return 0.0 if copied_at is None else self._around.clock.monotonic() - copied_at
 
     async def run(self) -> None:
         """Copy until cancelled."""

@@ -4,11 +4,13 @@ Nothing is imported here, so that the root command can list these without loadin
 """
 
 COMMANDS: dict[str, str] = {
+    "acl": "agent.cli.acl_commands:acl",
     "agent-info": "agent.cli.agent_info:agent_info",
     "alloc": "agent.cli.alloc_commands:alloc",
     "deployment": "agent.cli.deployment_commands:deployment",
     "eval": "agent.cli.eval_commands:evaluation",
     "job": "agent.cli.job_commands:job",
+    "login": "agent.cli.login:login",
     "monitor": "agent.cli.agent_log:monitor",
     "namespace": "agent.cli.name_commands:namespace",
     "node": "agent.cli.node_commands:node",
@@ -24,15 +26,17 @@ COMMANDS: dict[str, str] = {
 """The place of each command: "module:attribute"."""
 
 SUMMARIES: dict[str, str] = {
+    "acl": "Manage tokens, policies, roles and logins.",
     "agent-info": "Show an agent's configuration and statistics.",
     "alloc": "Show allocations, their files and logs; restart or stop them.",
     "deployment": "Show, promote, pause and fail deployments.",
     "eval": "Show evaluations.",
     "job": "Run, stop and show jobs.",
+    "login": "Get a token by logging in.",
     "monitor": "Follow an agent's log.",
     "namespace": "List, create and remove namespaces.",
     "node": "Show and drain clients, or make them ineligible for new work.",
-    "operator": "Manage Raft, autopilot, gossip keys and snapshots.",
+    "operator": "Manage Raft, autopilot, schedulers, keys and snapshots.",
     "server": "Show servers; join or remove them.",
     "service": "Show registered services.",
     "status": "List all jobs, or show one.",

@@ -5,6 +5,7 @@ from typing import Any
 
 import click
 
+from agent.cli import node_choice
 from agent.cli.dashes import DashedGroup
 from agent.cli.formats import mebibytes, stamp
 from agent.cli.job_status import allocs_table
@@ -25,6 +26,17 @@ def node() -> None:
 
 node.add_command(node_drain)
 node.add_command(pool)
+
+
+@node.command()
+@click.argument("node_id", metavar="NODE")
+@uses_api
+def purge(api: NomadApi, _world: World, *, node_id: str) -> None:
+    """Remove a client that is gone for good. One that still runs registers again."""
+    with told("Error purging node"):
+        whole_id = node_choice.found(api, node_id)["ID"]
+        api.put(f"/v1/node/{whole_id}/purge", None)
+    click.echo(f'Node "{whole_id}" purged')
 
 
 @node.command("status")

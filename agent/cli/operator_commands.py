@@ -7,8 +7,11 @@ import click
 
 from agent.cli.autopilot_commands import get_config, set_config
 from agent.cli.dashes import DashedGroup
+from agent.cli.debug_bundle import debug
 from agent.cli.formats import boolean, stamp
 from agent.cli.gossip_commands import gossip
+from agent.cli.root_keyring_commands import root
+from agent.cli.scheduler_commands import scheduler
 from agent.cli.session import World, fail, show_json, told, uses_api
 from agent.cli.snapshot_commands import snapshot
 from agent.cli.tables import columns
@@ -17,11 +20,11 @@ from telemetry.nomad_api import NomadApi
 
 @click.group(cls=DashedGroup)
 def operator() -> None:
-    """Manage Raft, autopilot, gossip keys and snapshots."""
+    """Manage Raft, autopilot, schedulers, keys and snapshots."""
 
 
-operator.add_command(gossip)
-operator.add_command(snapshot)
+for _command in (debug, gossip, root, scheduler, snapshot):
+    operator.add_command(_command)
 
 
 @operator.group(cls=DashedGroup)

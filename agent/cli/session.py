@@ -112,6 +112,18 @@ def show(value: Any, text: Callable[[Any], str], *, as_json: bool) -> None:
     show_json(value) if as_json else click.echo(text(value))
 
 
+def text_of(file: str) -> str:
+    """Return the text of *file*, or with "-" of standard input; ends if it cannot be read."""
+    try:
+        with click.open_file(file, "rb") as opened:
+            data: bytes = opened.read()
+        return data.decode("utf-16" if data.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig")
+    except OSError as error:
+        fail(f"Failed to read {file}: {error.strerror}")
+    except UnicodeError:
+        fail(f"Failed to read {file}: save it as UTF-8")
+
+
 def pairs(words: Sequence[str]) -> dict[str, str]:
     """Return words such as KEY=VALUE by key; ends if one has no key."""
     for number, word in enumerate(words, start=1):

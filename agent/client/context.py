@@ -12,6 +12,7 @@ from agent.client.settings import ClientSettings
 from agent.client.state import StateStore
 from agent.client.task_runner import Tally
 from agent.client.volumes import Volumes
+from agent.consul.registrar import Registrar
 from agent.model.alloc import Allocation
 from agent.model.node import Node
 from agent.rpc.caller import Caller
@@ -37,3 +38,4 @@ class RunnerContext:
     caller: Caller
     volumes: Volumes
     bridge: Bridge = field(default_factory=Bridge)
+    consul: Registrar | None = None

@@ -82,11 +82,11 @@ class Preparation:
 
     def templates(self, task: Task) -> TemplateFiles:
         """Return what writes the templates of *task*."""
-        node = self._context.node()
+        node, consul = self._context.node(), self._context.consul
         as_task = WithToken(
             self._context.caller, partial(node_token, node.id, node.secret_id, self._alloc.id, task.name)
         )
-        sources = Sources(as_task, self._context.settings.region, self._alloc.namespace)
+        sources = Sources(as_task, self._context.settings.region, self._alloc.namespace, consul.api if consul else None)
         return TemplateFiles(
             blocks.read_all(blocks.Template, task.templates), self._files(task), self.words(task), sources
         )

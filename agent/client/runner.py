@@ -8,7 +8,7 @@ from typing import Any, assert_never
 
 import msgspec
 
-from agent.client import alloc_runner, task_runner
+from agent.client import alloc_runner, consul_services, task_runner
 from agent.client.artifacts import ArtifactError
 from agent.client.context import RunnerContext
 from agent.client.drivers.base import Command, DriverError, TaskHandle, TaskSpec
@@ -63,7 +63,12 @@ class AllocRunner:
         self._preparation = Preparation(context, alloc, self._group)
         self._dir = self._preparation.directory
         self._offers = self._read_offers()
-        self._checks = Checks(context.clock, context.background, self._on_failed_check)
+        self._checks = Checks(
+            context.clock,
+            context.background,
+            self._on_failed_check,
+            partial(consul_services.result, context.consul, self.command),
+        )
         self._timers: dict[str, asyncio.TimerHandle] = {}
         self._preparing: dict[str, asyncio.Task[None]] = {}
         self._templates: dict[str, tuple[TemplateWatcher, asyncio.Task[None]]] = {}
@@ -78,7 +83,7 @@ class AllocRunner:
     def alloc(self) -> Allocation:
         """The allocation with the current status, task states and services."""
         status, description = alloc_runner.client_status(self.states)
-        services = tuple(offer.registration for offer in self._offered())
+        services = tuple(offer.registration for offer in self._offered() if not offer.in_consul)
         return msgspec.structs.replace(
             self._alloc,
             client_status=status,
@@ -177,7 +182,7 @@ class AllocRunner:
         self._save()
         if alloc.terminal:
             self.kill()
-        elif self._offers or alloc.services:
+        elif self._offers or alloc.services or self._context.consul:
             self._publish()
 
     def kill(self) -> None:
@@ -294,12 +299,13 @@ class AllocRunner:
 
     def _read_offers(self) -> list[Offer]:
         words = self._preparation.words
-        return offers(
+        found = offers(
             self._alloc,
             self._group,
             self._context.settings.datacenter,
             lambda name: words(self._tasks.get(name) or Task()),
         )
+        return [each for each in found if self._context.consul or not each.in_consul]
 
     def _offered(self) -> list[Offer]:
         if self._killed or self._leaving or self.done:
@@ -464,7 +470,13 @@ class AllocRunner:
         self._context.store.save(self._alloc, dict(self._lives))
 
     def _publish(self) -> None:
-        self._checks.run(self._alloc.name, self._offered())
+        offered = self._offered()
+        self._checks.run(self._alloc.name, offered)
+        if self._context.consul is not None:
+            listed = (
+                consul_services.registration(each, canary=self._alloc.canary) for each in offered if each.in_consul
+            )
+            self._context.consul.want(self._alloc.id, listed)
         self._context.on_change(self.alloc)
 
     def _log_change(self, name: str, before: TaskLife, after: TaskLife) -> None:

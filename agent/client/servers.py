@@ -66,6 +66,10 @@ class ServerPool:
         self._logger.info("servers changed: now=%s before=%s", ",".join(sorted(fresh)), ",".join(sorted(self._servers)))
         self._servers = kept + added
 
+    async def add(self, addresses: list[str]) -> None:
+        """Also ask *addresses*, which a discovery found, until the leader sends its list."""
+        self.refresh(list(dict.fromkeys((*addresses, *self._servers))))
+
     async def call(self, method: Method[Q, R], request: Q, timeout_seconds: float) -> R:
         """Return the first answer; raises a server's error, or Unreachable if none could be asked in time.
 

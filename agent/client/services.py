@@ -2,7 +2,7 @@
 
 import asyncio
 import hashlib
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from functools import partial
 from typing import Any
@@ -11,6 +11,7 @@ import aiohttp
 import msgspec
 
 from agent.client.environment import Words
+from agent.consul.registrar import CheckState
 from agent.model import blocks
 from agent.model.alloc import Allocation
 from agent.model.job import SECOND_NS, TaskGroup
@@ -30,14 +31,18 @@ class Offer:
     registration: ServiceRegistration
     checks: tuple[tuple[blocks.Check, str, int], ...]
     """Each with the address and port that it asks."""
+    service: blocks.Service
+
+    @property
+    def in_consul(self) -> bool:
+        """Whether Consul lists and checks it."""
+        return self.service.provider != blocks.NOMAD_PROVIDER
 
 
 def offers(alloc: Allocation, group: TaskGroup, datacenter: str, words_of: Callable[[str], Words]) -> list[Offer]:
-    """Return the services of *alloc* that Nomad's own discovery lists."""
+    """Return the services of *alloc*."""
     found = []
     for task, written in blocks.services_of(group):
-        if written.provider != blocks.NOMAD_PROVIDER:
-            continue
         service = blocks.read(blocks.Service, words_of(task).fill_all(msgspec.to_builtins(written)))
         address, port = _place(alloc, service.port_label)
         registration = ServiceRegistration(
@@ -48,7 +53,9 @@ def offers(alloc: Allocation, group: TaskGroup, datacenter: str, words_of: Calla
         )  # fmt: skip
         places = [(check, *_place(alloc, check.port_label or service.port_label)) for check in service.checks or ()]
         found.append(
-            Offer(task, registration, tuple((check, host or service.address, at) for check, host, at in places))
+            Offer(
+                task, registration, tuple((check, host or service.address, at) for check, host, at in places), service
+            )
         )
     return found
 
@@ -62,13 +69,18 @@ class Checks:
     """Runs the checks of one allocation. *on_failure* gets a check, and when each of its last failures in a row was."""
 
     def __init__(
-        self, clock: Clock, background: Tasks, on_failure: Callable[[blocks.Check, list[float]], None]
+        self,
+        clock: Clock,
+        background: Tasks,
+        on_failure: Callable[[blocks.Check, list[float]], None],
+        ask_consul: Callable[[str, blocks.Check], Awaitable[CheckState | None]],
     ) -> None:
         self.results: dict[str, dict[str, Any]] = {}
         """As `/v1/client/allocation/:id/checks` shows them."""
         self._clock = clock
         self._background = background
         self._on_failure = on_failure
+        self._ask_consul = ask_consul
         self._running: dict[str, asyncio.Task[None]] = {}
         self._passing: dict[str, int] = {}
 
@@ -80,7 +92,7 @@ class Checks:
 
     def run(self, alloc_name: str, offered: list[Offer]) -> None:
         """Run the checks of *offered* and no others."""
-        wanted = {_key(offer, each): (offer, each) for offer in offered for each in offer.checks}
+        wanted = {check_id(offer, each): (offer, each) for offer in offered for each in offer.checks}
         for key in self._running.keys() - wanted.keys():
             self._running.pop(key).cancel()
             self._passing.pop(key, None)
@@ -92,28 +104,39 @@ class Checks:
                 "Service": offer.registration.service_name, "Status": "pending", "Output": "nomad: waiting to run",
                 "Mode": "readiness" if check.on_update == "ignore" else "healthiness", "Timestamp": int(self._clock.wall()),
             }  # fmt: skip
-            self._running[key] = self._background.spawn("client-check", partial(self._repeat, key, check, host, port))
+            self._running[key] = self._background.spawn(
+                "client-check", partial(self._repeat, key, check, host, port, in_consul=offer.in_consul)
+            )
 
-    async def _repeat(self, key: str, check: blocks.Check, host: str, port: int) -> None:
+    async def _repeat(self, key: str, check: blocks.Check, host: str, port: int, *, in_consul: bool) -> None:
         failures: list[float] = []
-        limit = check.check_restart.limit if check.check_restart else 0
+        restart, interval = check.check_restart or blocks.CheckRestart(), max(1.0, check.interval / SECOND_NS)
         while True:
-            passes, code, output = await probe(check, host, port)
+            if in_consul:
+                found, code = await self._ask_consul(key, check), 0
+            else:
+                answers, code, output = await probe(check, host, port)
+                found = CheckState("passing" if answers else "critical", output)
             now = self._clock.wall()
+            # Without Consul nothing is known: no task becomes healthy, and none is restarted.
+            status = found.status if found else ""
+            passes = status == "passing" or (status == "warning" and check.on_update == "ignore_warnings")
+            fails = status == "critical" or (status == "warning" and not restart.ignore_warnings)
             self.results[key] |= {
-                "Status": "success" if passes else "failure",
+                "Status": "success" if passes else "failure" if found else "pending",
                 "StatusCode": code,
-                "Output": output,
+                "Output": found.output if found else "nomad: waiting for Consul",
                 "Timestamp": int(now),
             }
             self._passing[key] = (self._passing.get(key) or int(now * SECOND_NS)) if passes else 0
-            failures = [] if passes or limit <= 0 else [*failures, now][-limit:]
-            if failures and len(failures) == limit:
+            failures = [*failures, now][-restart.limit :] if fails and restart.limit > 0 else []
+            if failures and len(failures) == restart.limit:
                 self._on_failure(check, failures)
-            await asyncio.sleep(max(1.0, check.interval / SECOND_NS))
+            await asyncio.sleep(interval if found else 1.0)
 
 
-def _key(offer: Offer, check: tuple[blocks.Check, str, int]) -> str:
+def check_id(offer: Offer, check: tuple[blocks.Check, str, int]) -> str:
+    """Return an id that changes whenever the check does."""
     return hashlib.sha256(msgspec.json.encode((offer.registration.id, check))).hexdigest()[:32]
 
 
@@ -122,7 +145,7 @@ async def probe(check: blocks.Check, host: str, port: int) -> tuple[bool, int, s
     try:
         async with asyncio.timeout(check.timeout / SECOND_NS):
             if check.type == "http":
-                return await _http(check, join_host_port(host, port))
+                return await _http(check, url_of(check, join_host_port(host, port)))
             _, writer = await asyncio.open_connection(host, port)
             writer.close()
     except (OSError, ValueError, OverflowError, aiohttp.ClientError) as error:
@@ -130,8 +153,12 @@ async def probe(check: blocks.Check, host: str, port: int) -> tuple[bool, int, s
     return True, 0, "nomad: tcp ok"
 
 
-async def _http(check: blocks.Check, address: str) -> tuple[bool, int, str]:
-    url = f"{check.protocol or 'http'}://{address}/{check.path.removeprefix('/')}"
+def url_of(check: blocks.Check, address: str) -> str:
+    """Return what an http check asks."""
+    return f"{check.protocol or 'http'}://{address}/{check.path.removeprefix('/')}"
+
+
+async def _http(check: blocks.Check, url: str) -> tuple[bool, int, str]:
     headers = [(name, value) for name, values in (check.header or {}).items() for value in values]
     async with (
         aiohttp.ClientSession(headers=headers) as session,

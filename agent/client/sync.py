@@ -63,6 +63,7 @@ class NodeSync:
         self._eligibility: str = Eligibility.ELIGIBLE
         self._last: float | None = None
         self._ttl = 0.0
+        self._has_news = False
         self._failures = 0
         self._failures_total = 0
 
@@ -85,10 +86,15 @@ class NodeSync:
         """Call *hook* after each registration: the servers' state may be another one."""
         self._on_registered = hook
 
+    def register_again(self) -> None:
+        """Send the whole node in place of the next heartbeat, because its attributes have changed."""
+        self._has_news = True
+
     async def run(self) -> None:
         """Register and send heartbeats until cancelled."""
         while True:
-            pause_seconds = await (self._renew() if self._status is NodeStatus.READY else self._begin())
+            is_known, self._has_news = self._status is NodeStatus.READY and not self._has_news, False
+            pause_seconds = await (self._renew() if is_known else self._begin())
             await asyncio.sleep(pause_seconds)
 
     async def leave(self, timeout_seconds: float) -> None:

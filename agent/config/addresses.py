@@ -95,6 +95,14 @@ def split_host_port(text: str, default_port: int) -> tuple[str, int]:
     return host, int(port)
 
 
+def srv_name(entry: str) -> str:
+    """Return the DNS name in "_serf._tcp.example.com" or "provider=srv service=serf domain=example.com", else ""."""
+    given = {key: value.strip('"') for key, _, value in (word.partition("=") for word in entry.split())}
+    if given.get("provider") == "srv" and given.get("service") and given.get("domain"):
+        return f"_{given['service']}._{given.get('proto', 'tcp')}.{given['domain']}"
+    return entry if re.fullmatch(r"_[\w-]+\._[\w.-]+", entry) else ""
+
+
 def advertised(given: str, bound: str, port: int, host: Host, *, dev: bool) -> str:
     """Return the host:port to advertise: the *given* one, else the *bound* host, else the first private address.
 

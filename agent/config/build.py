@@ -4,6 +4,7 @@ All problems are collected; the caller raises them together.
 """
 
 import ipaddress
+import re
 from collections.abc import Mapping
 from dataclasses import replace
 from pathlib import Path
@@ -16,6 +17,7 @@ from agent.config.addresses import (
     resolve_template,
     server_addresses,
     split_host_port,
+    srv_name,
 )
 from agent.config.gossip_keys import LABEL_BYTES_MAX, BadKey, parse_key
 from agent.config.hcl_ast import Position
@@ -30,6 +32,7 @@ from agent.config.schema import (
     ArtifactLimits,
     AutopilotSettings,
     ClientConfig,
+    ConsulSettings,
     DockerSettings,
     HostNetwork,
     Ports,
@@ -98,7 +101,7 @@ def build(
         ports=ports,
         server=_server(settings, host, problems),
         client=ClientConfig(
-            server_join=ServerJoin(**_fields(settings, "client.server_join.", SERVER_JOIN)),
+            server_join=_join(_fields(settings, "client.server_join.", SERVER_JOIN)),
             reserved=Reserved(**_fields(settings, "client.reserved.", RESERVED)),
             artifact=ArtifactLimits(**_fields(settings, "client.artifact.", ARTIFACT)),
             host_volumes={name: StaticVolume(**fields) for name, fields in _by_label(settings, HOST_VOLUME).items()},
@@ -110,6 +113,7 @@ def build(
             **_fields(settings, "plugin.docker.config.volumes.", DOCKER_VOLUMES),
         ),
         acl=AclSettings(**_fields(settings, "acl.", _block(AGENT, "acl"))),
+        consul=_consul(settings),
         autopilot=_autopilot(settings),
         telemetry=TelemetryConfig(**_fields(settings, "telemetry.", TELEMETRY)),
         tls=TlsSettings(**_fields(settings, "tls.", _block(AGENT, "tls"))),
@@ -187,13 +191,42 @@ def _server(settings: Settings, host: Host, problems: Problems) -> ServerConfig:
     for key in SERVER_JOIN.keys:
         if key.name in legacy and f"{_JOIN_PREFIX}{key.name}" not in settings:  # a flag overrides the old key too
             join[key.field] = settings[f"server.{key.name}"].value
-    server = ServerConfig(server_join=ServerJoin(**join), **_fields(settings, "server.", SERVER))
+    server = ServerConfig(server_join=_join(join), **_fields(settings, "server.", SERVER))
     workers = host.cpu_count if server.num_schedulers is None else server.num_schedulers
     return replace(
         server,
         num_schedulers=workers,
         enabled_schedulers=server.enabled_schedulers or ALL_SCHEDULERS,
         raft_multiplier=server.raft_multiplier or 1,
+    )
+
+
+def _join(fields: dict[str, Any]) -> ServerJoin:
+    """Return the block, with the names of SRV records apart from the addresses."""
+    join = ServerJoin(**fields)
+    return replace(
+        join,
+        retry_join=tuple(entry for entry in join.retry_join if not srv_name(entry)),
+        start_join=tuple(entry for entry in join.start_join if not srv_name(entry)),
+        srv_names=tuple(filter(None, map(srv_name, (*join.retry_join, *join.start_join)))),
+    )
+
+
+def _consul(settings: Settings) -> ConsulSettings:
+    consul = ConsulSettings(**_fields(settings, "consul.", _block(AGENT, "consul")))
+    # Three switches off and no address is how people keep a Nomad away from Consul.
+    is_wanted = (
+        consul.auto_advertise or consul.server_auto_join or consul.client_auto_join or "consul.address" in settings
+    )
+    return replace(consul, enabled="consul." in settings and is_wanted)
+
+
+def _no_auto_join(path: str, entry: str) -> str:
+    """The rest of *entry* may have a cloud's credentials."""
+    provider = re.search(r"provider=[\w-]*", entry)
+    return (
+        f"{path} has {provider[0] if provider else entry.partition('=')[0] + '='}: cloud auto-join is not supported; "
+        "use addresses, a DNS name, an SRV name such as _serf._tcp.nomad.example.com, or a consul block"
     )
 
 
@@ -318,7 +351,7 @@ def _check_servers(config: AgentConfig, problems: Problems) -> None:
     entries = (*config.server.server_join.retry_join, *config.server.server_join.start_join)
     discovered = [entry for entry in entries if "=" in entry]
     if discovered:
-        problems.add(path, f'{path} has "{discovered[0]}": discovery is not there yet; list the servers\' addresses')
+        problems.add(path, _no_auto_join(path, discovered[0]))
         return
     try:
         servers = server_addresses(config)
@@ -326,7 +359,12 @@ def _check_servers(config: AgentConfig, problems: Problems) -> None:
         problems.add(path, f"{path}: {error}")
         return
     expected, names = config.server.bootstrap_expect, ", ".join(server.serf for server in servers)
-    if expected == 0 and len(servers) == 1:
+    if expected == 0 and (config.server.server_join.srv_names or (config.consul.enabled and len(servers) == 1)):
+        problems.add(
+            "server.bootstrap_expect",
+            "server.bootstrap_expect is not set, and SRV records or Consul do not say how many servers to wait for: set it, such as to 3",
+        )
+    elif expected == 0 and len(servers) == 1:
         problems.add(
             "server.bootstrap_expect",
             "server.bootstrap_expect is not set and retry_join names no other server: this one would wait for ever; "
@@ -380,7 +418,7 @@ def _check_client(config: AgentConfig, problems: Problems) -> None:
     if discovered:
         problems.add(
             "client.server_join.retry_join",
-            f'client.server_join has "{discovered[0]}": discovery is not there yet; list the servers\' addresses',
+            _no_auto_join("client.server_join", discovered[0]),
         )
         return
     try:
@@ -388,7 +426,7 @@ def _check_client(config: AgentConfig, problems: Problems) -> None:
     except ValueError as error:
         problems.add("client.servers", f"client.servers: {error}")
         return
-    if not servers:
+    if not (servers or join.srv_names or (config.consul.enabled and config.consul.client_auto_join)):
         problems.add(
             "client.servers",
             "client.enabled = true, but client.servers and client.server_join.retry_join are empty: "

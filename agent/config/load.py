@@ -19,6 +19,7 @@ from agent.config.hcl_parser import Dialect, parse, parse_json_object
 from agent.config.reader import Problem, Reading, Setting, Value, nearest, read_body
 from agent.config.schema import AgentConfig
 from agent.config.schema_agent import AGENT, LOG_LEVELS
+from agent.config.schema_consul import ENVIRONMENT
 from agent.config.schema_keys import Merge
 from agent.errors import ConfigError
 from agent.tls.identity import TlsRole
@@ -131,6 +132,8 @@ def load(
     for file in files:
         reading.merge(_read_file(file))
     reading.merge(flag_reading)
+    for variable in ENVIRONMENT.keys() & {name for name, value in environ.items() if value}:
+        reading.settings.setdefault(f"consul.{ENVIRONMENT[variable]}", Setting(environ[variable], Position(variable)))
     if reading.problems:
         raise _error(reading.problems)
     whole = Position(", ".join(map(str, files)) or "no configuration file")

@@ -80,6 +80,8 @@ def read_body(body: ast.Body, spec: BlockSpec) -> Reading:
 def _read_block(body: ast.Body, spec: BlockSpec, path: str, reading: Reading) -> None:
     """Read the items of one block into *reading*; *path* ends with a dot unless it is empty."""
     seen: dict[str, Position] = {}
+    if spec.is_switch:
+        reading.settings[path] = Setting(True, body.position)
     for item in body.items:
         name = item.type if isinstance(item, ast.Block) else item.name
         entry = spec.find(name)

@@ -56,6 +56,8 @@ class ServerJoin:
     start_join: tuple[str, ...] = ()
     retry_interval_seconds: float = 30.0
     retry_max: int = 0
+    srv_names: tuple[str, ...] = ()
+    """The entries of both lists that are names of SRV records."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,6 +110,29 @@ class AclSettings:
     role_ttl_seconds: float = 30.0
     token_min_expiration_ttl_seconds: float = 60.0
     token_max_expiration_ttl_seconds: float = 24 * 3600.0
+
+
+@dataclass(frozen=True, slots=True)
+class ConsulSettings:
+    """The consul block; `enabled` says that a file has one, and does not merely switch Consul off with it."""
+
+    enabled: bool = False
+    address: str = "127.0.0.1:8500"
+    token: str = field(default="", repr=False)
+    auth: str = field(default="", repr=False)
+    ssl: bool = False
+    verify_ssl: bool = True
+    ca_file: Path | None = None
+    cert_file: Path | None = None
+    key_file: Path | None = None
+    timeout_seconds: float = 5.0
+    auto_advertise: bool = True
+    checks_use_advertise: bool = False
+    server_auto_join: bool = True
+    client_auto_join: bool = True
+    server_service_name: str = "nomad"
+    client_service_name: str = "nomad-client"
+    tags: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -233,6 +258,7 @@ class AgentConfig:
     raw_exec_enabled: bool = False
     docker: DockerSettings = field(default_factory=DockerSettings)
     acl: AclSettings = field(default_factory=AclSettings)
+    consul: ConsulSettings = field(default_factory=ConsulSettings)
 
     @property
     def authoritative_region(self) -> str:

@@ -1,6 +1,7 @@
 """The agent's file, key by key: the top level and the blocks that are small. Source: Nomad's agent reference."""
 
 from agent.config.schema_client import CLIENT, PLUGIN
+from agent.config.schema_consul import CONSUL
 from agent.config.schema_keys import BlockSpec, Kind, State, accepted, accepted_block, moot, protective, working
 from agent.config.schema_server import AUTOPILOT, SERVER
 from agent.config.schema_telemetry import TELEMETRY
@@ -83,7 +84,7 @@ _KEYS_WITHOUT_EFFECT = (
     "log_rotate_max_files", "plugin_dir", "syslog_facility",
 )  # fmt: skip
 _BLOCKS_WITHOUT_EFFECT = (
-    "audit", "consul", "eventlog", "http_api_response_headers", "keyring", "limits", "reporting", "rpc", "sentinel",
+    "audit", "eventlog", "http_api_response_headers", "keyring", "limits", "reporting", "rpc", "sentinel",
     "ui", "vault",
 )  # fmt: skip
 """Settings of Nomad that have no effect here yet; its reference describes each."""
@@ -115,6 +116,7 @@ AGENT = BlockSpec(
         TELEMETRY,
         TLS,
         ACL,
+        CONSUL,
         PLUGIN,
         AUTOPILOT,
         *map(accepted_block, _BLOCKS_WITHOUT_EFFECT),

@@ -76,6 +76,8 @@ class BlockSpec:
     labelled: bool = False
     whole: bool = False
     open: bool = False
+    is_switch: bool = False
+    """Whether writing the block, even empty, turns something on."""
 
     @property
     def entries(self) -> "tuple[Key | BlockSpec, ...]":

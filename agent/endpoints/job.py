@@ -8,7 +8,7 @@ from agent.endpoints.context import Context, Handlers, jobs_asked
 from agent.endpoints.names import misplaced
 from agent.endpoints.scheduler import require_registration
 from agent.errors import NotFound, RequestRefused
-from agent.model import limits
+from agent.model import blocks, limits
 from agent.model.alloc import Allocation, AllocStub, ClientStatus
 from agent.model.canonical import canonicalize, refusal
 from agent.model.command import DeregisterJob, RegisterJob
@@ -206,12 +206,28 @@ def _allocs_of(state: State, request: m.JobSpecificRequest) -> list[Allocation]:
 def checked(job: Job, state: State) -> Job:
     """Return *job* with its defaults; raises RequestRefused if it is invalid, or this cluster cannot run it."""
     try:
-        job = canonicalize(job)
+        job = _with_consul(canonicalize(job), state)
     except ValueError as error:
         raise RequestRefused(f'job "{job.id}": {error}', 400) from error
     if problem := refusal(job) or limits.refusal(job) or (misplaced(state, job) if state.upgraded else _too_new(job)):
         raise RequestRefused(problem)
     return job
+
+
+def _with_consul(job: Job, state: State) -> Job:
+    """Keep groups with Consul services on clients that have Consul. In a cluster without any, they run unregistered."""
+    lacking = [
+        group for group in job.task_groups if len(blocks.registered_services(group)) < len(blocks.services_of(group))
+    ]
+    if not lacking or not any(blocks.CONSUL_ATTRIBUTE in node.attributes for node in state.nodes()):
+        return job
+    groups = [
+        msgspec.structs.replace(group, constraints=[*(group.constraints or ()), blocks.NEEDS_CONSUL])
+        if group in lacking
+        else group
+        for group in job.task_groups
+    ]
+    return msgspec.structs.replace(job, task_groups=groups)
 
 
 def _too_new(job: Job) -> str:

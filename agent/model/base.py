@@ -21,7 +21,7 @@ DEFAULT_NAMESPACE = "default"
 _UPPER = {
     "id": "ID", "cpu": "CPU", "http": "HTTP", "mb": "MB", "iops": "IOPS", "tls": "TLS", "csi": "CSI", "gc": "GC",
     "ui": "UI", "numa": "NUMA", "ttl": "TTL", "ip": "IP", "cidr": "CIDR", "dns": "DNS", "tg": "TG", "rpc": "RPC",
-    "acl": "ACL", "oidc": "OIDC", "uri": "URI",
+    "acl": "ACL", "oidc": "OIDC", "uri": "URI", "grpc": "GRPC",
 }  # fmt: skip
 
 

@@ -46,9 +46,8 @@ def of_group(group: TaskGroup) -> Iterator[str]:
     ports = blocks.network_of(group).ports
     yield from _ports(ports)
     labels = {port.label for port in ports}
-    for _, service in blocks.services_of(group):
-        if service.provider == blocks.NOMAD_PROVIDER:
-            yield from (f'Service "{service.name}": {text}' for text in _service(service, labels))
+    for _, service in blocks.registered_services(group):
+        yield from (f'Service "{service.name}": {text}' for text in _service(service, labels))
     for name, volume in blocks.volumes_of(group).items():
         if not volume.source:
             yield f'Volume "{name}" has no source'
@@ -112,9 +111,14 @@ def _service(service: blocks.Service, labels: set[str]) -> Iterator[str]:
     for label in sorted({service.port_label, *(check.port_label for check in checks)} - {""} - labels):
         if not label.isdecimal():
             yield f'port "{label}" is not in the network block of the group'
+    yield from _one_of("provider", service.provider, blocks.NOMAD_PROVIDER, "consul")
+    types = ("tcp", "http") if service.provider == blocks.NOMAD_PROVIDER else ("tcp", "http", "grpc", "script")
     for check in checks:
-        if check.type not in {"http", "tcp"}:
-            yield f'invalid check type ("{check.type}"), must be one of tcp, http'
+        if check.type not in types:
+            yield f'invalid check type ("{check.type}"), must be one of {", ".join(types)}'
+        elif check.type == "script":
+            if not (check.command and check.task_name):
+                yield "a script check needs a command and a task"
         elif not check.port_label and not service.port_label:
             yield "a check needs a port, in the check or in the service"
         if check.type == "http" and not check.path:

@@ -14,6 +14,9 @@ from agent.model.job import SECOND_NS, Constraint, Task, TaskGroup
 B = TypeVar("B", bound=Model)
 
 NOMAD_PROVIDER = "nomad"
+CONSUL_ATTRIBUTE = "consul.enabled"
+"""Set on clients with a consul block. Unlike `consul.version`, it does not depend on Consul being up."""
+NEEDS_CONSUL = Constraint(f"${{attr.{CONSUL_ATTRIBUTE}}}", "true")
 BRIDGE = "bridge"
 DEFAULT_NETWORK = DEFAULT_IDENTITY = "default"
 
@@ -96,6 +99,17 @@ class Check(Model, frozen=True):
     task_name: str = ""
     on_update: str = ""
     check_restart: CheckRestart | None = None
+    # Only Consul's checks have these.
+    command: str = ""
+    args: list[str] | None = None
+    grpc_service: str = ""
+    grpc_use_tls: bool = False
+    tls_server_name: str = ""
+    initial_status: str = ""
+    notes: str = ""
+    success_before_passing: int = 0
+    failures_before_warning: int = 0
+    failures_before_critical: int = 0
 
 
 class Service(Model, frozen=True):
@@ -114,6 +128,11 @@ class Service(Model, frozen=True):
     on_update: str = "require_healthy"
     task_name: str = ""
     connect: Any = None
+    meta: dict[str, str] | None = None
+    canary_meta: dict[str, str] | None = None
+    tagged_addresses: dict[str, str] | None = None
+    weights: dict[str, int] | None = None
+    enable_tag_override: bool = False
 
 
 class ChangeScript(Model, frozen=True):
@@ -311,6 +330,12 @@ def services_of(group: TaskGroup) -> list[tuple[str, Service]]:
     """Return all services of *group*, each with the name of its task; "" for the group's own."""
     owners = [("", group.services), *((task.name, task.services) for task in group.tasks)]
     return [(owner, service) for owner, services in owners for service in read_all(Service, services)]
+
+
+def registered_services(group: TaskGroup) -> list[tuple[str, Service]]:
+    """As `services_of`, but without Consul's if the cluster had no client with Consul when the job was registered."""
+    has_consul = NEEDS_CONSUL in (group.constraints or ())
+    return [each for each in services_of(group) if has_consul or each[1].provider == NOMAD_PROVIDER]
 
 
 def volumes_of(group: TaskGroup) -> dict[str, Volume]:

@@ -38,9 +38,9 @@ def _lacked_by_group(group: TaskGroup) -> Iterator[str]:
         yield f'the network mode "{network.mode}"'
     if any(service.connect for _, service in blocks.services_of(group)):
         yield "Consul Connect"
-    for _, service in blocks.services_of(group):
+    for _, service in blocks.registered_services(group):
         modes = {service.address_mode, *(check.address_mode for check in service.checks or ())} - {"", "auto", "host"}
-        if modes and service.provider == blocks.NOMAD_PROVIDER:
+        if modes:
             yield f'address_mode "{min(modes)}"'
     for volume in blocks.volumes_of(group).values():
         if volume.type != "host":
@@ -69,8 +69,8 @@ def warnings(job: Job) -> str:
 
 
 def _of_group(job: Job, group: TaskGroup) -> Iterator[str]:
-    if any(service.provider != blocks.NOMAD_PROVIDER for _, service in blocks.services_of(group)):
-        yield 'Consul services are not registered and their checks do not run; set provider = "nomad"'
+    if len(blocks.registered_services(group)) < len(blocks.services_of(group)):
+        yield 'Consul services are not registered and their checks do not run, because no client has a consul block; add one, or set provider = "nomad"'
     idle = [name for name in _IDLE_IN_GROUP if getattr(group, name)]
     if job.type != JobType.SERVICE:
         update = blocks.read(blocks.Update, group.update)

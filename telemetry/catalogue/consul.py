@@ -1,8 +1,8 @@
-"""What a Nomad keeps in Consul: services and checks, of the agent itself and of tasks."""
+"""What an agent keeps in Consul: services and checks, of the agent itself and of tasks."""
 
 from functools import partial
 
-from telemetry.catalogue.metric import Absent, Kind, Metric, Presence, Role, Unit
+from telemetry.catalogue.metric import Kind, Metric, Presence, Role, Unit
 
 _kept = partial(
     Metric,
@@ -10,7 +10,6 @@ _kept = partial(
     exporter=Role.AGENT,
     present=Presence.AFTER_FIRST_EVENT,
     source="command/agent/consul/service_client.go",
-    absent=Absent.OUTSIDE,
 )
 
 SERVICES = _kept(

@@ -34,6 +34,11 @@ SERVER_HAS_LEADER = _of_both(
 SERVER_IS_LEADER = _of_both(
     "outrider_server_is_leader", "1 while this server is the leader and its lease is alive.", Unit.BOOLEAN
 )
+ACL_REPLICATION_AGE_SECONDS = _of_server(
+    "outrider_acl_replication_age_seconds",
+    "Time since the leader compared its ACLs with the authoritative region, which it does every 5 s; 0 on all other servers.",
+    Unit.SECONDS,
+)
 RAFT_TERM = _of_both("outrider_raft_term", "The Raft term this server is in.", Unit.TERM)
 RAFT_VOTERS = _of_both("outrider_raft_voters", "Voters in the configuration as this server knows it.", Unit.COUNT)
 RAFT_VOTERS_HEALTHY = _of_both(

@@ -18,7 +18,6 @@ _CONFIG = """
 ports {{ http = {ports.http} rpc = {ports.rpc} serf = {ports.serf} {raft} }}
 log_level = "INFO"
 disable_update_check = true
-consul {{ auto_advertise = false server_auto_join = false client_auto_join = false }}
 client {{
   cpu_total_compute = 100000
   memory_total_mb   = 100000
@@ -26,7 +25,7 @@ client {{
   network_interface = "lo"
   min_dynamic_port  = {low}
   max_dynamic_port  = {high}
-  options {{ "fingerprint.denylist" = "env_aws,env_gce,env_azure,env_digitalocean,consul,vault" }}
+  options {{ "fingerprint.denylist" = "env_aws,env_gce,env_azure,env_digitalocean,vault{no_consul}" }}
   meta {{ rack = "r1" files = "http://127.0.0.1:{files}" }}
   host_network "private" {{ cidr = "127.0.0.0/8" }}
   host_volume "shared" {{ path = "{folder}/shared" }}
@@ -35,6 +34,7 @@ client {{
 }}
 plugin "docker" {{ config {{ gc {{ image = false dangling_containers {{ enabled = false }} }} }} }}
 """
+_NO_CONSUL = "consul { auto_advertise = false server_auto_join = false client_auto_join = false }\n"
 
 
 class _Files(SimpleHTTPRequestHandler):
@@ -43,7 +43,7 @@ class _Files(SimpleHTTPRequestHandler):
 
 
 @contextlib.contextmanager
-def stage(nomad=None, first_port=61_000, *, small_chroot=True, acl=False):
+def stage(nomad=None, first_port=61_000, *, small_chroot=True, acl=False, more=""):
     """Yield the agent once its node is ready. Its tasks end with it. With *acl*, it is asked with the bootstrap token."""
     with contextlib.ExitStack() as stack:
         # Not below pytest's folder, which tasks that run as nobody cannot enter.
@@ -56,9 +56,10 @@ def stage(nomad=None, first_port=61_000, *, small_chroot=True, acl=False):
         ports = Ports.free()
         config = _CONFIG.format(
             ports=ports, raft="" if nomad else f"raft = {ports.raft}", files=server.server_port, folder=folder,
+            no_consul="" if "consul {" in more else ",consul",
             low=first_port, high=first_port + 499, chroot=_chroot() if small_chroot else "",
         )  # fmt: skip
-        agent = Agent(folder, "dev", config + ACL * acl, ports, "-dev")
+        agent = Agent(folder, "dev", config + ACL * acl + (more or _NO_CONSUL * bool(nomad)), ports, "-dev")
         if nomad:
             agent.command = lambda: [str(nomad)]
         stack.callback(agent.close)

@@ -10,9 +10,9 @@ from typing import Any
 from agent.client.environment import Words
 from agent.client.task_files import TaskFiles
 from agent.client.template.functions import SIZE_MAX
-from agent.client.template.parser import Parser, TemplateError
+from agent.client.template.parser import MissingError, Parser, TemplateError
 from agent.client.template.render import render
-from agent.client.template.sources import MissingError, Sources
+from agent.client.template.sources import Sources
 from agent.model.blocks import Template
 
 _ASSIGNMENT = re.compile(r"(?:export\s+)?([A-Za-z_][\w./-]*)\s*=\s*(.*)")

@@ -20,6 +20,10 @@ _CONSTANTS = {"true": True, "false": False, "nil": None}
 Tokens = deque[tuple[str, str]]
 
 
+class MissingError(Exception):
+    """A template needs an answer that has not come. A message says what does not exist, or why there is no answer."""
+
+
 class TemplateError(ValueError):
     """A template cannot be parsed or rendered; the message names the line."""
 

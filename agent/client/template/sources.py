@@ -1,4 +1,4 @@
-"""The variables and services that templates read, kept current by blocking queries."""
+"""The variables, keys and services that templates read, kept current by blocking queries."""
 
 import asyncio
 import hashlib
@@ -7,8 +7,10 @@ from typing import Any, NamedTuple
 
 import msgspec
 
+from agent.client.template.consul import ConsulFunctions, ConsulQuery
 from agent.client.template.functions import Items, Text
-from agent.client.template.parser import TemplateError
+from agent.client.template.parser import MissingError, TemplateError
+from agent.consul.api import ConsulApi
 from agent.errors import OutriderError
 from agent.model.records import ServiceRegistration, Variable
 from agent.rpc import records as r
@@ -28,26 +30,25 @@ class Query(NamedTuple):
     prefix: str = ""
 
 
-class MissingError(Exception):
-    """A template needs an answer that has not come, or with a message a variable that does not exist."""
-
-
 class Sources:
     """The answers for one task. The `functions` may run in a thread while `follow` is not called."""
 
-    def __init__(self, caller: Caller, region: str, namespace: str) -> None:
+    def __init__(self, caller: Caller, region: str, namespace: str, consul: ConsulApi | None = None) -> None:
+        self._consul = consul
+        self._errors: dict[Query | ConsulQuery, str] = {}
         self.changed = asyncio.Event()
         self._caller = caller
         self._region = region
         self._namespace = namespace
-        self._answers: dict[Query, list[Any]] = {}
-        self._used: set[Query] = set()
-        self._watchers: dict[Query, asyncio.Task[None]] = {}
+        self._answers: dict[Query | ConsulQuery, list[Any]] = {}
+        self._used: set[Query | ConsulQuery] = set()
+        self._watchers: dict[Query | ConsulQuery, asyncio.Task[None]] = {}
 
     @property
     def functions(self) -> dict[str, Callable[..., Any]]:
         """What templates can call; each may raise MissingError."""
         return {
+            **ConsulFunctions(self._answer).functions,
             "nomadVar": self._variable,
             "nomadVarExists": lambda path: bool(self._answer(Query(r.VARIABLE_READ, *self._scoped(path)))),
             "nomadVarList": self._variables,
@@ -61,6 +62,7 @@ class Sources:
         for query in self._watchers.keys() - used:
             self._watchers.pop(query).cancel()
             self._answers.pop(query, None)
+            self._errors.pop(query, None)
         for query in used - self._watchers.keys():
             self._watchers[query] = asyncio.create_task(self._watch(query), name="client-template-source")
 
@@ -69,27 +71,42 @@ class Sources:
         self._used = set()
         self.follow()
 
-    async def _watch(self, query: Query) -> None:
+    async def _watch(self, query: Query | ConsulQuery) -> None:
         index = 0
         while True:
-            asked = r.Asked(self._region, query.namespace, index, WAIT_SECONDS, index > 0, query.prefix, key=query.key)
             try:
-                answer = await self._caller.call(query.method, asked, CALL_SECONDS)
-            except OutriderError:
-                pass  # The task keeps its files while the servers are away.
-            else:
-                if answer.index >= index and self._answers.get(query) != answer.records:
-                    self._answers[query] = answer.records
+                found, index = await self._next(query, index)
+            except OutriderError as error:
+                # A running task keeps its files. One that waits for its first answer learns why.
+                index = 0
+                if query not in self._answers and query not in self._errors:
+                    self._errors[query] = (
+                        f"Missing: {query.key or query.prefix}: {error}" if isinstance(query, Query) else str(error)
+                    )
                     self.changed.set()
-                index = max(index, answer.index)
+            else:
+                if query not in self._answers or self._answers[query] != found:
+                    self._answers[query] = found
+                    self.changed.set()
             await asyncio.sleep(PAUSE_SECONDS)
 
-    def _answer(self, query: Query) -> list[Any]:
+    async def _next(self, query: Query | ConsulQuery, index: int) -> tuple[Any, int]:
+        if isinstance(query, ConsulQuery):
+            assert self._consul is not None
+            return await self._consul.watch(query.path, dict(query.query), index)
+        asked = r.Asked(self._region, query.namespace, index, WAIT_SECONDS, index > 0, query.prefix, key=query.key)
+        answer = await self._caller.call(query.method, asked, CALL_SECONDS)
+        # A server that lags behind must not take a change back.
+        return (answer.records, answer.index) if answer.index >= index else (self._answers[query], index)
+
+    def _answer(self, query: Query | ConsulQuery) -> list[Any]:
+        if isinstance(query, ConsulQuery) and self._consul is None:
+            raise TemplateError("the template reads from Consul, and this client has no consul block")
         self._used.add(query)
         if len(self._used) > SOURCES_MAX:
             raise TemplateError(f"a task may read {SOURCES_MAX} variables and services")
         if query not in self._answers:
-            raise MissingError
+            raise MissingError(self._errors.get(query, ""))
         return self._answers[query]
 
     def _scoped(self, text: str) -> tuple[str, str]:
