@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from alert_rules import budget
-from alert_rules.alerts import SPECS, causes_first
+from alert_rules.alerts import BY_NAME, SPECS, causes_first
 from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH
 from alert_rules.incidents import incident_number
 from alert_rules.recording.rules import recording_rules
@@ -87,7 +87,7 @@ def _hold_seconds(spec: AlertSpec, causes: dict[str, AlertRule], settings: RuleS
 def _least_hold(spec: AlertSpec, causes: dict[str, AlertRule], times: Times) -> tuple[float, str]:
     """Return the least hold of *spec*, and the one of *causes* that demands it."""
     least, because = 0.0, ""
-    for cause in (causes[name] for name in spec.silenced_by if name in causes):
+    for cause in (causes[name] for name in spec.silenced_by if name in causes and BY_NAME[name].lengthens_holds):
         fires = budget.firing_seconds(cause.onset, cause.hold_seconds, times)
         if cause.alert == spec.same_onset_as:
             fires -= budget.onset_seconds(cause.onset, times) + times.evaluation_interval_seconds

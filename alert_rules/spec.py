@@ -96,7 +96,8 @@ class AlertSpec:
 
     One fault is one notification: while an alert of *silenced_by* fires in the same region, this one is not notified.
     The rules see to it that it neither begins under such a cause nor ends before it. *same_onset_as* is the cause that
-    waits for the same evidence, so that only the holds tell which of the two comes first.
+    waits for the same evidence, so that only the holds tell which of the two comes first. Without
+    *lengthens_holds*, the alerts that this one silences do not wait for it: many clusters can never have it.
 
     *fault* is the fault of `outrider drill` that proves the alert; *no_fault* says why there is none.
     """
@@ -123,6 +124,7 @@ class AlertSpec:
     see_also: tuple[Also, ...] = ()
     silenced_by: tuple[str, ...] = ()
     same_onset_as: str = ""
+    lengthens_holds: bool = True
     fault: str = ""
     no_fault: str = ""
 

@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from aiohttp import web
 
 from agent.errors import Overloaded, RequestRefused, UnknownOutcome
+from agent.http.access import in_region
 from agent.http.api import AgentApi
 from agent.http.query import CALL_TIMEOUT_SECONDS, Query, read_query
 from agent.http.reply import Reply, Route, write_headers
@@ -128,4 +129,7 @@ def _alone() -> Iterator[None]:
         _busy.clear()
 
 
-ROUTES = (Route("/v1/operator/snapshot", {"GET": save, "PUT": restore, "POST": restore}),)
+_BEFORE_UPLOAD = in_region(lambda rights, request: request.method == "GET" or rights.management)
+"""The servers check too, but only after this agent has read and unpacked the whole file."""
+
+ROUTES = (Route("/v1/operator/snapshot", {"GET": save, "PUT": restore, "POST": restore}, _BEFORE_UPLOAD),)

@@ -12,6 +12,7 @@ from alert_rules.alerts import (
     monitoring,
     quorum,
     raft,
+    regions,
     scheduler,
     storage,
 )
@@ -23,6 +24,7 @@ SPECS: tuple[AlertSpec, ...] = (
     *clients.ALERTS,
     *scheduler.ALERTS,
     *gossip.ALERTS,
+    *regions.ALERTS,
     *agents.ALERTS,
     *jobs.ALERTS,
     *job_runs.ALERTS,

@@ -77,6 +77,7 @@ MANY_DOWN = AlertSpec(
         ),
         Also(CLUSTER, ("Evaluations by state",), "whether their work finds other places"),
     ),
+    silenced_by=("NomadZoneDown",),
     fault="zone-lost",
 )
 
@@ -112,7 +113,7 @@ CLIENT_DOWN = AlertSpec(
         ),
         Also(CLIENTS, ("Task memory usage",), "which task took the memory"),
     ),
-    silenced_by=("NomadManyClientsDown",),
+    silenced_by=("NomadZoneDown", "NomadManyClientsDown"),
     same_onset_as="NomadManyClientsDown",
     fault="kill-client",
 )

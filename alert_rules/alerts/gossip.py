@@ -12,9 +12,16 @@ LISTS_SECONDS = 120.0
 """The longest time seen between two updates of a server's list of members."""
 
 
-def _lists_number(why: str) -> Number:
+def lists_number() -> Number:
+    """Return how far back an alert looks for a server's list of members."""
     return Number(
-        name="lists", default=180.0, unit=Unit.SECONDS, least=LISTS_SECONDS, most=600.0, is_window=True, why=why
+        name="lists",
+        default=180.0,
+        unit=Unit.SECONDS,
+        least=LISTS_SECONDS,
+        most=600.0,
+        is_window=True,
+        why="Each server updates its list every one to two minutes, and does not export it in between.",
     )
 
 
@@ -61,7 +68,7 @@ FLAPPING = AlertSpec(
     """,
     dashboard=RAFT,
     panels=("Gossip member changes",),
-    silenced_by=(*OUTAGE, "NomadQuorumAtRisk"),
+    silenced_by=(*OUTAGE, "NomadZoneDown", "NomadQuorumAtRisk"),
     fault="member-flapping",
 )
 
@@ -91,15 +98,14 @@ FAILED = AlertSpec(
     and outrider:servers_up >= outrider:servers_expected
     unless on (cluster, region) outrider:autopilot_healthy == 0
     unless on (cluster, region) outrider:failure_tolerance < outrider:servers_expected - outrider:servers_quorum
+    unless on (cluster) ALERTS{alertname="NomadRegionCutOff"}
     """,
     onset=budget.EVENT.plus(seconds=LISTS_SECONDS),
     hold_seconds=150.0,
     hold_why="Longer than a dead server takes to fire, and than a restarted one may be missing from a list.",
     keep_firing_seconds=KEPT_SECONDS,
     counts_events=True,
-    numbers=(
-        _lists_number("Each server updates its list every one to two minutes, and does not export it in between."),
-    ),
+    numbers=(lists_number(),),
     severity=Severity.WARNING,
     summary="A server of Nomad cluster {{ $labels.cluster }} works, but gossip calls it failed in region {{ $labels.region }}.",
     description="""
@@ -108,7 +114,14 @@ FAILED = AlertSpec(
     """,
     dashboard=RAFT,
     panels=("Gossip member changes",),
-    silenced_by=(*OUTAGE, "NomadQuorumAtRisk", "NomadClusterShrunk", "NomadServerDown", "NomadMemberFlapping"),
+    silenced_by=(
+        *OUTAGE,
+        "NomadZoneDown",
+        "NomadQuorumAtRisk",
+        "NomadClusterShrunk",
+        "NomadServerDown",
+        "NomadMemberFlapping",
+    ),
     fault="member-failed",
 )
 
@@ -129,9 +142,7 @@ DISAGREE = AlertSpec(
     hold_seconds=600.0,
     hold_why="The lists are up to two minutes old, and changes spread step by step.",
     hold_is_stated=True,
-    numbers=(
-        _lists_number("Each server updates its list every one to two minutes, and does not export it in between."),
-    ),
+    numbers=(lists_number(),),
     keep_firing_seconds=KEPT_SECONDS,
     severity=Severity.WARNING,
     summary="Servers of Nomad cluster {{ $labels.cluster }} disagree on who is alive in region {{ $labels.region }}.",
@@ -143,6 +154,7 @@ DISAGREE = AlertSpec(
     panels=("Gossip members",),
     silenced_by=(
         *OUTAGE,
+        "NomadZoneDown",
         "NomadQuorumAtRisk",
         "NomadServerDown",
         "NomadServerUnhealthy",

@@ -233,7 +233,7 @@ ALLOCATIONS_MISSING = AlertSpec(
       outrider_job_missing{{type="service", cause=""}}
       or
       outrider_job_missing{{type="service"}}
-      unless on (cluster, region) ALERTS{{alertname=~"NomadClientDown|NomadManyClientsDown", alertstate="firing"}}
+      unless on (cluster, region) ALERTS{{alertname=~"NomadClientDown|NomadManyClientsDown|NomadZoneDown", alertstate="firing"}}
     ) > 0""",
     ),
     onset=_TOLD,

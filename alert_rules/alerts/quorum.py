@@ -222,7 +222,7 @@ AT_RISK = AlertSpec(
         "Server state",
     ),
     see_also=(Also(FLEET, ("Regions at risk",), "whether it is this one alone"),),
-    silenced_by=OUTAGE,
+    silenced_by=(*OUTAGE, "NomadZoneDown"),
     fault="kill-leader",
 )
 
@@ -252,7 +252,7 @@ SHRUNK = AlertSpec(
         On(RAFT, "Voters and quorum"),
         On(RAFT, "Healthy voters"),
     ),
-    silenced_by=OUTAGE,
+    silenced_by=(*OUTAGE, "NomadZoneDown"),
     fault="kill-minority",
 )
 
@@ -284,7 +284,7 @@ SERVER_DOWN = AlertSpec(
         Also(CLUSTER, ("Server memory usage",), "whether it had grown until the kernel ended it"),
         Also(CLUSTER, ("Clients down",), "whether clients went with it: a rack, or a network"),
     ),
-    silenced_by=(*OUTAGE, "NomadQuorumAtRisk", "NomadMetricsMissing", "NomadClusterShrunk"),
+    silenced_by=(*OUTAGE, "NomadZoneDown", "NomadQuorumAtRisk", "NomadMetricsMissing", "NomadClusterShrunk"),
     fault="kill-leader",
 )
 
@@ -322,7 +322,14 @@ SERVER_UNHEALTHY = AlertSpec(
         "Time since last leader contact",
     ),
     see_also=(Also(RAFT, ("Elections started",), "a server that campaigns in vain, for it reaches no majority"),),
-    silenced_by=(*OUTAGE, "NomadQuorumAtRisk", "NomadClusterShrunk", "NomadServerDown", "NomadFollowersSlow"),
+    silenced_by=(
+        *OUTAGE,
+        "NomadZoneDown",
+        "NomadQuorumAtRisk",
+        "NomadClusterShrunk",
+        "NomadServerDown",
+        "NomadFollowersSlow",
+    ),
     fault="cut-leader",
 )
 

@@ -133,7 +133,7 @@ FOLLOWERS_SLOW = AlertSpec(
         "Heartbeat latency by follower",
     ),
     see_also=(Also(RAFT, ("Leader leases lost",), "whether it has cost a leader its lead"),),
-    silenced_by=(*OUTAGE, "NomadQuorumAtRisk", "NomadServerDown", "NomadRaftSaturated"),
+    silenced_by=(*OUTAGE, "NomadZoneDown", "NomadQuorumAtRisk", "NomadServerDown", "NomadRaftSaturated"),
     same_onset_as="NomadRaftSaturated",
     no_fault="Needs latency between the servers, which takes privileges on one machine.",
 )
@@ -261,7 +261,7 @@ LAGGING = AlertSpec(
         "Replication lag",
         "Replication latency by follower",
     ),
-    silenced_by=(*OUTAGE, "NomadQuorumAtRisk", "NomadServerDown"),
+    silenced_by=(*OUTAGE, "NomadZoneDown", "NomadQuorumAtRisk", "NomadServerDown"),
     no_fault="A follower of ours is either down or behind by less than a scrape.",
 )
 

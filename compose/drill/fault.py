@@ -19,6 +19,10 @@ SIZES = (3, 5)
 """Clusters that faults are tried on: the two sizes that Nomad's users run."""
 
 
+NEVER = "never"
+"""As `nomad_since`: no version has the metrics."""
+
+
 class Share(Enum):
     """How many of a cluster's servers."""
 
@@ -144,6 +148,8 @@ class Setup(Enum):
 
     PLAIN = "plain"
     TWO_REGIONS = "two regions"
+    SHARED_ACLS = "two regions that share their ACLs"
+    ZONES = "targets with their datacenters"
     DISKS = "disks that can be slowed and filled"
     EXPORTER = "an exporter beside the servers"
     LIMITS = "an exporter, the exec driver, and a client with a small disk"

@@ -5,6 +5,7 @@ import random
 import resource
 import shutil
 import signal
+import uuid
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from dataclasses import dataclass, replace
@@ -445,7 +446,9 @@ def _plain_settings(settings: StageSettings) -> LocalSettings:
         servers=settings.servers,
         clients=0 if settings.setup is Setup.BOTH_ROLES else settings.clients,
         servers_are_clients=settings.setup is Setup.BOTH_ROLES,
-        far_servers=_FAR_SERVERS if settings.setup is Setup.TWO_REGIONS else 0,
+        far_servers=_FAR_SERVERS if settings.setup in {Setup.TWO_REGIONS, Setup.SHARED_ACLS} else 0,
+        acl_token=str(uuid.uuid4()) if settings.setup is Setup.SHARED_ACLS else "",
+        labels_zones=settings.setup is Setup.ZONES,
         port_base=settings.ports,
         # An agent has ten ports and uses four.
         prometheus_port=settings.ports + 4,

@@ -6,11 +6,13 @@ from compose.drill.faults_of_certificates import CERTIFICATE_FAULTS
 from compose.drill.faults_of_fleets import FLEET_FAULTS
 from compose.drill.faults_of_jobs import JOB_FAULTS
 from compose.drill.faults_of_others import CLIENT_FAULTS, WATCHING_FAULTS, WORK_FAULTS
+from compose.drill.faults_of_regions import REGION_FAULTS
 from compose.drill.faults_of_servers import SERVER_FAULTS
 from compose.drill.faults_of_setups import SETUP_FAULTS
 
 FAULTS: tuple[Fault, ...] = (
     *SERVER_FAULTS,
+    *REGION_FAULTS,
     *CLIENT_FAULTS,
     *FLEET_FAULTS,
     *WORK_FAULTS,

@@ -4,7 +4,7 @@ import re
 import subprocess
 from pathlib import Path
 
-from compose.drill.fault import Unable
+from compose.drill.fault import NEVER, Unable
 
 _ASK_SECONDS = 30.0
 _VERSION = re.compile(r"^Nomad v(\S+)", re.MULTILINE)
@@ -14,6 +14,8 @@ def check_can(version: str, since: str, lacks: str) -> None:
     """Raise Unable for a *version* before *since*, and for our own agent, whose version is empty, if it *lacks* anything."""
     if lacks and not version:
         raise Unable(f"Outrider's agent has no {lacks}")
+    if version and since == NEVER:
+        raise Unable("a real Nomad has no metrics of it")
     if version and since and _numbers(version) < _numbers(since):
         raise Unable(f"a Nomad before {since} has no metrics of it")
 

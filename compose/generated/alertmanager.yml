@@ -37,14 +37,21 @@ inhibit_rules:
 - source_matchers:
   - alertname="NomadQuorumLost"
   target_matchers:
-  - alertname=~"NomadNoLeader|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree"
+  - alertname=~"NomadNoLeader|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff"
   equal:
   - cluster
   - region
 - source_matchers:
   - alertname="NomadNoLeader"
   target_matchers:
-  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree"
+  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadZoneDown"
+  target_matchers:
+  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadFollowersSlow|NomadFollowerLagging|NomadManyClientsDown|NomadClientDown|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree"
   equal:
   - cluster
   - region

@@ -200,6 +200,7 @@ class LocalCluster:
                 "the second region has no leader",
                 lambda: not self.settings.far_servers or self.leader(self.settings.far_region) is not None,
             ),
+            ("not every server knows the ACL token", self.probes.has_token),
             ("not every client is ready", lambda: clients <= self.probes.ready_clients()),
             ("Prometheus has not scraped every agent", lambda: not self.probes.missing_targets()),
             ("Prometheus has not discovered Alertmanager", self.probes.has_alertmanager),

@@ -23,6 +23,8 @@ _NOT_REMEMBERED = {
     "scrape_routes",
     "launchers",
     "zones",
+    "labels_zones",
+    "acl_token",
     "agent_command",
     "nomad",
 }
@@ -123,4 +125,5 @@ def _scrape(settings: LocalSettings) -> dict[str, Any]:
 
 
 def _target(settings: LocalSettings, agent: LocalAgent) -> dict[str, str]:
-    return {"name": agent.name, "address": f"{LOOPBACK}:{settings.scrape_routes.get(agent.name, agent.http)}"}
+    zone = {"datacenter": agent.datacenter} if settings.labels_zones else {}
+    return {"name": agent.name, "address": f"{LOOPBACK}:{settings.scrape_routes.get(agent.name, agent.http)}", **zone}

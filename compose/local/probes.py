@@ -4,6 +4,7 @@ Every question has a short deadline and every answer is a value: a part that doe
 """
 
 from collections import Counter
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Any, TypeVar
 
@@ -82,6 +83,17 @@ class Probes:
                 return frozenset(node.name for node in nodes if node.status == "ready")
         return frozenset()
 
+    def has_token(self) -> bool:
+        """Tell whether every server knows the cluster's token; if not, ask the first region to create it."""
+        settings = self.settings
+        urls = [settings.url(agent) for agent in settings.agents if agent.role is LocalRole.SERVER]
+        if not settings.acl_token or all(self._ask(f"{url}/v1/acl/token/self", dict) for url in urls):
+            return True
+        with suppress(OSError):
+            body = {"BootstrapSecret": settings.acl_token}
+            self.session.put(f"{urls[0]}/v1/acl/bootstrap", json=body, timeout=ASK_TIMEOUT_SECONDS, **self._shown())
+        return False
+
     def missing_targets(self) -> frozenset[int]:
         """Return the ports of agents and exporter that Prometheus has not scraped with success at its last try."""
         answer = self._ask(f"http://{LOOPBACK}:{self.settings.prometheus_port}/api/v1/targets", _TargetsAnswer)
@@ -124,7 +136,9 @@ class Probes:
     def _ask(self, url: str, kind: type[_T]) -> _T | None:
         """Return the decoded answer, None when there is none or it is not of that *kind*."""
         try:
-            answer = self.session.get(url, timeout=ASK_TIMEOUT_SECONDS, **self._shown())
+            answer = self.session.get(
+                url, timeout=ASK_TIMEOUT_SECONDS, headers={"X-Nomad-Token": self.settings.acl_token}, **self._shown()
+            )
             return msgspec.json.decode(answer.content, type=kind) if answer.ok else None
         except (OSError, msgspec.MsgspecError, UnicodeDecodeError):  # requests raises OSErrors, too
             return None

@@ -134,6 +134,10 @@ class LocalSettings:
     far_servers: int = 0
     """Servers of a second region, watched by the same Prometheus."""
     far_region: str = "far"
+    acl_token: str = ""
+    """With one, ACLs are enabled. It becomes the first token, and the second region replicates with it."""
+    labels_zones: bool = False
+    """Whether the targets of Prometheus have the label `datacenter`."""
     port_base: int = 4646
     prometheus_port: int = 9090
     alertmanager_port: int = 9093
@@ -262,9 +266,11 @@ def server_config(
     raft = "" if settings.raft_multiplier == 1 else f"  raft_multiplier  = {settings.raft_multiplier}\n"
     joins = ", ".join(
         _quote(f"{LOOPBACK}:{settings.rpc_routes[peer.name] + 1 if peer.name in settings.rpc_routes else peer.serf}")
-        for peer in _peers(settings, server)
-        if peer.name != server.name
+        for peer in settings.agents
+        if peer.role is LocalRole.SERVER and peer.name != server.name
     )
+    if settings.far_servers:
+        raft += f"  authoritative_region = {_quote(settings.region)}\n"
     return f"""{_common(settings, server, name=name, prometheus_metrics=prometheus_metrics)}
 server {{
   enabled          = true
@@ -282,13 +288,6 @@ def client_config(settings: LocalSettings, client: LocalAgent) -> str:
     """Return the agent file of *client*; raw_exec is on, because this cluster is a demonstration on loopback."""
     return f"""{_common(settings, client, prometheus_metrics=True)}
 {_client_blocks(settings)}"""
-
-
-def _peers(settings: LocalSettings, server: LocalAgent) -> tuple[LocalAgent, ...]:
-    """Return the servers that *server* joins: those of its region, and with a real Nomad those of the federation."""
-    if settings.nomad is None:
-        return settings.servers_of(server.region)
-    return tuple(agent for agent in settings.agents if agent.role is LocalRole.SERVER)
 
 
 def _client_blocks(settings: LocalSettings) -> str:
@@ -350,6 +349,11 @@ def _common(settings: LocalSettings, agent: LocalAgent, *, prometheus_metrics: b
         told |= {name: f"{LOOPBACK}:{port}" for name, port in (("rpc", rpc), ("serf", rpc + 1), ("raft", rpc + 2))}
     advertised = "\n".join(f"  {name} = {_quote(address)}" for name, address in told.items() if _knows(settings, name))
     leave = "leave_on_interrupt = true\n" if settings.leave_on_interrupt else ""
+    acl = (
+        f"\nacl {{\n  enabled = true\n  replication_token = {_quote(settings.acl_token)}\n}}\n"
+        if settings.acl_token
+        else ""
+    )
     return f"""# Written by `outrider up`; changes are lost at its next start.
 name       = {_quote(name or agent.name)}
 region     = {_quote(agent.region)}
@@ -373,7 +377,7 @@ telemetry {{
   disable_hostname           = true
   collection_interval        = "1s"
 }}
-{_tls_block(settings, agent)}{"" if settings.nomad is None else _QUIET}"""
+{acl}{_tls_block(settings, agent)}{"" if settings.nomad is None else _QUIET}"""
 
 
 def _knows(settings: LocalSettings, port: str) -> bool:

@@ -69,10 +69,11 @@ def api_of(settings: LocalSettings, agent: LocalAgent, timeout_seconds: float) -
     """Return how the API of *agent* is asked, with the certificate of the command line where TLS is spoken."""
     files = settings.tls_files
     if files is None:
-        return ApiSettings(address=settings.url(agent), timeout_seconds=timeout_seconds)
+        return ApiSettings(address=settings.url(agent), timeout_seconds=timeout_seconds, token=settings.acl_token)
     return ApiSettings(
         address=settings.url(agent),
         timeout_seconds=timeout_seconds,
+        token=settings.acl_token,
         ca_cert=str(files.authority),
         client_cert=str(files.certificate(files.command_line)),
         client_key=str(files.key(files.command_line)),

@@ -498,90 +498,6 @@ groups:
         | urlquery }}&viewPanel=62430
       __dashboardUid__: outrider-raft
       __panelId__: '62430'
-  - alert: NomadQuorumAtRisk
-    expr: |-
-      (
-        outrider:servers_up{cluster="demo"}
-        and outrider:servers_expected{cluster="demo"} > 2
-        and on (cluster, region) outrider:server_up{cluster="demo"}
-        and (
-            (outrider:failure_tolerance{cluster="demo"} == 0 unless outrider:voters_healthy{cluster="demo"} > 2)
-          or
-            max_over_time(outrider:failure_tolerance{cluster="demo"}[1m15s]) == 0
-          or
-            (
-            outrider:servers_up{cluster="demo"} <= outrider:servers_quorum{cluster="demo"}
-            and max_over_time(outrider:servers_up{cluster="demo"}[12s]) >= outrider:servers_quorum{cluster="demo"}
-            unless outrider:failure_tolerance{cluster="demo"}
-          )
-        )
-        unless on (cluster, region) (
-          (outrider:server_up{cluster="demo"} == 0 and max_over_time(outrider:server_up{cluster="demo"}[12s500ms]) == 1)
-          and on (cluster, region)
-          (
-            outrider:server_up{cluster="demo"} == 1 and min_over_time(outrider:server_up{cluster="demo"}[22s]) == 0
-            unless on (cluster, region, instance) changes(process_start_time_seconds{cluster="demo", role="server"}[1m]) == 0
-          )
-        )
-      )
-      unless on (cluster, region)
-        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader", alertstate="firing"}
-      or
-      (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadQuorumAtRisk", alertstate="firing"}
-        )
-        and on (cluster, region)
-          ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader", alertstate="firing"}
-      )
-    for: 40s
-    keep_firing_for: 10s
-    labels:
-      severity: warning
-      incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadQuorumAtRisk'', cluster=%q, region=%q})
-        > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
-    annotations:
-      summary: Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.
-      description: '{{ $value }} servers answer. If one more fails there is no majority: no leader, no scheduling, no changes.
-        Bring a server back, or lower expected_servers if one was removed on purpose.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadQuorumAtRisk.md
-      dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
-        | urlquery }}
-      __dashboardUid__: outrider-cluster
-      __panelId__: '829603'
-  - alert: NomadClusterShrunk
-    expr: |-
-      (
-        outrider:voters_quorum{cluster="demo"} < outrider:servers_quorum{cluster="demo"}
-        and outrider:servers_expected{cluster="demo"} > 2
-        and outrider:voters_quorum{cluster="demo"} > 0
-      )
-      unless on (cluster, region)
-        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader", alertstate="firing"}
-      or
-      (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadClusterShrunk", alertstate="firing"}
-        )
-        and on (cluster, region)
-          ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader", alertstate="firing"}
-      )
-    for: 45s
-    keep_firing_for: 10s
-    labels:
-      severity: warning
-      incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadClusterShrunk'', cluster=%q, region=%q})
-        > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
-    annotations:
-      summary: Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.
-      description: Autopilot removed servers that were dead. {{ $value }} servers are now a majority, fewer than at the expected
-        size, so the cluster tolerates fewer failures. Bring the servers back, or lower expected_servers if they were removed
-        on purpose.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadClusterShrunk.md
-      dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
-        | urlquery }}
-      __dashboardUid__: outrider-cluster
-      __panelId__: '233708'
   - alert: NomadExpectedServersOutdated
     expr: outrider:servers_up{cluster="demo"} > outrider:servers_expected{cluster="demo"}
     for: 10m
@@ -756,58 +672,6 @@ groups:
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=822565
       __dashboardUid__: outrider-raft
       __panelId__: '822565'
-  - alert: NomadManyClientsDown
-    expr: |-
-      outrider:clients_down{cluster="demo"}
-      and outrider:clients_down{cluster="demo"} >= 2
-      and outrider:clients_down{cluster="demo"} / outrider:clients_targeted{cluster="demo"} >= 0.2
-    for: 20s
-    keep_firing_for: 10s
-    labels:
-      severity: critical
-      incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadManyClientsDown'', cluster=%q, region=%q})
-        > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
-    annotations:
-      summary: Many clients of Nomad cluster {{ $labels.cluster }} are down in region {{ $labels.region }}.
-      description: '{{ $value }} clients, at least 20 % of all, failed at the same time. Look for what they share: a rack,
-        a network, an update. Nomad restarts their work on other clients as far as there is room.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadManyClientsDown.md
-      dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
-        | urlquery }}&viewPanel=491490
-      __dashboardUid__: outrider-clients
-      __panelId__: '491490'
-  - alert: NomadClientDown
-    expr: |-
-      (
-        up{cluster="demo", role="client"} == 0 unless on (cluster, region, instance)
-              last_over_time(nomad_client_allocations_running{cluster="demo", node_scheduling_eligibility="ineligible"}[5m])
-      )
-      unless on (cluster, region)
-        ALERTS{cluster="demo", alertname=~"NomadManyClientsDown", alertstate="firing"}
-      or
-      (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadClientDown", alertstate="firing"}
-        )
-        and on (cluster, region)
-          ALERTS{cluster="demo", alertname=~"NomadManyClientsDown", alertstate="firing"}
-      )
-    for: 25s
-    keep_firing_for: 10s
-    labels:
-      severity: warning
-      incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadClientDown'', cluster=%q, region=%q, instance=%q,
-        exported_job=%q}) > 1" $labels.cluster $labels.region $labels.instance $labels.exported_job) }}{{ .Value }}{{ end
-        }}'
-    annotations:
-      summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
-      description: Prometheus cannot scrape this client in region {{ $labels.region }} (up is {{ $value }}). Nomad reschedules
-        its work after the missed heartbeat. If only the agent died, the tasks on it still run.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadClientDown.md
-      dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
-        | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=491490
-      __dashboardUid__: outrider-clients
-      __panelId__: '491490'
   - alert: NomadHeartbeatsMissed
     expr: |-
       outrider:heartbeats_missed{cluster="demo"} - outrider:clients_gone{cluster="demo"} > 0
@@ -1062,6 +926,178 @@ groups:
         | urlquery }}&viewPanel=703281
       __dashboardUid__: outrider-scheduler
       __panelId__: '703281'
+  - alert: NomadZoneDown
+    expr: |-
+      count by (cluster, region, datacenter) (up{cluster="demo", role="server", datacenter!=""} or up{cluster="demo", role="client", datacenter!=""}) > 1
+      and max by (cluster, region, datacenter) (up{cluster="demo", role="server"}) == 0
+      and max by (cluster, region, datacenter) (up{cluster="demo", role="client"}) == 0
+      and on (cluster, region) (
+        outrider:servers_up{cluster="demo"} >= outrider:servers_quorum{cluster="demo"}
+        or ALERTS{cluster="demo", alertname="NomadZoneDown", alertstate="firing"}
+      )
+    for: 15s
+    keep_firing_for: 10s
+    labels:
+      severity: critical
+      incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadZoneDown'', cluster=%q, region=%q}) > 1"
+        $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: Zone {{ $labels.datacenter }} of Nomad cluster {{ $labels.cluster }} is down in region {{ $labels.region }}.
+      description: None of its {{ $value }} servers and clients answers. Nomad restarts their work in the other zones, as
+        far as there is room. The cluster may not survive the loss of another server.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadZoneDown.md
+      dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}
+      __dashboardUid__: outrider-cluster
+      __panelId__: '829603'
+  - alert: NomadQuorumAtRisk
+    expr: |-
+      (
+        outrider:servers_up{cluster="demo"}
+        and outrider:servers_expected{cluster="demo"} > 2
+        and on (cluster, region) outrider:server_up{cluster="demo"}
+        and (
+            (outrider:failure_tolerance{cluster="demo"} == 0 unless outrider:voters_healthy{cluster="demo"} > 2)
+          or
+            max_over_time(outrider:failure_tolerance{cluster="demo"}[1m15s]) == 0
+          or
+            (
+            outrider:servers_up{cluster="demo"} <= outrider:servers_quorum{cluster="demo"}
+            and max_over_time(outrider:servers_up{cluster="demo"}[12s]) >= outrider:servers_quorum{cluster="demo"}
+            unless outrider:failure_tolerance{cluster="demo"}
+          )
+        )
+        unless on (cluster, region) (
+          (outrider:server_up{cluster="demo"} == 0 and max_over_time(outrider:server_up{cluster="demo"}[12s500ms]) == 1)
+          and on (cluster, region)
+          (
+            outrider:server_up{cluster="demo"} == 1 and min_over_time(outrider:server_up{cluster="demo"}[22s]) == 0
+            unless on (cluster, region, instance) changes(process_start_time_seconds{cluster="demo", role="server"}[1m]) == 0
+          )
+        )
+      )
+      unless on (cluster, region)
+        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown", alertstate="firing"}
+      or
+      (
+        max without (alertname, alertstate, severity, incident) (
+          ALERTS{cluster="demo", alertname="NomadQuorumAtRisk", alertstate="firing"}
+        )
+        and on (cluster, region)
+          ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown", alertstate="firing"}
+      )
+    for: 40s
+    keep_firing_for: 10s
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadQuorumAtRisk'', cluster=%q, region=%q})
+        > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.
+      description: '{{ $value }} servers answer. If one more fails there is no majority: no leader, no scheduling, no changes.
+        Bring a server back, or lower expected_servers if one was removed on purpose.'
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadQuorumAtRisk.md
+      dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}
+      __dashboardUid__: outrider-cluster
+      __panelId__: '829603'
+  - alert: NomadClusterShrunk
+    expr: |-
+      (
+        outrider:voters_quorum{cluster="demo"} < outrider:servers_quorum{cluster="demo"}
+        and outrider:servers_expected{cluster="demo"} > 2
+        and outrider:voters_quorum{cluster="demo"} > 0
+      )
+      unless on (cluster, region)
+        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown", alertstate="firing"}
+      or
+      (
+        max without (alertname, alertstate, severity, incident) (
+          ALERTS{cluster="demo", alertname="NomadClusterShrunk", alertstate="firing"}
+        )
+        and on (cluster, region)
+          ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown", alertstate="firing"}
+      )
+    for: 45s
+    keep_firing_for: 10s
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadClusterShrunk'', cluster=%q, region=%q})
+        > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.
+      description: Autopilot removed servers that were dead. {{ $value }} servers are now a majority, fewer than at the expected
+        size, so the cluster tolerates fewer failures. Bring the servers back, or lower expected_servers if they were removed
+        on purpose.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadClusterShrunk.md
+      dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}
+      __dashboardUid__: outrider-cluster
+      __panelId__: '233708'
+  - alert: NomadManyClientsDown
+    expr: |-
+      (
+        outrider:clients_down{cluster="demo"}
+        and outrider:clients_down{cluster="demo"} >= 2
+        and outrider:clients_down{cluster="demo"} / outrider:clients_targeted{cluster="demo"} >= 0.2
+      )
+      unless on (cluster, region)
+        ALERTS{cluster="demo", alertname=~"NomadZoneDown", alertstate="firing"}
+      or
+      (
+        max without (alertname, alertstate, severity, incident) (
+          ALERTS{cluster="demo", alertname="NomadManyClientsDown", alertstate="firing"}
+        )
+        and on (cluster, region)
+          ALERTS{cluster="demo", alertname=~"NomadZoneDown", alertstate="firing"}
+      )
+    for: 20s
+    keep_firing_for: 10s
+    labels:
+      severity: critical
+      incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadManyClientsDown'', cluster=%q, region=%q})
+        > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: Many clients of Nomad cluster {{ $labels.cluster }} are down in region {{ $labels.region }}.
+      description: '{{ $value }} clients, at least 20 % of all, failed at the same time. Look for what they share: a rack,
+        a network, an update. Nomad restarts their work on other clients as far as there is room.'
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadManyClientsDown.md
+      dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&viewPanel=491490
+      __dashboardUid__: outrider-clients
+      __panelId__: '491490'
+  - alert: NomadClientDown
+    expr: |-
+      (
+        up{cluster="demo", role="client"} == 0 unless on (cluster, region, instance)
+              last_over_time(nomad_client_allocations_running{cluster="demo", node_scheduling_eligibility="ineligible"}[5m])
+      )
+      unless on (cluster, region)
+        ALERTS{cluster="demo", alertname=~"NomadZoneDown|NomadManyClientsDown", alertstate="firing"}
+      or
+      (
+        max without (alertname, alertstate, severity, incident) (
+          ALERTS{cluster="demo", alertname="NomadClientDown", alertstate="firing"}
+        )
+        and on (cluster, region)
+          ALERTS{cluster="demo", alertname=~"NomadZoneDown|NomadManyClientsDown", alertstate="firing"}
+      )
+    for: 25s
+    keep_firing_for: 10s
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadClientDown'', cluster=%q, region=%q, instance=%q,
+        exported_job=%q}) > 1" $labels.cluster $labels.region $labels.instance $labels.exported_job) }}{{ .Value }}{{ end
+        }}'
+    annotations:
+      summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
+      description: Prometheus cannot scrape this client in region {{ $labels.region }} (up is {{ $value }}). Nomad reschedules
+        its work after the missed heartbeat. If only the agent died, the tasks on it still run.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadClientDown.md
+      dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=491490
+      __dashboardUid__: outrider-clients
+      __panelId__: '491490'
   - alert: NomadMemberFlapping
     expr: |-
       (
@@ -1080,7 +1116,7 @@ groups:
       )
       unless on (cluster, region)
         (
-          max_over_time(ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadQuorumAtRisk", alertstate="firing"}[10m])
+          max_over_time(ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk", alertstate="firing"}[10m])
           unless on (cluster, region) ALERTS{cluster="demo", alertname="NomadMemberFlapping", alertstate="firing"}
         )
       or
@@ -1089,7 +1125,7 @@ groups:
           ALERTS{cluster="demo", alertname="NomadMemberFlapping", alertstate="firing"}
         )
         and on (cluster, region)
-          ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadQuorumAtRisk", alertstate="firing"}
+          ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk", alertstate="firing"}
       )
     for: 1m
     keep_firing_for: 10s
@@ -1106,6 +1142,87 @@ groups:
         | urlquery }}&viewPanel=191202
       __dashboardUid__: outrider-raft
       __panelId__: '191202'
+  - alert: NomadRegionCutOff
+    expr: |-
+      (
+        max by (cluster, region) (last_over_time(nomad_memberlist_node_instances{cluster="demo", node_state="alive"}[3m]))
+          <= outrider:servers_up{cluster="demo"}
+        and on (cluster, region) (
+          (
+            max by (cluster, region) (max_over_time(nomad_memberlist_node_instances{cluster="demo", node_state="alive"}[10m]))
+              > max_over_time(outrider:servers_up{cluster="demo"}[10m])
+            and on (cluster, region) last_over_time(nomad_serf_member_failed{cluster="demo"}[10m])
+          )
+          or ALERTS{cluster="demo", alertname="NomadRegionCutOff", alertstate="firing"}
+        )
+        and on (cluster) count by (cluster) (outrider:leader_signals{cluster="demo"} > 0) > 1
+      )
+      unless on (cluster, region)
+        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader", alertstate="firing"}
+      or
+      (
+        max without (alertname, alertstate, severity, incident) (
+          ALERTS{cluster="demo", alertname="NomadRegionCutOff", alertstate="firing"}
+        )
+        and on (cluster, region)
+          ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader", alertstate="firing"}
+      )
+    for: 3m
+    keep_firing_for: 10s
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadRegionCutOff'', cluster=%q, region=%q})
+        > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: Region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} is cut off from the other regions.
+      description: Its gossip has {{ $value }} live members, all its own, although another region works. Each region still
+        runs and accepts jobs. Requests between them fail, and ACL changes are not replicated. Check ports 4647 and 4648 between
+        them.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadRegionCutOff.md
+      dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&viewPanel=574770
+      __dashboardUid__: outrider-raft
+      __panelId__: '574770'
+  - alert: NomadAclReplicationStalled
+    expr: |-
+      max by (cluster, region) (outrider_acl_replication_age_seconds{cluster="demo"}) > 30
+      unless on (cluster, region) (
+        outrider:servers_up{cluster="demo"}
+        and on (cluster) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadRegionCutOff"}
+        unless on (cluster, region) ALERTS{cluster="demo", alertname="NomadAclReplicationStalled", alertstate="firing"}
+      )
+    for: 3m
+    keep_firing_for: 1m
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadAclReplicationStalled'', cluster=%q, region=%q})
+        > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: Region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} gets no ACL changes.
+      description: Its leader last reached the authoritative region {{ $value | humanizeDuration }} ago. Tokens that were
+        revoked there still work here. Check acl.replication_token and port 4647; the leader's log has the reason.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadAclReplicationStalled.md
+      dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
+      __dashboardUid__: outrider-fleet
+      __panelId__: '846591'
+  - alert: NomadConsulSyncFailing
+    expr: count by (cluster, region) (max by (cluster, region, instance) (changes(nomad_client_consul_sync_failure{cluster="demo"}[1m]))
+      > 0)
+    for: 2m
+    keep_firing_for: 10s
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadConsulSyncFailing'', cluster=%q, region=%q})
+        > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: Agents of Nomad cluster {{ $labels.cluster }} cannot update Consul in region {{ $labels.region }}.
+      description: '{{ $value }} agents keep failing to register or remove services. Tasks keep running, but Consul may list
+        the wrong ones, and deployments wait for their checks. Check the Consul agent on those machines, and Nomad''s token
+        for it.'
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadConsulSyncFailing.md
+      dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=256574
+      __dashboardUid__: outrider-telemetry
+      __panelId__: '256574'
   - alert: NomadMetricsMissing
     expr: |-
       (outrider:servers_up{cluster="demo"} - outrider:servers_blind{cluster="demo"})
@@ -1145,14 +1262,14 @@ groups:
         unless on (cluster, region, instance) outrider:server_left{cluster="demo"}
       )
       unless on (cluster, region)
-        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadQuorumAtRisk|NomadMetricsMissing|NomadClusterShrunk", alertstate="firing"}
+        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadMetricsMissing|NomadClusterShrunk", alertstate="firing"}
       or
       (
         max without (alertname, alertstate, severity, incident) (
           ALERTS{cluster="demo", alertname="NomadServerDown", alertstate="firing"}
         )
         and on (cluster, region)
-          ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadQuorumAtRisk|NomadMetricsMissing|NomadClusterShrunk", alertstate="firing"}
+          ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadMetricsMissing|NomadClusterShrunk", alertstate="firing"}
       )
     for: 2m10s
     keep_firing_for: 10s
@@ -1176,14 +1293,14 @@ groups:
         outrider:contact_milliseconds{cluster="demo"} > 250 < 20 * 250
       )
       unless on (cluster, region)
-        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadQuorumAtRisk|NomadServerDown|NomadRaftSaturated", alertstate="firing"}
+        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadServerDown|NomadRaftSaturated", alertstate="firing"}
       or
       (
         max without (alertname, alertstate, severity, incident) (
           ALERTS{cluster="demo", alertname="NomadFollowersSlow", alertstate="firing"}
         )
         and on (cluster, region)
-          ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadQuorumAtRisk|NomadServerDown|NomadRaftSaturated", alertstate="firing"}
+          ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadServerDown|NomadRaftSaturated", alertstate="firing"}
       )
     for: 2m30s
     keep_firing_for: 10s
@@ -1216,14 +1333,14 @@ groups:
         )
       )
       unless on (cluster, region)
-        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadFollowersSlow", alertstate="firing"}
+        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadFollowersSlow", alertstate="firing"}
       or
       (
         max without (alertname, alertstate, severity, incident) (
           ALERTS{cluster="demo", alertname="NomadServerUnhealthy", alertstate="firing"}
         )
         and on (cluster, region)
-          ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadFollowersSlow", alertstate="firing"}
+          ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadFollowersSlow", alertstate="firing"}
       )
     for: 3m35s
     keep_firing_for: 10s
@@ -1247,14 +1364,14 @@ groups:
         and on (cluster, region, instance) outrider:server_up{cluster="demo"} == 1
       )
       unless on (cluster, region)
-        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadQuorumAtRisk|NomadServerDown", alertstate="firing"}
+        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadServerDown", alertstate="firing"}
       or
       (
         max without (alertname, alertstate, severity, incident) (
           ALERTS{cluster="demo", alertname="NomadFollowerLagging", alertstate="firing"}
         )
         and on (cluster, region)
-          ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadQuorumAtRisk|NomadServerDown", alertstate="firing"}
+          ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadServerDown", alertstate="firing"}
       )
     for: 2m30s
     keep_firing_for: 10s
@@ -1298,10 +1415,11 @@ groups:
         and outrider:servers_up{cluster="demo"} >= outrider:servers_expected{cluster="demo"}
         unless on (cluster, region) outrider:autopilot_healthy{cluster="demo"} == 0
         unless on (cluster, region) outrider:failure_tolerance{cluster="demo"} < outrider:servers_expected{cluster="demo"} - outrider:servers_quorum{cluster="demo"}
+        unless on (cluster) ALERTS{cluster="demo", alertname="NomadRegionCutOff"}
       )
       unless on (cluster, region)
         (
-          max_over_time(ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadMemberFlapping", alertstate="firing"}[10m])
+          max_over_time(ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadMemberFlapping", alertstate="firing"}[10m])
           unless on (cluster, region) ALERTS{cluster="demo", alertname="NomadMemberFailed", alertstate="firing"}
         )
       or
@@ -1310,7 +1428,7 @@ groups:
           ALERTS{cluster="demo", alertname="NomadMemberFailed", alertstate="firing"}
         )
         and on (cluster, region)
-          ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadMemberFlapping", alertstate="firing"}
+          ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadMemberFlapping", alertstate="firing"}
       )
     for: 2m30s
     keep_firing_for: 10s
@@ -1336,14 +1454,14 @@ groups:
         > 0
       )
       unless on (cluster, region)
-        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadQuorumAtRisk|NomadServerDown|NomadServerUnhealthy|NomadMemberFlapping|NomadMemberFailed", alertstate="firing"}
+        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadServerDown|NomadServerUnhealthy|NomadMemberFlapping|NomadMemberFailed", alertstate="firing"}
       or
       (
         max without (alertname, alertstate, severity, incident) (
           ALERTS{cluster="demo", alertname="NomadMembersDisagree", alertstate="firing"}
         )
         and on (cluster, region)
-          ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadQuorumAtRisk|NomadServerDown|NomadServerUnhealthy|NomadMemberFlapping|NomadMemberFailed", alertstate="firing"}
+          ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadServerDown|NomadServerUnhealthy|NomadMemberFlapping|NomadMemberFailed", alertstate="firing"}
       )
     for: 10m
     keep_firing_for: 10s
@@ -1705,7 +1823,7 @@ groups:
         outrider_job_missing{cluster="demo", type="service", cause=""}
         or
         outrider_job_missing{cluster="demo", type="service"}
-        unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadClientDown|NomadManyClientsDown", alertstate="firing"}
+        unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadClientDown|NomadManyClientsDown|NomadZoneDown", alertstate="firing"}
       ) > 0
       unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
       unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadSystemJobMissing", alertstate="firing"}

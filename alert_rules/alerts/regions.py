@@ -1,0 +1,135 @@
+"""Alerts about whole zones and regions, and about what connects them: gossip, replicated ACLs and Consul."""
+
+from alert_rules import budget
+from alert_rules.alerts.gossip import LISTS_SECONDS, lists_number
+from alert_rules.settings import Severity
+from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number
+from alert_rules.views import CLIENTS, CLUSTER, FLEET, RAFT, TELEMETRY, On
+from telemetry.catalogue.metric import Unit
+
+_ZONE = "cluster, region, datacenter"
+
+ZONE_DOWN = AlertSpec(
+    alert="NomadZoneDown",
+    # Needs the target label `datacenter`. One agent that is server and client is no zone. Without a majority,
+    # NomadQuorumLost says more; but an alert that already fires goes on, because its zone is still down.
+    expr=f"""
+    count by ({_ZONE}) (up{{role="server", datacenter!=""}} or up{{role="client", datacenter!=""}}) > 1
+    and max by ({_ZONE}) (up{{role="server"}}) == 0
+    and max by ({_ZONE}) (up{{role="client"}}) == 0
+    and on (cluster, region) (
+      outrider:servers_up >= outrider:servers_quorum
+      or ALERTS{{alertname="NomadZoneDown", alertstate="firing"}}
+    )
+    """,
+    onset=budget.GONE,
+    hold_seconds=15.0,
+    hold_why="One scrape shorter than the hold of NomadManyClientsDown, so that this alert comes first.",
+    keep_firing_seconds=KEPT_SECONDS,
+    lengthens_holds=False,
+    severity=Severity.CRITICAL,
+    summary="Zone {{ $labels.datacenter }} of Nomad cluster {{ $labels.cluster }} is down in region {{ $labels.region }}.",
+    description="""
+    None of its {{ $value }} servers and clients answers. Nomad restarts their work in the other zones, as far as there
+    is room. The cluster may not survive the loss of another server.
+    """,
+    dashboard=CLUSTER,
+    panels=("Failures tolerated", "Server state", On(CLIENTS, "Client availability")),
+    fault="zone-lost-labelled",
+)
+
+CUT_OFF = AlertSpec(
+    alert="NomadRegionCutOff",
+    oldest_nomad="1.4.3",
+    # The servers list only themselves as alive. Before, they listed more than this region ever had, so it was federated,
+    # and members failed instead of leaving. Another region has a leader, so the others are not simply dead.
+    expr="""
+    max by (cluster, region) (last_over_time(nomad_memberlist_node_instances{node_state="alive"}[$lists]))
+      <= outrider:servers_up
+    and on (cluster, region) (
+      (
+        max by (cluster, region) (max_over_time(nomad_memberlist_node_instances{node_state="alive"}[$events]))
+          > max_over_time(outrider:servers_up[$events])
+        and on (cluster, region) last_over_time(nomad_serf_member_failed[$events])
+      )
+      or ALERTS{alertname="NomadRegionCutOff", alertstate="firing"}
+    )
+    and on (cluster) count by (cluster) (outrider:leader_signals > 0) > 1
+    """,
+    onset=budget.EVENT.plus(seconds=LISTS_SECONDS),
+    hold_seconds=180.0,
+    hold_why="A region that returns is found within 30 s, and is on the lists up to two minutes later.",
+    keep_firing_seconds=KEPT_SECONDS,
+    numbers=(lists_number(),),
+    severity=Severity.WARNING,
+    summary="Region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} is cut off from the other regions.",
+    description="""
+    Its gossip has {{ $value }} live members, all its own, although another region works. Each region still runs and
+    accepts jobs. Requests between them fail, and ACL changes are not replicated. Check ports 4647 and 4648 between them.
+    """,
+    dashboard=RAFT,
+    panels=("Gossip members", On(FLEET, "Region status")),
+    silenced_by=OUTAGE,
+    fault="cut-regions",
+)
+
+REPLICATION_STALLED = AlertSpec(
+    alert="NomadAclReplicationStalled",
+    oldest_nomad=None,
+    # The cause may be in any region of the cluster, so `silenced_by` cannot name it.
+    expr="""
+    max by (cluster, region) (outrider_acl_replication_age_seconds) > $age
+    unless on (cluster, region) (
+      outrider:servers_up
+      and on (cluster) ALERTS{alertname=~"NomadQuorumLost|NomadNoLeader|NomadRegionCutOff"}
+      unless on (cluster, region) ALERTS{alertname="NomadAclReplicationStalled", alertstate="firing"}
+    )
+    """,
+    onset=lambda context: budget.SCRAPE.plus(seconds=context.numbers["age"]),
+    hold_seconds=180.0,
+    hold_why="Longer than gossip takes to show that the regions are cut apart.",
+    keep_firing_seconds=60.0,  # a new leader counts from zero
+    numbers=(Number(name="age", default=30.0, unit=Unit.SECONDS, least=10.0, why="The leader compares every 5 s."),),
+    unit=Unit.SECONDS,
+    severity=Severity.WARNING,
+    summary="Region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} gets no ACL changes.",
+    description="""
+    Its leader last reached the authoritative region {{ $value | humanizeDuration }} ago. Tokens that were revoked there
+    still work here. Check acl.replication_token and port 4647; the leader's log has the reason.
+    """,
+    dashboard=FLEET,
+    panels=("Region status", "Leader by region"),
+    fault="replication-token-revoked",
+)
+
+CONSUL_FAILING = AlertSpec(
+    alert="NomadConsulSyncFailing",
+    # The counter exists for 60 s after each failure, and an agent tries again within 30 s.
+    expr="count by (cluster, region) (max by (cluster, region, instance) (changes(nomad_client_consul_sync_failure[$retries])) > 0)",
+    onset=budget.SCRAPE.plus(seconds=40.0),
+    hold_seconds=120.0,
+    hold_why="Together with `retries`, longer than a restart of Consul.",
+    keep_firing_seconds=KEPT_SECONDS,
+    numbers=(
+        Number(
+            name="retries",
+            default=60.0,
+            unit=Unit.SECONDS,
+            least=45.0,
+            most=300.0,
+            is_window=True,
+            why="Nomad waits up to 30 s between two attempts.",
+        ),
+    ),
+    severity=Severity.WARNING,
+    summary="Agents of Nomad cluster {{ $labels.cluster }} cannot update Consul in region {{ $labels.region }}.",
+    description="""
+    {{ $value }} agents keep failing to register or remove services. Tasks keep running, but Consul may list the wrong
+    ones, and deployments wait for their checks. Check the Consul agent on those machines, and Nomad's token for it.
+    """,
+    dashboard=TELEMETRY,
+    panels=("Target availability",),
+    no_fault="The drill's clusters have no Consul. `make production` stops one and expects this alert.",
+)
+
+ALERTS = (ZONE_DOWN, CUT_OFF, REPLICATION_STALLED, CONSUL_FAILING)
