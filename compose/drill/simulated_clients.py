@@ -14,16 +14,17 @@ from aiohttp import web
 
 from agent import pauses
 from agent.client.allocs import CALL_SECONDS, WAIT_SECONDS
-from agent.client.servers import ServerPool
+from agent.client.servers import ServerPool, Wire
 from agent.client.sync import NodeSync
 from agent.errors import OutriderError
 from agent.model.base import NodeID
 from agent.model.node import DriverInfo, Node, NodeCpu, NodeDisk, NodeMemory, NodeResources
 from agent.rpc import methods as m
+from agent.rpc.caller import Caller, WithToken, node_token
 from agent.rpc.client import RpcClient
 from compose.drill.fleet import name_of
 from compose.local.settings import LOOPBACK
-from telemetry.clock import SystemClock
+from telemetry.clock import Clock, SystemClock
 from telemetry.recorder import NullRecorder
 
 STARTING_MAX = 32
@@ -36,6 +37,7 @@ def _node(number: int) -> Node:
     return Node(
         id=NodeID(str(uuid.uuid5(uuid.NAMESPACE_OID, str(number)))),
         name=name_of(number),
+        secret_id=name_of(number),
         datacenter="simulated",
         drivers={"raw_exec": DriverInfo(detected=True, healthy=True)},
         attributes={"kernel.name": "linux", "driver.raw_exec": "1"},
@@ -47,26 +49,35 @@ def _node(number: int) -> Node:
     )
 
 
-async def _client(node: Node, servers: tuple[str, ...], wire: RpcClient, starting: asyncio.Semaphore) -> None:
-    clock, rng = SystemClock(), random.Random(node.id)
+async def client(
+    number: int, region: str, servers: tuple[str, ...], wire: Wire, starting: asyncio.Semaphore, clock: Clock
+) -> None:
+    """Be one client until cancelled."""
+    node = _node(number)
+    rng = random.Random(node.id)
     pool = ServerPool(servers, wire, clock, rng, _LOGGER)
-    sync = NodeSync(lambda: node, "global", pool, clock, rng, _LOGGER, pool.refresh)
+    caller = WithToken(pool, lambda: node_token(node.id, node.secret_id))
+    sync = NodeSync(lambda: node, region, caller, clock, rng, _LOGGER, pool.refresh)
     async with asyncio.TaskGroup() as tasks:
         async with starting:
             tasks.create_task(sync.run(), name="heartbeats")
             await sync.registered.wait()
-            index = await _next_index(pool, node.id, 0)
+            index = await _next_index(caller, region, node.id, 0)
         while True:
-            index = await _next_index(pool, node.id, index)
+            index = await _next_index(caller, region, node.id, index)
 
 
-async def _next_index(pool: ServerPool, node_id: NodeID, index: int) -> int:
+async def _next_index(caller: Caller, region: str, node_id: NodeID, index: int) -> int:
     """Wait for a change of the node's allocations, as a client does."""
     asked = m.NodeSpecificRequest(
-        node_id=node_id, min_query_index=index, max_query_time_seconds=WAIT_SECONDS, allow_stale=index > 0
+        region=region,
+        node_id=node_id,
+        min_query_index=index,
+        max_query_time_seconds=WAIT_SECONDS,
+        allow_stale=index > 0,
     )
     try:
-        return (await pool.call(m.NODE_GET_CLIENT_ALLOCS, asked, CALL_SECONDS)).index
+        return (await caller.call(m.NODE_GET_CLIENT_ALLOCS, asked, CALL_SECONDS)).index
     except OutriderError:
         await asyncio.sleep(1.0)
         return index
@@ -83,12 +94,12 @@ async def main(first: str, count: str, port: str, *servers: str) -> None:
     wire, starting = RpcClient(NullRecorder(), _LOGGER), asyncio.Semaphore(STARTING_MAX)
     async with asyncio.TaskGroup() as tasks:
         clients = [
-            tasks.create_task(_client(_node(number), servers, wire, starting), name=name_of(number))
+            tasks.create_task(client(number, "global", servers, wire, starting, SystemClock()), name=name_of(number))
             for number in range(int(first), int(first) + int(count))
         ]
         await asyncio.to_thread(sys.stdin.read)
-        for client in clients:
-            client.cancel()
+        for each in clients:
+            each.cancel()
 
 
 if __name__ == "__main__":

@@ -49,7 +49,7 @@ class ClusterWorld(RaftWorld):
         self.clients = {}
         self._folder = tempfile.TemporaryDirectory(dir=_MEMORY if _MEMORY.is_dir() else None)
         self.folder = Path(self._folder.name)
-        self._calls = []
+        self._calls = {}
         self._held = defaultdict(list)
         self._cut_at, self._paused_at = {}, {}
         super().__init__(seed, size)
@@ -165,7 +165,7 @@ class ClusterWorld(RaftWorld):
 
     def answers(self, name):
         """Say whether a process of that name accepts connections."""
-        agent = self.agents.get(name)
+        agent = self.servers.get(name)
         return agent is not None and agent.listener is not None
 
     def silent_seconds(self, source, target):
@@ -176,17 +176,16 @@ class ClusterWorld(RaftWorld):
         return self.now - min(since) if since else 0.0
 
     def carry(self, call):
-        self._calls.append(call)
+        self._calls[call] = None
         self._later(self._latency(call.source, call.target), lambda: self._arrive(call))
 
     def forget(self, call):
-        if call in self._calls:
-            self._calls.remove(call)
+        self._calls.pop(call, None)
 
     def _arrive(self, call):
         if (call.source, call.target) in self.cut:
             return
-        target = self.agents[call.target]
+        target = self.servers[call.target]
         if call.target in self.paused:
             self._hold(call.target, lambda: self._arrive(call))
         elif target.listener is None:

@@ -102,6 +102,8 @@ class CountingRecorder:
 class Server:
     """One server: what survives a crash, and the engine that does not. It is its own state machine and observer."""
 
+    region = "global"
+
     def __init__(self, world, name):
         self.world, self.name = world, name
         self.log, self.snapshots = SimLog(world.clock), SimSnapshots()
@@ -135,7 +137,7 @@ class Server:
         if node == self.name:
             return None
         peer = self.peer(node)
-        return hello_of(peer.server_id, peer.name, (peer.raft_address, peer.rpc_address), "global")
+        return hello_of(peer.server_id, peer.name, (peer.raft_address, peer.rpc_address), self.region)
 
     def keep(self, nodes):
         """Nothing to do: every server of the world is connected to every other."""
@@ -243,7 +245,7 @@ class RaftWorld:
         """Kill -9: connections close where no cut hides it, what was not durable is gone."""
         self.servers[name].die()
         self.paused.discard(name)
-        for other in self.names:
+        for other in self.group_of(name):
             self._disconnect(name, other, told=False)
             self._disconnect(other, name, told=(other, name) not in self.cut)
             live = self.servers[other].engine
@@ -281,6 +283,10 @@ class RaftWorld:
         self.paused.discard(name)
 
     # Asking.
+
+    def group_of(self, name):
+        """Return the servers that *name* speaks Raft with, and itself."""
+        return self.names
 
     def leader(self):
         """The leader of the newest term among the servers that run, None when there is none."""
@@ -395,7 +401,7 @@ class RaftWorld:
 
     def _connect(self):
         for source in self.names:
-            for destination in self.names:
+            for destination in self.group_of(source):
                 pair = (source, destination)
                 ends = (self.servers[source].engine, self.servers[destination].engine)
                 if source == destination or None in ends or pair in self._up or pair in self.cut:

@@ -46,13 +46,16 @@ class Agent:
         """Start the process anew."""
         self.boots += 1
         self.rng = random.Random(f"{self.world.seed}:{self.name}:agent:{self.boots}")
-        self.loop = VirtualLoop(self.world.clock)
+        self.loop = VirtualLoop(self.world.clock, self.woken)
         self.registry = Registry(self.world.clock)
         self.registry.register_sampler(self._sample, "agent")
         self.registry.register_sampler(self.registry.stats, "registry")
         self._began, self._collections = self.world.clock.wall(), 0
         self.loop.create_task(self._main(), name=f"{self.name} main")
         self.loop.turn()
+
+    def woken(self):
+        """Called when the loop gets something to do."""
 
     def end(self):
         """Die: whatever was under way is gone, and nothing of it is heard any more."""

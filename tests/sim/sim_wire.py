@@ -11,8 +11,7 @@ import logging
 from agent.errors import UnknownOutcome, Unreachable
 from agent.rpc import wire
 from agent.rpc.client import _CHANGES, PING_INTERVAL_SECONDS, PING_TIMEOUT_SECONDS, _lost, waiting_seconds
-from agent.rpc.methods import METHODS
-from agent.rpc.service import RpcServer
+from agent.rpc.service import EVERY_METHOD, RpcServer
 
 LATENCY_SECONDS = 0.001
 
@@ -93,7 +92,7 @@ class SimListener:
     def __init__(self, dispatcher, recorder, process):
         self._server = RpcServer("", 0, dispatcher, recorder, logging.getLogger("sim.rpc"))
         self._process = process
-        self._handlers = {name: self._server._handler(method) for name, method in METHODS.items()}
+        self._handlers = {name: self._server._handler(method) for name, method in EVERY_METHOD.items()}
 
     async def start(self):
         self._process.listener = self

@@ -19,13 +19,14 @@ _HANDLES_A_TURN_MAX = 100_000
 class VirtualLoop(asyncio.AbstractEventLoop):
     """Turned by a simulation, at the time of its clock."""
 
-    def __init__(self, clock):
+    def __init__(self, clock, woken=lambda: None):
+        self._woken = woken
         self._clock = clock
         self._ready = deque()
         self._timers = []
         self._sequence = 0
         self._closed = False
-        self._tasks = []
+        self._tasks = {}
 
     # What a simulation asks.
 
@@ -48,7 +49,7 @@ class VirtualLoop(asyncio.AbstractEventLoop):
 
     def end(self):
         """Cancel every task, let each see it, and run nothing more."""
-        for task in self._tasks:
+        for task in list(self._tasks):
             task.cancel()
         self.turn()
         self._closed = True
@@ -72,6 +73,7 @@ class VirtualLoop(asyncio.AbstractEventLoop):
     def call_soon(self, callback, *args, context=None):
         handle = asyncio.Handle(callback, args, self, context)
         self._ready.append(handle)
+        self._woken()
         return handle
 
     call_soon_threadsafe = call_soon
@@ -93,8 +95,8 @@ class VirtualLoop(asyncio.AbstractEventLoop):
 
     def create_task(self, coro, *, name=None, context=None):
         task = asyncio.Task(coro, loop=self, name=name, context=context)
-        self._tasks = [known for known in self._tasks if not known.done()]
-        self._tasks.append(task)
+        self._tasks[task] = None
+        task.add_done_callback(self._tasks.pop)
         return task
 
     def run_in_executor(self, executor, func, *args):
