@@ -18,7 +18,7 @@ export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help venv tools up up-docker up-local down ps test unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus bench rules-test replay catalogue main-job drill drill-nomad nomad churn dashboards-live dashboards-shots build generated lock
+.PHONY: help venv tools up up-docker up-local down ps test unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus acl-matrix regions-sim production bench rules-test replay catalogue main-job drill drill-nomad nomad churn dashboards-live dashboards-shots build generated lock
 
 help: ## List the commands.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -58,6 +58,7 @@ ps: ## List its processes.
 test: lint ## Run the checks and every test. One part: make test ARGS=tests/compose
 	@$(MAKE) --no-print-directory tools
 	@compose/fetch-nomad $(VERSION) >/dev/null || echo "the scenario on a live cluster is skipped"
+	@compose/fetch-nomad 1.7.3 consul >/dev/null || echo "the tests with Consul are skipped"
 	@$(BIN)/pytest -rs $(if $(ARGS),$(ARGS),-n 3 --dist loadfile --no-loadscope-reorder)
 
 unit: $(TESTS) tools ## Run the tests that start no agent.
@@ -99,6 +100,15 @@ upgrade: $(TESTS) ## Upgrade a running cluster of the release, one agent at a ti
 corpus: $(TESTS) nomad ## Run the job files of tests/jobs/corpus on this agent and on a real Nomad, and compare.
 	@$(BIN)/pytest -rs tests/jobs/test_corpus.py
 
+acl-matrix: $(TESTS) ## Send every request with every token to this agent and to a real Nomad, and compare. Minutes.
+	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.acl.matrix "$$program"
+
+regions-sim: $(TESTS) ## Simulate ten regions of 1,000 clients for an hour. Shorter: make regions-sim MINUTES=5
+	@$(BIN)/python -m tests.sim.regions_world --minutes $(MINUTES) --seed $(SEED) $(ARGS)
+
+production: $(TESTS) ## Start the production example in containers, and take a zone and a Consul away. Minutes.
+	@$(BIN)/python -m tests.compose.production
+
 crash-points: $(TESTS) ## Cut, tear and damage a server's log, vote and snapshot at every byte, and open what is left. Minutes.
 	@$(BIN)/python -m tests.sim.crash_points $(ARGS)
 
@@ -115,6 +125,7 @@ raft-sim-planted: $(TESTS) ## Plant bugs in the real code, one after the other, 
 
 hostile: $(TESTS) ## Send 100,000 hostile inputs to every port of real agents, which must outlive them. Minutes.
 	@$(BIN)/python -m tests.hostile.run $(ARGS)
+	@$(BIN)/python -m tests.hostile.access
 
 bench: $(TESTS) tools ## Print measurements. One of them: make bench ONLY=failover
 	@$(BIN)/python -m tests.bench.run $(ONLY)

@@ -41,6 +41,7 @@ class Observed:
     summarises_dispatched: bool = True
     gauges_again_seconds: float = SAID_AGAIN_SECONDS
     """How old the value of an unchanged job may get."""
+    replication_age_seconds: Callable[[], float] = float
 
 
 class ServerObserver:
@@ -110,6 +111,7 @@ class ServerObserver:
         yield Sampled(outrider.RAFT_LOG_ENTRIES, float(status.log_entries), me)
         yield Sampled(outrider.RAFT_LOG_BYTES, float(status.log_bytes), me)
         yield Sampled(outrider.RAFT_SNAPSHOT_AGE_SECONDS, status.snapshot_age_seconds + age, me)
+        yield Sampled(outrider.ACL_REPLICATION_AGE_SECONDS, self._observed.replication_age_seconds(), me)
         yield Sampled(outrider.RAFT_ELECTIONS_TOTAL, float(status.totals.elections_won), me)
         yield Sampled(outrider.RAFT_LEASE_LOSSES_TOTAL, float(status.totals.lease_losses), me)
 

@@ -23,7 +23,7 @@ from agent.tasks import Tasks
 from agent.tls.contexts import TlsKeeper
 from telemetry.catalogue import outrider
 from telemetry.clock import Clock
-from telemetry.registry import Registry, Sampled
+from telemetry.registry import Registry
 
 
 class ServerWiring:
@@ -81,18 +81,12 @@ class ServerWiring:
         observed = Observed(
             config.name, server.status, lambda: server.replicated.state, server.duties, server.workers,
             float(config.server.raft_multiplier), not config.telemetry.disable_dispatched_job_summary_metrics,
-            config.telemetry.in_memory_collection_interval_seconds,
+            config.telemetry.in_memory_collection_interval_seconds, lambda: server.replication.age_seconds,
         )  # fmt: skip
         observer = ServerObserver(observed, self._clock, registry)
         registry.register_sampler(observer.sample, "server")
         registry.register_sampler(lambda: self.gossip.sample(config.name), "gossip")
-        registry.register_sampler(self._sample_replication, "acl")
         collection.parts += [observer.collect, server.health.collect, server.replicator.collect]
-
-    def _sample_replication(self) -> list[Sampled]:
-        return [
-            Sampled(outrider.ACL_REPLICATION_AGE_SECONDS, self.server.replication.age_seconds, (self._config.name,))
-        ]
 
     async def _find_cluster(self) -> None:
         try:

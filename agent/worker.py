@@ -14,7 +14,8 @@ from dataclasses import dataclass
 
 import msgspec
 
-from agent.errors import NoClusterLeader, OutriderError
+from agent.errors import NoClusterLeader, OutriderError, PermissionDenied
+from agent.model.acl import ServerSecret
 from agent.model.evaluation import EvalStatus, Evaluation
 from agent.model.plan import Plan, PlanResult
 from agent.rpc import methods as m
@@ -78,12 +79,15 @@ class Worker:
     async def run(self) -> None:
         """Process evaluations until cancelled. The leader assigns an evaluation again if this worker loses it."""
         while True:
+            has_secret = self._around.state().get(ServerSecret, "") is not None
             try:
                 await self._work()
             except NoClusterLeader:
                 await asyncio.sleep(BACKOFF_SECONDS * self._rng.uniform(0.5, 1.0))
             except OutriderError as error:
-                self._around.logger.warning("evaluation not processed: reason=%s", error)
+                # In a new cluster, the first request is sent before the servers have their secret.
+                if has_secret or not isinstance(error, PermissionDenied):
+                    self._around.logger.warning("evaluation not processed: reason=%s", error)
                 await asyncio.sleep(BACKOFF_SECONDS * self._rng.uniform(0.5, 1.0))
             finally:
                 self.busy = False

@@ -82,7 +82,7 @@ TELEMETRY = BlockSpec(
         ),
         moot(
             "disable_rpc_rate_metrics_labels",
-            "without ACLs, RPC rates have no label for the caller",
+            "RPC rates have no label for the caller",
             Kind.BOOL,
         ),
         working("prometheus_metrics", Kind.BOOL, "serves /v1/metrics?format=prometheus; without it the answer is 415"),

@@ -8,7 +8,7 @@ from aiohttp import web
 
 from agent.errors import NotFound, RequestRefused
 from agent.http.api import AgentApi
-from agent.http.decode import decode_body, optional_body, read_body
+from agent.http.decode import decode_body, optional_body, read_as, read_body, read_json
 from agent.http.query import ask, read_query
 from agent.http.records import about, listing, removing, showing
 from agent.http.reply import Handler, Reply, Route, get, json_reply, one_reply, read_reply, write, write_reply
@@ -84,7 +84,12 @@ def _stub(record: AclRecord) -> dict[str, Any]:
 
 def _routes(methods: acl.Methods, one: str, many: str, key_field: str) -> Iterator[Route]:
     async def put(api: AgentApi, request: web.Request) -> Reply:
-        posted = decode_body(await read_body(request), methods.kind)
+        said = read_json(await read_body(request))
+        if isinstance(said, dict) and isinstance(
+            config := said.get("Config"), dict
+        ):  # unlike a task's, it has no nulls
+            said["Config"] = {name: value for name, value in config.items() if value is not None}
+        posted = read_as(said, methods.kind)
         key = request.match_info.get("key", posted.key)
         if posted.key not in {"", key}:
             raise RequestRefused(f"{methods.noun}: {nomad_name(key_field)} does not match the request's path", 400)

@@ -66,9 +66,16 @@ def decode_body(body: bytes, kind: type[T]) -> T:
 def read_json(body: bytes) -> Any:
     """Return what *body* says, without members that are null; raises RequestRefused with status 400."""
     try:
-        return _without_nulls(_FAST.decode(body), DEPTH_MAX)
+        said = _without_nulls(_FAST.decode(body), DEPTH_MAX)
     except (msgspec.DecodeError, RecursionError, UnicodeDecodeError):
-        return _without_nulls(_slowly(body), DEPTH_MAX)
+        said = _without_nulls(_slowly(body), DEPTH_MAX)
+    try:
+        msgspec.msgpack.encode(said)  # RPC and the log can hold less than JSON can
+    except OverflowError:
+        raise RequestRefused("the body has a number of more than 64 bits; send it as a string", 400) from None
+    except (UnicodeEncodeError, RecursionError):
+        raise RequestRefused("the body has half a UTF-16 pair, such as \\ud800, or is nested too deeply", 400) from None
+    return said
 
 
 def _slowly(body: bytes) -> Any:
@@ -77,7 +84,7 @@ def _slowly(body: bytes) -> Any:
         return json.loads(body)
     except json.JSONDecodeError as error:
         raise RequestRefused(_syntax_message(body, error), 400) from error
-    except (UnicodeDecodeError, RecursionError) as error:
+    except (ValueError, RecursionError) as error:
         raise RequestRefused("the body is not JSON in UTF-8 of a sensible depth", 400) from error
 
 

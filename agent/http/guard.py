@@ -16,7 +16,7 @@ from dataclasses import dataclass
 
 from agent.pauses import forget_frames
 from agent.tls.contexts import TlsKeeper
-from agent.tls.reasons import reason_of
+from agent.tls.reasons import CLOSED, reason_of
 from agent.tls.refusals import Refusals
 from telemetry.catalogue.http import CONNECTIONS
 from telemetry.recorder import Recorder
@@ -93,8 +93,9 @@ class Door:
         self._open[transport] = self._open.pop(plain)
 
     def refused(self, address: str, reason: str) -> None:
-        """Tell that a handshake with *address* failed."""
-        self._refusals.tell(asyncio.get_running_loop().time(), address, reason)
+        """Tell that a handshake with *address* failed. A TCP health check, such as Consul's, only closes."""
+        if reason != CLOSED:
+            self._refusals.tell(asyncio.get_running_loop().time(), address, reason)
 
     def enter(self, connection: "GuardedConnection", transport: asyncio.BaseTransport, client: str) -> bool:
         """Accept *connection* from *client*, or return False if there are too many."""
@@ -171,7 +172,7 @@ class GuardedConnection(asyncio.Protocol):
     async def _shake_hands(self, plain: asyncio.Transport, context: ssl.SSLContext, address: str) -> None:
         """Put TLS on *plain*, or close it and tell why."""
         loop = asyncio.get_running_loop()
-        reason = "it closed the connection during the handshake"
+        reason = CLOSED
         secured: asyncio.Transport | None = None
         try:
             secured = await loop.start_tls(

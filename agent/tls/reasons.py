@@ -2,6 +2,7 @@
 
 import ssl
 
+CLOSED = "it closed the connection during the handshake"
 _NOT_TLS = frozenset(
     {"HTTP_REQUEST", "HTTPS_PROXY_REQUEST", "WRONG_VERSION_NUMBER", "UNKNOWN_PROTOCOL", "PACKET_LENGTH_TOO_LONG"}
 )
@@ -19,7 +20,7 @@ def reason_of(error: BaseException) -> str:
         case ssl.SSLError(reason=str(reason)) if "_ALERT_" in reason:
             return f"it refuses the certificate or the protocol of this side: {_alert(reason)}"
         case ssl.SSLEOFError() | ConnectionResetError() | BrokenPipeError():
-            return "it closed the connection during the handshake"
+            return CLOSED
         case TimeoutError():
             return "the handshake did not end in time"
         case ssl.SSLError(reason=str(reason)):

@@ -1,11 +1,12 @@
 """Every request of requests.txt with every token, on our agent or on a real Nomad.
 
-python -m tests.acl.matrix NOMAD    prints who gets which answer from that program
+`python -m tests.acl.matrix NOMAD` compares both. If they differ only in `DIFFERENT`, it writes our answers to
+answers.json, from which the tests repeat a sample.
 """
 
 import asyncio
-import contextlib
 import json
+import re
 import sys
 import uuid
 from pathlib import Path
@@ -18,7 +19,19 @@ from tests.integration.watch import wait_until
 from tests.jobs.stage import stage
 
 REQUESTS = [line for line in Path(__file__).with_name("requests.txt").read_text().splitlines() if line[0] != "#"]
-ALLOWED = "as management"
+ANSWERS = Path(__file__).with_name("answers.json")
+ALLOWED, OTHERS = "as management", "others"
+DIFFERENT = {
+    r"event/stream.topic=(Job|Node)|PUT /v1/operator/snapshot": "Nomad sometimes begins to answer before it refuses",
+    r"topic=Allocation": "for all namespaces, we send the events of those that the token may read",
+    r"agent/monitor|acl/role|GET /v1/allocation/[^/]*$": "Nomad refuses some tokens with 500",
+    r"agent/join": "Nomad lets anyone ask; we need agent:write",
+    r"pool/default/jobs|policy/self": "one refuses, and the other answers with an empty list",
+    r"GET .*prod_(alloc/services|eval|deployment)": "we check the thing's namespace, and Nomad the request's",
+    r"lock-release|type=host&namespace": "we leave out what the token may not read",
+    r'"Context": "(all|vars)"': "we find what the token may list",
+}
+"""Why the answers to the requests that match a pattern differ."""
 
 _CAPABILITIES = """
 list-jobs parse-job read-job submit-job dispatch-job read-logs read-fs alloc-exec alloc-lifecycle csi-list-volume
@@ -64,6 +77,7 @@ COMBINED = (
     "pool-read+node-read", "pool-read+read", "submit-job+volume-read", "submit-job+volume-write", "absent",
     "var-read+deny", "var-read+everywhere",
 )  # fmt: skip
+TOKENS = (*POLICIES, *COMBINED, "role", "none", "unknown", "task")
 
 
 def written(agent, path, body):
@@ -118,8 +132,11 @@ def _things(agent):
     return words | {"volume": volume["Volume"]["ID"]}
 
 
-def answers(agent, requests=REQUESTS):
-    """Return, by request and token, `ALLOWED` or how the answer differs from that to a management token."""
+def answers(agent, asked):
+    """Return, by request and token, `ALLOWED` or how the answer differs from that to a management token.
+
+    *asked* has the tokens for each request.
+    """
     words = _things(agent)
     for name, rules in POLICIES.items():
         written(agent, f"/v1/acl/policy/{name}", {"Name": name, "Rules": rules})
@@ -131,17 +148,17 @@ def answers(agent, requests=REQUESTS):
     words["accessor"] = tokens["role"]["AccessorID"]
     secrets = {name: each["SecretID"] for name, each in tokens.items()}
     secrets |= {"none": "", "unknown": str(uuid.uuid4()), "task": words["identity"]}
-    return asyncio.run(_ask_all(agent, requests, words, secrets))
+    return asyncio.run(_ask_all(agent, asked, words, secrets))
 
 
-async def _ask_all(agent, requests, words, secrets):
+async def _ask_all(agent, asked, words, secrets):
     found = {}
     async with aiohttp.ClientSession(agent.url("")) as session:
-        for line in requests:
+        for line, names in asked.items():
             request = Template(line).substitute(words).split(" ", 2)
             whole = await _ask(session, ROOT, *request)
             assert whole != "denied", line
-            got = {name: await _ask(session, secret, *request) for name, secret in secrets.items()}
+            got = {name: await _ask(session, secrets[name], *request) for name in names}
             found[line] = {name: ALLOWED if answer == whole else answer for name, answer in got.items()}
     return found
 
@@ -152,10 +169,11 @@ async def _ask(session, secret, method, path, body=None):
         return await _exec(session, path, headers)
     async with session.request(method, path, data=body, headers=headers, allow_redirects=False) as answer:
         if "/event/" in path and answer.ok:
-            # Nomad refuses a stream by ending it right after the headers.
-            with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(answer.read(), 0.1)
-                return "denied"
+            # Nomad refuses a stream by sending nothing after the headers, which then lack a date.
+            try:
+                await asyncio.wait_for(answer.content.readany(), 0.3)
+            except TimeoutError:
+                return "200" if "Date" in answer.headers else "denied"
         if answer.ok and any(word in path for word in ("/stream", "/monitor", "/snapshot", "/metrics", "/logs")):
             return "200"
         text = await answer.text()
@@ -185,11 +203,40 @@ async def _exec(session, path, headers):
         return "denied"
 
 
+def grouped(by_token):
+    """Return the tokens by their answer, with `OTHERS` for the largest group."""
+    groups = {}
+    for name, answer in by_token.items():
+        groups.setdefault(answer, []).append(name)
+    return {answer: " ".join(names) for answer, names in groups.items()} | {
+        max(groups, key=lambda each: len(groups[each])): OTHERS
+    }
+
+
+def compare(ours, theirs):
+    """Print the differences, and return whether all are intended."""
+    differing = {
+        line: {
+            name: f"{answer}, Nomad {theirs[line][name]}"
+            for name, answer in got.items()
+            if answer != theirs[line][name]
+        }
+        for line, got in ours.items()
+        if got != theirs[line]
+    }
+    reasons = {line: why for line in differing for pattern, why in DIFFERENT.items() if re.search(pattern, line)}
+    for line, found in differing.items():
+        print(line, "--", reasons.get(line) or {answer: name for name, answer in found.items()})
+    count = len(REQUESTS) * len(TOKENS)
+    print(f"{count - sum(map(len, differing.values()))} of {count} answers agree")
+    return differing.keys() == reasons.keys()
+
+
 if __name__ == "__main__":
-    with stage(sys.argv[1], acl=True) as staged:
-        for asked, by_token in answers(staged).items():
-            groups = {}
-            for who, outcome in by_token.items():
-                groups.setdefault(outcome, []).append(who)
-            *few, most = sorted(groups, key=lambda outcome: len(groups[outcome]))
-            print(asked[:70], *(f"[{each}] {' '.join(groups[each])}" for each in few[:6]), f"[{most}] others")
+    both = []
+    for program in (None, sys.argv[1]):
+        with stage(program, acl=True) as staged:
+            both.append(answers(staged, dict.fromkeys(REQUESTS, TOKENS)))
+    if not compare(*both):
+        sys.exit(1)
+    ANSWERS.write_text(json.dumps({line: grouped(got) for line, got in both[0].items()}, indent=1) + "\n")

@@ -14,6 +14,7 @@ BENCHES = {
     "record": "tests.bench.record_bench",
     "raft": "tests.bench.raft_bench",
     "register": "tests.bench.register_bench",
+    "acl": "tests.bench.acl_bench",
     "scheduler": "tests.bench.scheduler_bench",
     "batch": "tests.bench.batch_bench",
     "rules": "tests.bench.rules_bench",

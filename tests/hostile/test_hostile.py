@@ -6,6 +6,7 @@ import zlib
 import pytest
 
 from agent.gossip.wire import Alive, Dead, JoinIntent, LeaveIntent, Left, Suspect, decode_packet, decode_stream
+from tests.hostile import access
 from tests.hostile.inputs import Inputs, gossip_exchanges, gossip_payloads, http_requests, raft_frames
 from tests.hostile.run import attack
 
@@ -60,3 +61,11 @@ def test_the_bomb_is_one():
 
     assert len(bomb) < 10_000
     assert 8 * 1024 * 1024 == len(zlib.decompress(bomb))
+
+
+@pytest.mark.integration
+def test_access_control_outlives_hostile_input():
+    """Some damaged bodies and claims are accepted, so the inputs get past the first check."""
+    seen = access.attack(600)
+
+    assert {"send_body", "send_claims"} <= {kind for kind, status in seen if status == 200}

@@ -18,6 +18,7 @@ _CONFIG = """
 ports {{ http = {ports.http} rpc = {ports.rpc} serf = {ports.serf} {raft} }}
 log_level = "INFO"
 disable_update_check = true
+limits {{ http_max_conns_per_client = 0 }}
 client {{
   cpu_total_compute = 100000
   memory_total_mb   = 100000

@@ -8,6 +8,7 @@ direction or both, lose, delay and reorder. What must hold at every moment is ch
 - what was answered for is applied by every server in the end, once, at the index it was answered with.
 """
 
+import functools
 import heapq
 import logging
 import random
@@ -38,7 +39,8 @@ class SimLog(RaftLog):
         return self._durable if hasattr(self, "_durable") else self.entries[-1][1]
 
     def sync(self):
-        self._kept = (list(self.entries), list(self._appended_ms))
+        if len(self.entries) != len(self._kept[0]) or self.entries[-1] is not self._kept[0][-1]:
+            self._kept = (list(self.entries), list(self._appended_ms))
         self._durable = self.entries[-1][1]
 
     def truncate_from(self, index):
@@ -108,6 +110,7 @@ class Server:
         self.world, self.name = world, name
         self.log, self.snapshots = SimLog(world.clock), SimSnapshots()
         self.recorder = CountingRecorder()
+        self.identity = functools.cache(self.identity)
         self.transitions = []
         self.boots = 0
         self.engine = None

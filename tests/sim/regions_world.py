@@ -6,6 +6,7 @@ but run no tasks. Region r1 is the authoritative one.
 
 import argparse
 import asyncio
+import functools
 import itertools
 import math
 from dataclasses import replace
@@ -28,7 +29,7 @@ WAN_SECONDS = 0.04
 
 
 class _Server(GossipServer):
-    @property
+    @functools.cached_property
     def region(self):
         return f"r{(int(self.name[1:]) - 1) // SERVERS + 1}"
 
@@ -68,8 +69,10 @@ class RegionsWorld(GossipingWorld):
     make_server = _Server
 
     def __init__(self, seed, regions=2, clients=0):
-        self.woken, self._due = {}, {}
+        self.woken, self._due = {}, [math.inf] * regions * (SERVERS + 1)
         self.regions = {f"r{r + 1}": [f"s{r * SERVERS + n + 1}" for n in range(SERVERS)] for r in range(regions)}
+        self._placed = [*itertools.chain(*self.regions.values()), *self.regions]
+        self._places = {name: place for place, name in enumerate(self._placed)}
         super().__init__(seed, regions * SERVERS)
         self.delays = {
             (a, b): WAN_SECONDS for a, b in itertools.permutations(self.names, 2) if b not in self.group_of(a)
@@ -116,17 +119,19 @@ class RegionsWorld(GossipingWorld):
     def applied(self, name, index, command):
         super().applied(name, (self.servers[name].region, index), command)
 
-    def resume(self, name):
-        super().resume(name)
-        self.agents[name].woken()
+    def run(self, seconds):
+        self.woken = dict.fromkeys(self.agents.values())
+        super().run(seconds)
 
     def _next_turn(self):
         """Ask only the agents that something has happened to: asking all forty would be most of the work."""
         for each in self.woken:
-            self._due[each] = math.inf if each.gone or each.name in self.paused else each.due()
-        first = min(self._due, key=self._due.get)
-        self.woken = {first: None}
-        return first, self._due[first]
+            self._due[self._places[each.name]] = math.inf if each.gone or each.name in self.paused else each.due()
+        due = min(self._due)
+        name = self._placed[self._due.index(due)]
+        first = self.servers.get(name) or self.clients[name]
+        self.woken = {first: None} if not self._queue or due < self._queue[0][0] else {}
+        return first, due
 
 
 def endure(world, clients, minutes):

@@ -193,6 +193,7 @@ class ClusterServer(Agent, Server):
             duties=agent.duties,
             workers=agent.workers,
             raft_multiplier=multiplier,
+            replication_age_seconds=lambda: agent.replication.age_seconds,
         )
         observer = ServerObserver(observed, world.clock, self.registry)
         self.registry.register_sampler(observer.sample, "server")

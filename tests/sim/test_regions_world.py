@@ -6,6 +6,8 @@ from agent.model.acl import Token
 from agent.rpc import acl
 from agent.rpc import methods as m
 from agent.rpc.records import Asked, Put
+from telemetry.catalogue import outrider, rpc
+from telemetry.scraped import read_exposition
 from tests.sim.regions_world import ROOT, RegionsWorld, endure
 
 
@@ -29,7 +31,6 @@ def test_a_region_that_was_cut_off_catches_up(make_world):
     world.run(40)
     assert "No path to region" in str(world.write_policy("s7", "refused"))
     assert [] == world.call("s7", m.JOB_LIST, listing).jobs
-    assert world.leader_of("r3").agent.replication.age_seconds > 40
 
     world.mend()
     world.run_until(lambda: agree(world), 15)
@@ -69,3 +70,26 @@ def test_the_long_run_counts_elections_and_lost_clients(make_world):
     world.run(2)
 
     assert (1, 5) == next(minutes)[:2]
+
+
+def test_calls_and_the_age_of_the_copy_are_exported(make_world):
+    """The age grows while the region is cut off."""
+    world = make_world(kind=RegionsWorld, settled=2)
+    name = world.leader_of("r2").name
+
+    def values(*metrics):
+        return [
+            sum(sample.value for sample in read_exposition(world.scrape(name).decode()).of(each.name))
+            for each in metrics
+        ]
+
+    counters = (rpc.RPC_ACL_LIST, rpc.RPC_ACL_READ, rpc.RPC_ACL_WRITE)
+    before = values(*counters)
+    follower = next(each for each in world.regions["r2"] if each != name)
+    for method in (acl.AUTH_METHODS.listing, acl.AUTH_METHODS.get, acl.AUTH_METHODS.delete):
+        world.call(follower, method, Asked("r2", auth_token=ROOT, key="absent"))
+    assert [each + 1 for each in before] == values(*counters)
+
+    world.split(world.regions["r2"])
+    world.run(10)
+    assert 10 < values(outrider.ACL_REPLICATION_AGE_SECONDS)[0] < 15

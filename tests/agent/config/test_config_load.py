@@ -67,12 +67,8 @@ def test_a_server_of_years_starts_with_one_warning():
         "log_rotate_max_files",
         "enable_syslog",
         "server.raft_protocol",
-        "server.node_gc_threshold",
-        "server.job_gc_threshold",
-        "server.job_gc_interval",
         "server.default_scheduler_config",
         "server.plan_rejection_tracker",
-        "consul",
         "vault",
         "limits",
         "ui",
@@ -331,10 +327,6 @@ def test_the_environment_stands_between_files_and_flags(tmp_path):
             '0.hcl:1: tls.tls_min_version = "tls13": "tls13" is not one of tls10, tls11, tls12.',
         ),
         (
-            "acl { enabled = true }",
-            "0.hcl:1: acl.enabled = true: access control is not there yet; set it to false, and keep the agent on a network you trust.",
-        ),
-        (
             'server { encrypt = "c2VjcmV0" }',
             "0.hcl:1: server.encrypt: the key has 6 bytes: it must have 16, 24 or 32.",
         ),
@@ -377,7 +369,7 @@ def test_the_environment_stands_between_files_and_flags(tmp_path):
         ),
         (
             LONE_SERVER + 'server { retry_join = ["provider=aws tag_key=x"] }',
-            '0.hcl:6: server.retry_join has "provider=aws tag_key=x": discovery is not there yet',
+            "0.hcl:6: server.retry_join has provider=aws: cloud auto-join is not supported; use",
         ),
         (LONE_SERVER + 'server { retry_join = ["a:b"] }', '0.hcl:6: server.retry_join: "a:b" has the port b: '),
         (

@@ -5,10 +5,12 @@ from pathlib import Path
 import pytest
 
 from agent.config.schema import (
+    AclSettings,
     AgentConfig,
     ArtifactLimits,
     AutopilotSettings,
     ClientConfig,
+    ConsulSettings,
     DockerSettings,
     HostNetwork,
     Ports,
@@ -26,6 +28,8 @@ from telemetry.stanza import TelemetryConfig
 # The dataclass that holds the fields of each block; what is not here is put together by hand in build.
 HOLDERS = {
     "": AgentConfig,
+    "acl": AclSettings,
+    "consul": ConsulSettings,
     "ports": Ports,
     "server": ServerConfig,
     "server.server_join": ServerJoin,
@@ -92,7 +96,11 @@ def test_every_field_can_be_set_from_a_file():
         if (holder, field.name) not in reachable
     }
     blocks = ("server_join", "reserved", "artifact", "host_volumes", "host_networks")
-    assert {"ServerConfig.server_join", *(f"ClientConfig.{name}" for name in blocks)} == unreachable
+    assert {
+        "ServerConfig.server_join",
+        "ServerJoin.srv_names",
+        *(f"ClientConfig.{name}" for name in blocks),
+    } == unreachable
 
 
 def test_names_are_unique_in_their_block():
@@ -109,13 +117,12 @@ def test_names_are_unique_in_their_block():
 
 
 def test_what_protects_is_never_passed_over():
-    """Access control, the limits of raw_exec and a choice of ciphers are errors while they are not there."""
+    """The limits of raw_exec and a choice of ciphers are errors while they are not there."""
     protective = {f"{path}.{key.name}" for path, key in keys() if key.state is State.PROTECTIVE}
 
     assert {
         "tls.rpc_upgrade_mode",
         "tls.tls_cipher_suites",
-        "acl.enabled",
         "plugin.raw_exec.config.denied_envvars",
         "plugin.raw_exec.config.denied_host_gids",
         "plugin.raw_exec.config.denied_host_uids",

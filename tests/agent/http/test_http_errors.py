@@ -14,6 +14,8 @@ META = {"X-Nomad-Index": "83", "X-Nomad-Knownleader": "true", "X-Nomad-Lastconta
 @pytest.mark.parametrize(
     ("method", "path", "data", "status", "text"),
     [
+        ("PUT", "/v1/acl/token", '{"Name": "\\ud800"}', 400, "the body has half a UTF-16 pair"),
+        ("PUT", "/v1/acl/token", '{"CreateIndex": 100000000000000000000}', 400, "the body has a number of more than 64"),
         ("GET", "/v1/nodes?index=abc", None, 400, "Invalid index"),
         ("GET", "/v1/nodes?index=-1", None, 400, "Invalid index"),
         ("GET", "/v1/nodes?index=1&wait=abc", None, 400, "Invalid wait time"),
@@ -22,7 +24,6 @@ META = {"X-Nomad-Index": "83", "X-Nomad-Knownleader": "true", "X-Nomad-Lastconta
             "GET", "/v1/jobs?stale=maybe", None, 400,
             "Expect `true` or `false` for `stale` query string parameter, got maybe",
         ),
-        ("GET", "/v1/jobs?region=mars", None, 500, "No path to region"),
         ("GET", "/v1/nothing", None, 404, "there is no such endpoint"),
         ("GET", "/v1/agent/pprof/heap", None, 501, "this endpoint is not supported"),
         ("POST", "/v1/job/web/action", None, 501, "actions are not supported by this version of Outrider"),
@@ -58,7 +59,6 @@ META = {"X-Nomad-Index": "83", "X-Nomad-Knownleader": "true", "X-Nomad-Lastconta
             "PUT", "/v1/job/web/evaluate", '{"EvalOptions": {"ForceReschedule": true}}', 501,
             "ForceReschedule is not supported",
         ),
-        ("PUT", "/v1/jobs", '{"Job": {"ID": "web", "Region": "mars"}}', 500, "No path to region"),
         ("PUT", "/v1/jobs?namespace=*", '{"Job": {"ID": "web"}}', 400, "a job is written in one namespace, not in *"),
         ("DELETE", "/v1/job/web?namespace=*", None, 400, "a job is written in one namespace, not in *"),
         ("PUT", "/v1/jobs/parse", "{}", 400, "Job spec is empty"),

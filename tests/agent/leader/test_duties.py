@@ -9,6 +9,7 @@ import random
 import msgspec
 import pytest
 
+from agent.config.schema import AgentConfig, ServerConfig
 from agent.consensus.codec import COMMAND_BYTES_MAX
 from agent.errors import NotLeader, OutriderError, Overloaded, UnknownOutcome
 from agent.leader import duties as module
@@ -40,7 +41,7 @@ AUTOPILOT = AutopilotConfig(max_trailing_logs=99, min_quorum=3)
 class Server:
     """What surrounds the duties: commands are applied at once, unless *broken* says otherwise."""
 
-    def __init__(self):
+    def __init__(self, **settings):
         self.state = State()
         self.clock = ManualClock()
         self.broken: OutriderError | asyncio.Event | None = None
@@ -53,7 +54,7 @@ class Server:
                 propose=self.propose, barrier=self.barrier, state=lambda: self.state,
                 wait_for_index=self.wait_for_index, new_id=lambda: f"id-{next(ids)}",
                 clock=self.clock, recorder=self.registry, logger=logging.getLogger("test.duties"),
-                rng=random.Random(1),
+                rng=random.Random(1), config=AgentConfig(server=ServerConfig(**settings)),
             ),
             SETTINGS,
             AUTOPILOT,
@@ -105,9 +106,9 @@ async def until(condition):
 
 
 @contextlib.asynccontextmanager
-async def leading(before=None):
+async def leading(before=None, **settings):
     """Yield a server that leads; *before* prepares its state."""
-    server = Server()
+    server = Server(**settings)
     if before is not None:
         before(server)
     await server.duties.establish()

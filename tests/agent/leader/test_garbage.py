@@ -82,11 +82,9 @@ async def test_a_job_that_is_run_again_meanwhile_stays():
     assert server.state.job("default", "web") is not None
 
 
-async def test_it_is_done_again_and_again(monkeypatch):
+async def test_it_is_done_again_and_again():
     """The leader collects by itself, in commands of bounded size, once everything is old."""
-    monkeypatch.setattr(module, "INTERVAL_SECONDS", 0.01)
-
-    async with leading(before=finished()) as server:
+    async with leading(before=finished(), job_gc_interval_seconds=0.01) as server:
         server.clock.advance(5 * 3600)
         await until(lambda: left(server) == (0, 0, 0))
 

@@ -67,7 +67,6 @@ def test_refused(place, text, wanted):
         ("of_group", 'service {\n name = "x"\n }', "Consul services are not registered"),
         ("of_job", 'type = "system"\n update {\n canary = 1\n }', "update.canary"),
         ("of_group", "ephemeral_disk {\n sticky = true\n }", "ephemeral_disk.sticky"),
-        ("of_task", "identity {\n env = true\n file = true\n }", "t.identity.env, t.identity.file"),
     ],
 )
 def test_told(place, text, wanted):

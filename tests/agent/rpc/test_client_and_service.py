@@ -107,7 +107,7 @@ def _sample_of(kind):
         return msgspec.to_builtins(sample(kind))
     if kind is str or getattr(kind, "__supertype__", None) is str:
         return "x"
-    return {int: 1, float: 1.0, bool: True, bytes: b""}.get(kind, [])
+    return {int: 1, float: 1.0, bool: True, bytes: b"", dict: {}}.get(getattr(kind, "__origin__", kind), [])
 
 
 @BOTH_WAYS

@@ -48,7 +48,23 @@ OF_RECORDS = (
         if metric.exported and endpoint in {"deployment", "host_volume", "keyring", "service_registration", "variables"}
     ),
 )  # fmt: skip
+OF_ACLS = (rpc.RPC_ACL_LIST, rpc.RPC_ACL_READ, rpc.RPC_ACL_WRITE)
+
 PROVEN: dict[Metric, Proven] = {
+    **dict.fromkeys(
+        (*OF_ACLS, outrider.ACL_REPLICATION_AGE_SECONDS),
+        Proven(
+            "tests/sim/test_regions_world.py::test_calls_and_the_age_of_the_copy_are_exported",
+            "against the calls and the cut that the test makes",
+        ),
+    ),
+    **dict.fromkeys(
+        metrics_of("consul").values(),
+        Proven(
+            "tests/consul/test_cluster.py::test_the_cluster_outlives_consul",
+            "against what Consul lists, and while it is down",
+        ),
+    ),
     **dict.fromkeys(
         OF_RECORDS,
         Proven(
