@@ -32,6 +32,7 @@ from agent.discovery import discover, sources_of
 from agent.errors import ConfigError, NoClusterLeader, OutriderError, PermissionDenied
 from agent.http.api import AgentHealth, AllocTasks, HealthCheck
 from agent.http.server import HttpServer
+from agent.machine import machine_stats
 from agent.metrics_bodies import MetricsBodies
 from agent.model.base import AllocID
 from agent.rpc import methods as m
@@ -311,6 +312,10 @@ class AgentProcess:
         stats: dict[str, Any] = {"runtime": runtime_stats(threading.active_count(), os.cpu_count() or 1)}
         member: dict[str, Any] = {}
         if self._server is not None:
+            stats["runtime"] = {
+                **stats["runtime"],
+                **machine_stats(self._config.server.data_dir or self._config.data_dir),
+            }
             expect = self._config.server.bootstrap_expect
             serf = self._gossip.stats() if self._gossip is not None else {}
             regions = len(self._server.regions())

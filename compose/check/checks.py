@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from compose.check.agents import AGENT_CHECKS
+from compose.check.architecture import ARCHITECTURE_CHECKS
 from compose.check.check import Check
 from compose.check.jobs import JOB_CHECKS
 from compose.check.notifications import NOTIFICATION_CHECKS
@@ -31,6 +32,7 @@ _HEAD = """\
 ```sh
 outrider check -f outrider.yaml                          # every agent and Prometheus that the settings name
 outrider check --alerts                                  # also for each alert: works, or why it cannot fire here
+outrider check --architecture                            # against Nomad's reference architecture: what to change first
 outrider check --address http://10.0.0.11:4646 --prometheus http://10.0.0.5:9090
 outrider check catalogue -f outrider.yaml                # every series of every agent, against telemetry/METRICS.md
 outrider check catalogue --address http://10.0.0.11:4646
@@ -56,7 +58,7 @@ def page() -> str:
 
 def _lines() -> Iterator[str]:
     yield _HEAD
-    for title, checks in SUBJECTS:
+    for title, checks in (*SUBJECTS, ("With `--architecture`, the most urgent first", ARCHITECTURE_CHECKS)):
         yield f"## {title}\n"
         yield "| Check | Holds when | Why | If not |"
         yield "|---|---|---|---|"

@@ -45,6 +45,8 @@ class AgentFacts:
     asked_at: float = 0.0
     took_seconds: float = 0.0
     served_at: float | None = None
+    disks: Mapping[str, Mapping[str, int]] = field(default_factory=dict)
+    """Of a Nomad, by mount point; only asked for the architecture."""
 
     @property
     def answered(self) -> bool:

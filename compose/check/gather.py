@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from http import HTTPStatus
 from typing import Any
@@ -13,6 +14,7 @@ from compose.alertmanager.notified import read_routing
 from compose.api_access import named
 from compose.check.facts import AgentFacts, AlertmanagerFacts, LoadedRule, PrometheusFacts, RegionFacts, ScrapeTarget
 from compose.check.needed import SeriesQueries
+from telemetry.catalogue.metric import Role
 from telemetry.catalogue.workload import SETTING_REFUSED
 from telemetry.clock import Clock, SystemClock
 from telemetry.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi, with_overrides
@@ -72,6 +74,14 @@ def ask_agents(wanted: Sequence[Wanted], api: ApiSettings, clock: Clock | None =
         )
 
 
+def with_disks(agent: AgentFacts, api: ApiSettings) -> AgentFacts:
+    """Add the disks of a Nomad server. It shows them only with ACLs or `enable_debug`."""
+    if Role.SERVER in agent.roles and not agent.is_outrider:
+        with suppress(ApiFailure), NomadApi(with_overrides(api, {"address": agent.address})) as session:
+            return replace(agent, disks=(session.get("/v1/agent/host").value or {}).get("Disk") or {})
+    return agent
+
+
 def ask_region(name: str, address: str, api: ApiSettings) -> RegionFacts:
     """Return what the agent at *address* says of its region, called *name*; what it refuses is left empty, with the reason."""
     errors: list[str] = []
@@ -88,10 +98,10 @@ def ask_region(name: str, address: str, api: ApiSettings) -> RegionFacts:
         leader = ask("/v1/status/leader", "")
         return RegionFacts(
             name=name,
-            members=_members_of_region(ask("/v1/agent/members", {}, "agent:read")),
+            members=_members_of_region(ask("/v1/agent/members", {}, "node:read")),
             # The leader's alone; an unhealthy cluster is answered with 429.
             autopilot=ask("/v1/operator/autopilot/health", {}, "operator:read", accept=(429,)) if leader else {},
-            voters=tuple(ask("/v1/operator/raft/configuration", {}, "operator:read").get("Servers") or ()),
+            voters=tuple(ask("/v1/operator/raft/configuration", {}, "the type management").get("Servers") or ()),
             nodes=tuple(ask("/v1/nodes", [], "node:read")),
             leader=leader,
             errors=tuple(errors),

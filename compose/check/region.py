@@ -15,6 +15,7 @@ ROUND_TRIP_MILLISECONDS_MAX = 10.0
 """Between servers of a region. Source: Nomad's reference architecture."""
 DISK_MILLISECONDS_MAX = 25.0
 """A leader's own write of a batch; an SSD's takes about 1 ms, a quarter of what NomadCommitSlow tells is 25."""
+DISK_TIMERS = (raft.LEADER_DISPATCH_LOG, raft.BOLTDB_STORE_LOGS, raft.RPC_APPEND_ENTRIES_STORE_LOGS)
 COMMIT_MILLISECONDS_MAX = 50.0
 """Half of what NomadCommitSlow tells, which is late for a cluster at rest."""
 ENTRIES_MAX = 25_000
@@ -165,8 +166,8 @@ def _commit(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
 
 
 def _disk(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
-    # Both measure the same writes of a leader: one finding is enough.
-    for metric in (raft.LEADER_DISPATCH_LOG, raft.BOLTDB_STORE_LOGS):
+    # They measure the same writes: one finding is enough.
+    for metric in DISK_TIMERS:
         found = list(_slow(agent, metric, DISK_MILLISECONDS_MAX, "writing entries to its log takes"))
         if found:
             yield from found

@@ -22,6 +22,11 @@ def lines(findings: Sequence[Finding], checked: int, agents: int) -> Iterator[st
     yield f"checked {_many(checked, 'thing')} on {_many(agents, 'agent')}: {said}"
 
 
+def first_change(findings: Sequence[Finding]) -> list[str]:
+    """Return the line that names the most urgent finding, if there is one."""
+    return [f"Change first ({each.check}, {each.place}): {each.remedy}" for each in _sorted(findings)[:1]]
+
+
 def as_json(findings: Sequence[Finding], checked: int, agents: int, **further: Any) -> str:
     """Return the same as JSON."""
     body = {"findings": [each.as_json() for each in _sorted(findings)], "checked": checked, "agents": agents, **further}

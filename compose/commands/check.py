@@ -14,11 +14,12 @@ from compose.api_access import named, with_access
 from compose.builder.generate import unheard
 from compose.check import report
 from compose.check.alerts import verdicts
+from compose.check.architecture import ARCHITECTURE_CHECKS, unmeasured
 from compose.check.check import looked_at
 from compose.check.checks import CHECKS
 from compose.check.expected_agents import agents_of, expected_of
 from compose.check.facts import AgentFacts, AlertmanagerFacts, Configured, Facts, PrometheusFacts, RegionFacts
-from compose.check.gather import Wanted, ask_agent, ask_agents, ask_alertmanager, ask_prometheus, ask_region
+from compose.check.gather import Wanted, ask_agent, ask_agents, ask_alertmanager, ask_prometheus, ask_region, with_disks
 from compose.check.needed import needed_series, pages_of, rule_names, series_queries, shortest_window_seconds
 from compose.check.options import asks_agents, url_of
 from compose.check.silent import Silent, silent_alerts, silent_as_json
@@ -42,6 +43,7 @@ SECOND_LOOK_SECONDS = 5.0
 @click.option("-f", "--file", "file", type=click.Path(path_type=Path), help=f"Settings. [default: {DEFAULT_FILE}]")
 @click.option("--prometheus", metavar="URL", multiple=True, help="A Prometheus, instead of those in the settings.")
 @click.option("--alerts", "with_alerts", is_flag=True, help="Say for each alert whether it can fire here, or why not.")
+@click.option("--architecture", is_flag=True, help="Compare the cluster with Nomad's reference architecture instead.")
 @asks_agents
 def check_group(
     ctx: click.Context,
@@ -49,6 +51,7 @@ def check_group(
     file: Path | None,
     prometheus: tuple[str, ...],
     with_alerts: bool,
+    architecture: bool = False,
     api: ApiSettings,
     addresses: tuple[str, ...],
     as_json: bool,
@@ -66,6 +69,10 @@ def check_group(
     if file is None and not addresses and DEFAULT_FILE.exists():
         file = DEFAULT_FILE
     settings, api = _settings(file, api)
+    if architecture:
+        if with_alerts:
+            raise click.UsageError("--alerts and --architecture are separate checks; give one of them")
+        sys.exit(_architecture(settings, file or DEFAULT_FILE, api, addresses, prometheus, as_json=as_json))
     facts = gathered(settings, file or DEFAULT_FILE, api, addresses, prometheus)
     findings, things = looked_at(CHECKS, facts)
     answering = sum(agent.answered for agent in facts.agents)
@@ -84,6 +91,40 @@ def check_group(
     if not answering:
         sys.exit(report.COULD_NOT_LOOK)
     sys.exit(report.FOUND if findings else report.FOUND_NOTHING)
+
+
+def _architecture(
+    settings: Settings | None,
+    file: Path,
+    api: ApiSettings,
+    addresses: Sequence[str],
+    prometheus: Sequence[str],
+    *,
+    as_json: bool,
+) -> int:
+    """Print how the cluster differs from the reference architecture, and return the exit code."""
+    wanted = _wanted(settings, file, api, addresses, _discovering(settings, addresses, prometheus))
+    names = {each.address: each.server_name for each in wanted}
+    agents = tuple(with_disks(each, named(api, names[each.address])) for each in ask_agents(wanted, api))
+    facts = Facts(agents=agents, regions=_regions(agents, api, names))
+    findings, things = looked_at(ARCHITECTURE_CHECKS, facts)
+    unasked = [*(error for region in facts.regions for error in region.errors), *unmeasured(facts)]
+    answering = sum(bool(agent.body) for agent in agents)
+    if as_json:
+        click.echo(report.as_json(findings, things, answering, unasked=unasked))
+    else:
+        click.echo("\n".join((*report.lines(findings, things, answering), *report.first_change(findings))))
+        for note in unasked:
+            click.echo(f"note: {note}", err=True)
+    return report.COULD_NOT_LOOK if not answering else report.FOUND if findings else report.FOUND_NOTHING
+
+
+def _discovering(
+    settings: Settings | None, addresses: Sequence[str], urls: Sequence[str] = ()
+) -> tuple[PrometheusFacts, ...]:
+    """Ask Prometheus for the agents, unless all are listed."""
+    is_listed = settings is None or settings.description.discovery is Discovery.STATIC
+    return () if addresses or is_listed else _asked_prometheus(settings, urls)
 
 
 def _notes(facts: Facts, silent: Sequence[Silent], file: Path) -> Iterator[str]:
@@ -210,10 +251,7 @@ def catalogue_command(*, file: Path | None, api: ApiSettings, addresses: tuple[s
     2: an agent could not be looked at.
     """
     settings, api = _settings(file, api)
-    # If the settings list every agent, Prometheus need not be asked for them.
-    is_listed = settings is None or settings.description.discovery is Discovery.STATIC
-    watchers = () if addresses or is_listed else _asked_prometheus(settings)
-    wanted = _wanted(settings, file or DEFAULT_FILE, api, addresses, watchers)
+    wanted = _wanted(settings, file or DEFAULT_FILE, api, addresses, _discovering(settings, addresses))
     names = {each.address: each.server_name for each in wanted}
     agents = ask_agents(wanted, api)
     for agent in agents:

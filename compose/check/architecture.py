@@ -1,0 +1,220 @@
+"""`outrider check --architecture`: a live cluster against Nomad's reference architecture, the most urgent first."""
+
+from collections import Counter
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from pathlib import PurePosixPath
+
+from compose.check.agents import AGENT_CHECKS
+from compose.check.check import Check, Seen, some
+from compose.check.facts import AgentFacts, Facts, RegionFacts
+from compose.check.region import DISK_TIMERS, REGION_CHECKS, typical
+from telemetry.catalogue import client, raft
+from telemetry.catalogue.metric import Role
+from telemetry.finding import Weight
+
+SMALL_SERVER = {"cores": 2, "GB of memory": 8, "GB of disk": 50}
+_NOMINAL = 0.9
+"""A machine reports a little less memory and disk than it was sold with."""
+
+_TLS_KEYS = {"rpc": "EnableRPC", "http": "EnableHTTP", "verify_server_hostname": "VerifyServerHostname"}
+_SHARED = {check.name: check for check in (*AGENT_CHECKS, *REGION_CHECKS)}
+
+
+def _regions(facts: Facts) -> Sequence[RegionFacts]:
+    return facts.regions
+
+
+def _of_agents(weight: Weight, problem: Callable[[AgentFacts], str]) -> Callable[[RegionFacts, Facts], Iterator[Seen]]:
+    """Report the agents of a region that have the same *problem* together."""
+
+    def look(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
+        names: dict[str, list[str]] = {}
+        for agent in facts.agents:
+            if agent.region == region.name and agent.config and (found := problem(agent)):
+                names.setdefault(found, []).append(agent.name)
+        return (Seen(weight, some(each), found) for found, each in names.items())
+
+    return look
+
+
+def _number(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
+    survives_a_loss = _zones_of(region).total() >= 3
+    return (
+        each if survives_a_loss else replace(each, weight=Weight.ERROR) for each in _SHARED["size"].look(region, facts)
+    )
+
+
+def _zones_of(region: RegionFacts) -> Counter[str]:
+    return Counter((each.get("Tags") or {}).get("dc", "") for each in region.members if each.get("Status") != "left")
+
+
+def _zones(region: RegionFacts, _: Facts) -> Iterator[Seen]:
+    zones, place = _zones_of(region), f"region {region.name}"
+    for zone, count in zones.most_common(1):
+        if 2 * count >= zones.total() >= 3:
+            yield Seen(Weight.WARNING, place, f"{count} of {zones.total()} servers are in datacenter {zone}")
+    of_clients = {each.get("Datacenter") for each in region.nodes if each.get("Status") == "ready"}
+    if len(of_clients) == 1:
+        yield Seen(
+            Weight.WARNING, place, f"all ready clients are in datacenter {of_clients.pop()}",
+            "If it is lost, the jobs have nowhere to run.", "Add clients in another zone, and set their datacenter to it.",
+        )  # fmt: skip
+
+
+def _acl(agent: AgentFacts) -> str:
+    return "" if (agent.config.get("ACL") or {}).get("Enabled") else "ACLs are off"
+
+
+def _tls(agent: AgentFacts) -> str:
+    tls = agent.config.get("TLSConfig") or {}
+    if off := [f"tls.{key}" for key, field in _TLS_KEYS.items() if not tls.get(field)]:
+        return f"{', '.join(off)} {'are' if off[1:] else 'is'} off"
+    return "tls.rpc_upgrade_mode accepts calls without TLS" if tls.get("RPCUpgradeMode") else ""
+
+
+def _gossip(agent: AgentFacts) -> str:
+    return "gossip is not encrypted" if agent.stat("serf", "encrypted") == "false" else ""
+
+
+def _ports(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
+    """Judge by what the agents see of each other: a port may rightly be closed to the machine that checks."""
+    answering = {agent.name: agent for agent in facts.servers_of(region.name)}
+    for member in region.members:
+        name, tags = str(member.get("Name")).rpartition(".")[0], member.get("Tags") or {}
+        if (agent := answering.get(name)) is None:
+            continue
+        if member.get("Status") == "failed":
+            yield Seen(
+                Weight.ERROR, name, f"it runs, but gossip does not reach it on port {member.get('Port')}, TCP and UDP"
+            )
+        elif region.leader and agent.body and not agent.stat("nomad", "leader_addr"):
+            port = (agent.config.get("Ports") or {}).get("Raft") or tags.get("port")
+            yield Seen(Weight.ERROR, name, f"it gossips, but the leader does not reach it on port {port}")
+    ready = {each.get("ID") for each in region.nodes if each.get("Status") == "ready"}
+    for agent in facts.clients if region.leader and not region.errors else ():
+        if agent.region == region.name and agent.body and agent.stat("client", "node_id") not in ready:
+            servers = agent.stat("client", "known_servers") or "their RPC port"
+            yield Seen(Weight.ERROR, agent.name, f"it runs, but its heartbeats do not reach the servers at {servers}")
+
+
+def _loopback(agent: AgentFacts) -> str:
+    advertised = agent.config.get("AdvertiseAddrs") or {}
+    address = str(advertised.get("RPC" if Role.SERVER in agent.roles else "HTTP"))
+    return "a loopback address is advertised" if address.startswith(("127.", "[::1]", "localhost:")) else ""
+
+
+def _size_of(agent: AgentFacts) -> Mapping[str, float]:
+    """Return what a server has, in the words of `SMALL_SERVER`; 0 for what it does not say."""
+
+    def stat(name: str) -> int:
+        return int(text) if (text := agent.stat("runtime", name)).isdecimal() else 0
+
+    folder = PurePosixPath(
+        (agent.config.get("Server") or {}).get("DataDir") or f"{agent.config.get('DataDir', '')}/server"
+    )
+    mount = next((agent.disks[str(each)] for each in (folder, *folder.parents) if str(each) in agent.disks), {})
+    as_client = agent.scrape.of(client.HOST_MEMORY_TOTAL.name) if agent.scrape else ()
+    memory = stat("memory_bytes") or max((each.value for each in as_client), default=0)
+    disk = stat("disk_bytes") or mount.get("DiskMB", 0) * 2**20
+    return dict(zip(SMALL_SERVER, (stat("cpu_count"), memory / 1e9, disk / 1e9), strict=True))
+
+
+def _too_small(agent: AgentFacts) -> str:
+    size = _size_of(agent) if Role.SERVER in agent.roles else {}
+    return ", ".join(
+        f"only {has:.0f} of {SMALL_SERVER[what]} {what}"
+        for what, has in size.items()
+        if 0 < has < _NOMINAL * SMALL_SERVER[what]
+    )
+
+
+def unmeasured(facts: Facts) -> Iterator[str]:
+    """Yield what could not be compared, so that silence is not taken for a pass."""
+    for region in facts.regions:
+        servers = facts.servers_of(region.name)
+        if (lacking := _zones_of(region).total() - len(servers)) > 0:
+            yield f"region {region.name}: {lacking} of its servers were not asked; name each with --address"
+        if not any(typical(each.scrape, raft.REPLICATION_HEARTBEAT) for each in servers if each.is_leader):
+            yield f"region {region.name}: latency was not measured; it needs the metrics of a leader with followers"
+        if idle := [each.name for each in servers if not any(typical(each.scrape, timer) for timer in DISK_TIMERS)]:
+            yield f"{some(idle)}: disk speed was not measured; check again within a minute after a write, such as `job run`"
+        for what, least in SMALL_SERVER.items():
+            if silent := [each.name for each in servers if not _size_of(each)[what]]:
+                yield f"{some(silent)}: the API does not say whether there are {least} {what}; look on the machine"
+
+
+ARCHITECTURE_CHECKS = (
+    _SHARED["answers"],
+    _SHARED["leader"],
+    Check(
+        name="ports",
+        what="Every running server is reached by gossip and by the leader, and every running client reaches a server.",
+        why="An agent behind a closed port counts as lost.",
+        remedy="Open that port between the agents, in both directions, and check the advertise block.",
+        subjects=_regions,
+        look=_ports,
+    ),
+    _SHARED["members"],
+    replace(_SHARED["size"], look=_number),
+    Check(
+        name="mutual-tls",
+        what="RPC and HTTP use TLS, and the names of servers are verified.",
+        why="Without it, anyone who reaches the ports can read tokens and join as an agent, even with ACLs.",
+        remedy="Create certificates with `tls ca create` and `tls cert create`, and set the tls block on every agent.",
+        subjects=_regions,
+        look=_of_agents(Weight.ERROR, _tls),
+    ),
+    Check(
+        name="acl",
+        what="ACLs are enabled on every agent.",
+        why="Anyone who reaches the API can run any command on every client.",
+        remedy="Set `acl { enabled = true }` on every agent, then run `acl bootstrap`.",
+        subjects=_regions,
+        look=_of_agents(Weight.ERROR, _acl),
+    ),
+    Check(
+        name="gossip-key",
+        what="The servers encrypt their gossip.",
+        why="Anyone who reaches the gossip port can pose as a server, or declare one dead.",
+        remedy="Run `operator gossip keyring generate`, and set server.encrypt to that key on all servers of all regions.",
+        subjects=_regions,
+        look=_of_agents(Weight.ERROR, _gossip),
+    ),
+    Check(
+        name="zones",
+        what="No datacenter has half of the servers, or all clients.",
+        why="If that datacenter is lost, the quorum is lost.",
+        remedy="Spread the servers over three availability zones, and set each one's datacenter to its zone.",
+        subjects=_regions,
+        look=_zones,
+    ),
+    Check(
+        name="addresses",
+        what="Agents advertise addresses that other machines can reach.",
+        why="Agents on loopback share one machine, and fail with it.",
+        remedy="Give each agent a machine, and set bind_addr or the advertise block to its address.",
+        subjects=_regions,
+        look=_of_agents(Weight.WARNING, _loopback),
+    ),
+    _SHARED["round-trip"],
+    _SHARED["disk"],
+    Check(
+        name="server-size",
+        what=f"Each server has at least {', '.join(f'{least} {what}' for what, least in SMALL_SERVER.items())}.",
+        why="A server keeps the whole state in memory, and its snapshots on disk.",
+        remedy="Move the servers to larger machines, one at a time.",
+        subjects=_regions,
+        look=_of_agents(Weight.WARNING, _too_small),
+    ),
+    Check(
+        name="dedicated",
+        what="No server is also a client.",
+        why="A busy task can slow a server down until it loses the leadership.",
+        remedy="Drain these clients, and set `client { enabled = false }` on the servers.",
+        subjects=_regions,
+        look=_of_agents(
+            Weight.WARNING, lambda agent: "server and client in one" * (agent.roles == Role.SERVER | Role.CLIENT)
+        ),
+    ),
+)
