@@ -122,8 +122,9 @@ HEARTBEATS_MISSED = AlertSpec(
     alert="NomadHeartbeatsMissed",
     # More heartbeats were missed than clients failed: NomadClientDown reports those. Restarts raise the number of failed
     # clients without a missed heartbeat, so clients that answer scrapes but not the servers count as well.
+    # Failed clients are remembered as long as their heartbeats: a new leader misses those only after five minutes.
     expr="""
-    outrider:heartbeats_missed - outrider:clients_gone > 0
+    outrider:heartbeats_missed - max_over_time(outrider:clients_gone[$recent]) > 0
     or
     (
       min_over_time(outrider:clients_unheard[$restart]) > 0

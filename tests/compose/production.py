@@ -131,6 +131,7 @@ def prove(folder):
 
     leader = zones["a"].nomad.get("/v1/status/leader").value
     lost, other, _ = sorted(ZONES, key=lambda name: not leader.startswith(ZONES[name]))
+    lost_at = time.monotonic()
     written = lose(lost, zones[other])
     compose("up", "--detach", "--wait")
     wait_until(lambda: not active() and notified("resolved"), 400, "the zone is back")
@@ -142,6 +143,7 @@ def prove(folder):
     wait_until(lambda: time.sleep(2) or notified()[1:], 400, "the alert about Consul")
     compose("start", f"consul-{other}")
     wait_until(lambda: len(zones[lost].pages()) == 3 and not active(), 400, "Consul is back")
+    time.sleep(max(0, lost_at + 2 * LOSS_SECONDS - time.monotonic()))  # until the loss has left the rules' windows
     assert ["NomadZoneDown", "NomadConsulSyncFailing"] == notified(), notified()
     assert "Traceback" not in compose("logs")
     print("ok: one notification for each loss, no lost write, and the service always answered")

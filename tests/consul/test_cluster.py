@@ -25,7 +25,7 @@ _ROLES = {
     """,
 }
 SEEN = "well default false mood | deep/ü=1 mood=well 192.0.2.1:5432 a,main [a main]"
-"""What Nomad 1.11.3 renders too."""
+"""What Nomad 1.5.6 renders too."""
 
 
 @pytest.fixture(scope="module")

@@ -674,7 +674,7 @@ groups:
       __panelId__: '822565'
   - alert: NomadHeartbeatsMissed
     expr: |-
-      outrider:heartbeats_missed{cluster="demo"} - outrider:clients_gone{cluster="demo"} > 0
+      outrider:heartbeats_missed{cluster="demo"} - max_over_time(outrider:clients_gone{cluster="demo"}[5m]) > 0
       or
       (
         min_over_time(outrider:clients_unheard{cluster="demo"}[37s500ms]) > 0

@@ -159,6 +159,12 @@ CASES = (
     ),
     Case(
         alert="NomadHeartbeatsMissed",
+        name="a client dies with the leader, is missed much later, and returns",
+        series={**led(800), **_clients(800, 3, c1=then((1, 4), (0, 86), (1, 71))), **_missed(800, (80, 1))},
+        silent=(410.0, 625.0, 660.0, 700.0),
+    ),
+    Case(
+        alert="NomadHeartbeatsMissed",
         name="a client that is gone misses it",
         series={
             **led(600),
