@@ -57,7 +57,7 @@ CUT_OFF = AlertSpec(
     and on (cluster) count by (cluster) (outrider:leader_signals > 0) > 1
     """,
     onset=budget.EVENT.plus(seconds=LISTS_SECONDS),
-    hold_seconds=180.0,
+    hold_seconds=160.0,
     hold_why="A region that returns is found within 30 s, and is on the lists up to two minutes later.",
     keep_firing_seconds=KEPT_SECONDS,
     numbers=(lists_number(),),

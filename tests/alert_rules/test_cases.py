@@ -200,7 +200,7 @@ def test_no_cause_of_an_alert_fires_unless_a_case_says_so():
     """What silences an alert is given as absent, so that its own rules are left out."""
     case = Case(alert="A", name="n", series=unexplained("NomadClientDown"), silent=(5.0,))
 
-    assert {"NomadManyClientsDown"} == case.given
+    assert {"NomadZoneDown", "NomadManyClientsDown"} == case.given
 
 
 @pytest.mark.parametrize(

@@ -1,5 +1,6 @@
 """Rules that cannot be built wrong, and what every shipped rule must have."""
 
+import math
 from dataclasses import replace
 
 import pytest
@@ -110,7 +111,11 @@ def test_a_consequence_is_held_until_its_cause_can_have_come(spec, interval):
         fires = budget.firing_seconds(cause.onset, cause.hold_seconds, times)
         if cause.alert == spec.same_onset_as:
             fires = cause.hold_seconds
-        assert fires <= rules.alert(spec.alert).hold_seconds + times.group_wait_seconds, cause.alert
+        held = rules.alert(spec.alert).hold_seconds
+        if not BY_NAME[cause.alert].lengthens_holds:
+            # Both wait for failed scrapes, which are at most one interval apart. A hold ends at an evaluation.
+            fires, held = cause.hold_seconds + interval, math.ceil(held / interval) * interval
+        assert fires <= held + times.group_wait_seconds, cause.alert
 
 
 def test_every_cause_stands_before_what_it_silences():
@@ -139,6 +144,7 @@ def test_an_alert_knows_what_silences_it():
     assert (
         "NomadQuorumLost",
         "NomadNoLeader",
+        "NomadZoneDown",
         "NomadQuorumAtRisk",
         "NomadMetricsMissing",
         "NomadClusterShrunk",

@@ -1167,7 +1167,7 @@ groups:
         and on (cluster, region)
           ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader", alertstate="firing"}
       )
-    for: 3m
+    for: 2m40s
     keep_firing_for: 10s
     labels:
       severity: warning
