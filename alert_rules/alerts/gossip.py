@@ -30,12 +30,13 @@ FLAPPING = AlertSpec(
     # Two servers must have seen the flaps: a server whose own packets are lost sees all others come and go. So does one
     # that was cut off once, and members that come back at the same time count once. Each failed scrape of a server is
     # subtracted, because a restart is no flapping. A server that was unhealthy without a break for longer than `gone`
-    # does not flap: it is unreachable, and calls all others failed again and again.
+    # does not flap: it is unreachable, and calls all others failed again and again. Federated regions share one
+    # gossip, so the restarts of all regions count.
     expr="(min by (cluster, region) (topk by (cluster, region) (2,"
     + events(
         "nomad_serf_member_flap", "$events", "cluster, region, instance", aggregate="max", as_moments=True
     ).rstrip()
-    + "\n    or 0 * outrider:server_up))\n    - outrider:servers_gone) >= $flaps\n"
+    + "\n    or 0 * outrider:server_up))\n    - on (cluster) group_left () sum by (cluster) (outrider:servers_gone)) >= $flaps\n"
     "    unless on (cluster, region) min_over_time(max_over_time(outrider:autopilot_healthy[$gone])[$events:$scrape]) == 0",
     onset=budget.EVENT,
     hold_seconds=60.0,

@@ -1111,7 +1111,7 @@ groups:
               )
             )
             or 0 * outrider:server_up{cluster="demo"}))
-            - outrider:servers_gone{cluster="demo"}) >= 3
+            - on (cluster) group_left () sum by (cluster) (outrider:servers_gone{cluster="demo"})) >= 3
             unless on (cluster, region) min_over_time(max_over_time(outrider:autopilot_healthy{cluster="demo"}[1m])[10m:5s]) == 0
       )
       unless on (cluster, region)

@@ -44,6 +44,20 @@ CASES = (
     ),
     Case(
         alert="NomadMemberFlapping",
+        name="two federated regions each restart a server, which leaves two of four flaps",
+        series={
+            **led(_LONG),
+            **_born("nomad_serf_member_flap", "s1", ((16, 1), (24, 2), (27, 3), (30, 4))),
+            **_born("nomad_serf_member_flap", "s2", ((16, 1), (24, 2), (27, 3), (30, 4))),
+            **{
+                f'outrider:servers_gone{{region="{name}"}}': f"{count}x180"
+                for name, count in (("global", 0), ("eu", 1), ("us", 1))
+            },
+        },
+        silent=(240.0, 600.0),
+    ),
+    Case(
+        alert="NomadMemberFlapping",
         name="a server that nobody reaches, and whom all hear, calls the others failed, and is unhealthy all the time",
         series={
             **led(_LONG),
@@ -103,6 +117,7 @@ CASES = (
         alert="NomadMemberFlapping",
         name="a rolling restart of five that gossip notices: four flaps on each server",
         expected_servers=5,
+        alone=True,
         series={
             **led(_LONG, "s1", "s1", "s5"),
             **{
