@@ -25,7 +25,7 @@ LONGEST = (
     "test_corpus", "test_deployments", "test_commands",
     "test_recorded_faults", "test_registers", "test_live", "test_incidents", "test_rules_on_promtool", "test_gossip",
     "test_configure_nomad", "test_durability", "test_yields", "test_leader_loss", "test_replay_to_receiver",
-    "test_corpus", "test_commands",
+    "test_operators",
 )  # fmt: skip
 """Files that take from five minutes down to one; those that wait and those that compute take turns."""
 

@@ -132,4 +132,5 @@ CONSUL_FAILING = AlertSpec(
     no_fault="The drill's clusters have no Consul. `make production` stops one and expects this alert.",
 )
 
-ALERTS = (ZONE_DOWN, CUT_OFF, REPLICATION_STALLED, CONSUL_FAILING)
+BETWEEN_REGIONS = (CUT_OFF, REPLICATION_STALLED)
+ALERTS = (ZONE_DOWN, *BETWEEN_REGIONS, CONSUL_FAILING)

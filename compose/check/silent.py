@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from alert_rules.alerts import SPECS
+from alert_rules.alerts.regions import BETWEEN_REGIONS
 from alert_rules.output.alerts_page import needed_nomad
 from compose.check.facts import Facts, RegionFacts
 from telemetry.nomad_version import ordered
@@ -35,7 +36,12 @@ def silent_alerts(facts: Facts) -> Iterator[Silent]:
             continue
         is_helped = has_exporter(region, facts)
         lacking: dict[str, list[str]] = {}
+        is_federated = any(
+            each.stat("nomad", "known_regions") not in {"", "1"} for each in facts.servers_of(region.name)
+        )
         for spec in SPECS:
+            if spec in BETWEEN_REGIONS and not is_federated:
+                continue
             if spec.alert in facts.rules and not spec.can_fire(version, has_exporter=is_helped):
                 lacking.setdefault(needed_nomad(spec), []).append(spec.alert)
         for needs, alerts in lacking.items():

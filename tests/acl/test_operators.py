@@ -170,6 +170,41 @@ def test_a_server_relays_logs_only_with_the_right(agents):
     wait_until(lambda: "Permission denied" in server.get("/v1/job/spy/allocations").text, 20, "the refusal")
 
 
+def test_tokens_survive_a_restore_and_a_restart(agents):
+    """A token that is newer than the snapshot is gone."""
+    server = agents[0]
+    kept, saved, later = (
+        token(server, Type="management"),
+        server.get("/v1/operator/snapshot"),
+        token(server, Type="management"),
+    )
+
+    def statuses():
+        return [server.ask(each["SecretID"], "GET", "/v1/jobs").status_code for each in (kept, later)]
+
+    assert [200, 200] == statuses()
+    assert server.ask(ROOT, "PUT", "/v1/operator/snapshot", data=saved.content).ok
+    assert [200, 403] == statuses()
+    server.close()
+    server.start().ready().leads()
+    assert [200, 403] == statuses()
+
+
+def test_the_scheduler_can_be_paused_and_closed(agents):
+    """Only a management token can then register a job, and its evaluation waits."""
+    server, path = agents[0], "/v1/operator/scheduler/configuration"
+    written(server, "/v1/acl/policy/write", {"Rules": POLICIES["write"]})
+    written(server, path, {"PauseEvalBroker": True, "RejectJobRegistration": True})
+    assert "disabled" in server.ask(token(server, "write")["SecretID"], "PUT", "/v1/jobs", batch_job("waits")).text
+    job = written(server, "/v1/jobs", batch_job("waits"))
+    evaluation = f"/v1/evaluation/{job['EvalID']}"
+    assert "pending" == server.get(f"{evaluation}?index={job['Index']}&wait=500ms").json()["Status"]
+
+    written(server, path, {})
+
+    wait_until(lambda: server.get(evaluation).json()["Status"] == "complete", 20, "the evaluation")
+
+
 def test_the_bootstrap_is_reset_by_a_file_on_the_leader(agents):
     """The file works once."""
     server = agents[0]

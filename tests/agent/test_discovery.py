@@ -7,7 +7,7 @@ import dns.message
 import dns.rrset
 
 from agent import discovery
-from agent.config.schema import AgentConfig, ClientConfig, ServerJoin
+from tests.agent.config.test_config_load import load_text
 
 NAME = "_rpc._tcp.nomad.example.org"
 
@@ -29,14 +29,15 @@ class NameServer(asyncio.DatagramProtocol):
         self.transport.sendto(answer.to_wire(), sender)
 
 
-async def test_it_asks_until_there_are_records(monkeypatch, caplog):
+async def test_it_asks_until_there_are_records(monkeypatch, caplog, tmp_path):
     """Each record gives a host and its port."""
     transport, _ = await asyncio.get_running_loop().create_datagram_endpoint(NameServer, ("127.0.0.1", 0))
     resolver = dns.asyncresolver.Resolver(configure=False)
     resolver.port, resolver.nameservers = transport.get_extra_info("sockname")[1], ["127.0.0.1"]
     monkeypatch.setattr(dns.asyncresolver, "default_resolver", resolver)
     monkeypatch.setattr(discovery, "LOOK_SECONDS", 0.01)
-    sources = discovery.sources_of(AgentConfig(client=ClientConfig(server_join=ServerJoin(srv_names=(NAME,)))), None)
+    text = f'data_dir = "/d"\nclient {{ enabled = true server_join {{ retry_join = ["{NAME}"] }} }}'
+    sources = discovery.sources_of(load_text(tmp_path, text).config, None)
     found = asyncio.Queue()
     looking = asyncio.create_task(discovery.discover(sources, lambda: False, found.put))
 

@@ -79,7 +79,7 @@ def test_agents_are_spread_over_the_zones_in_turn():
 
 
 def test_a_second_region_has_servers_of_its_own():
-    """Its servers know each other alone, have a name, ports and an expected size of their own, and are watched too."""
+    """Its servers join those of both regions, have a name, ports and an expected size of their own, and are watched too."""
     settings = LocalSettings(servers=3, clients=1, far_servers=3)
     far = settings.servers_of("far")
 
@@ -88,7 +88,7 @@ def test_a_second_region_has_servers_of_its_own():
 
     assert ["far-server-1", "far-server-2", "far-server-3"] == [server.name for server in far]
     assert 'region     = "far"' in text
-    assert f'["127.0.0.1:{far[1].serf}", "127.0.0.1:{far[2].serf}"]' in text
+    assert f'{settings.server_agents[2].serf}", "127.0.0.1:{far[1].serf}", "127.0.0.1:{far[2].serf}"]' in text
     assert 3 == len(settings.server_agents)
     assert [("global", 3, 1), ("far", 3, 0)] == [
         (region.name, region.expected_servers, len(region.clients)) for region in loaded.regions

@@ -53,3 +53,14 @@ def test_one_new_server_is_enough():
     facts = with_body(facts, "s3", lambda body: body["config"]["Version"].update(Version="1.9.7"))
 
     assert [] == list(silent_alerts(facts))
+
+
+def test_only_a_federation_hears_of_the_alerts_between_regions():
+    """No Nomad has a metric for the replication of ACLs."""
+    facts = with_body(
+        running("1.11.3", has_exporter=True), "s1", lambda body: body["stats"]["nomad"].update(known_regions="2")
+    )
+
+    assert [(("NomadAclReplicationStalled",), "Outrider's agent")] == [
+        (each.alerts, each.needs) for each in silent_alerts(facts)
+    ]
