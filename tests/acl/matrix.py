@@ -22,9 +22,9 @@ REQUESTS = [line for line in Path(__file__).with_name("requests.txt").read_text(
 ANSWERS = Path(__file__).with_name("answers.json")
 ALLOWED, OTHERS = "as management", "others"
 DIFFERENT = {
-    r"event/stream.topic=(Job|Node)|PUT /v1/operator/snapshot": "Nomad sometimes begins to answer before it refuses",
+    r"event/stream.topic=(Job|Node)|agent/monitor|PUT /v1/operator/snapshot": "Nomad sometimes begins to answer before it refuses",
     r"topic=Allocation": "for all namespaces, we send the events of those that the token may read",
-    r"agent/monitor|acl/role|GET /v1/allocation/[^/]*$": "Nomad refuses some tokens with 500",
+    r"acl/role|GET /v1/allocation/[^/]*$": "Nomad refuses some tokens with 500",
     r"agent/join": "Nomad lets anyone ask; we need agent:write",
     r"pool/default/jobs|policy/self": "one refuses, and the other answers with an empty list",
     r"GET .*prod_(alloc/services|eval|deployment)": "we check the thing's namespace, and Nomad the request's",

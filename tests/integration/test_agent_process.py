@@ -84,7 +84,7 @@ def test_flags_take_one_dash_or_two(running, tmp_path):
         ("region = \n", ("bad.hcl:2",)),
         ('regoin = "x"\n', ("bad.hcl:2", "regoin", "region")),
         ('tls { tls_cipher_suites = "RC4" }\n', ("bad.hcl:2", "tls.tls_cipher_suites")),
-        ("acl { enabled = true }\n", ("bad.hcl:2", "acl")),
+        ("tls { rpc_upgrade_mode = true }\n", ("bad.hcl:2", "tls.rpc_upgrade_mode")),
         ('server { encrypt = "kI6kEXAMPLEkEXAMPLE=="}\n', ("bad.hcl:2", "encrypt")),
     ],
 )  # fmt: skip

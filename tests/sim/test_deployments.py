@@ -180,7 +180,7 @@ def test_a_lock_has_one_holder_across_a_fail_over_and_expires(world):
     assert (409, True) == (apply("lock-renew", lock).status, apply("lock-acquire").conflict)
     world.run(5)
     assert (True, False) == (apply("", check_index=1).conflict, apply("lock-acquire").conflict)
-    old = r.Asked(key=world.state.all(RootKey)[0].key)
+    old = r.KeyDeleteRequest(key=world.state.all(RootKey)[0].key)
     world.call(r.KEYRING_ROTATE, r.Put(record=RootKey()))
     assert "still encrypts" in str(world.call(r.KEYRING_DELETE, old))
     world.call(r.KEYRING_ROTATE, r.Put(record=RootKey(), operation="full"))
