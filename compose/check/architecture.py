@@ -160,7 +160,7 @@ ARCHITECTURE_CHECKS = (
     Check(
         name="mutual-tls",
         what="RPC and HTTP use TLS, and the names of servers are verified.",
-        why="Without it, anyone who reaches the ports can read tokens and join as an agent, even with ACLs.",
+        why="Without TLS, anyone who reaches the ports can read tokens and join as an agent, even with ACLs.",
         remedy="Create certificates with `tls ca create` and `tls cert create`, and set the tls block on every agent.",
         subjects=_regions,
         look=_of_agents(Weight.ERROR, _tls),
