@@ -3,6 +3,7 @@
 import asyncio
 import gc
 import logging
+from contextlib import suppress
 
 import pytest
 from aiohttp import web
@@ -36,6 +37,15 @@ class LastValues:
 
 async def read_head(reader):
     return await reader.readuntil(b"\r\n\r\n")
+
+
+async def read_to_end(reader):
+    """Return what comes until the server closes. The kernel resets a connection that is closed with unread bytes."""
+    received = b""
+    with suppress(ConnectionError):
+        while part := await reader.read(4096):
+            received += part
+    return received
 
 
 async def test_port_in_use(agent, serve):
@@ -93,7 +103,7 @@ async def test_headers_that_trickle_keep_nobody_out(serve):
         if after_another:
             writer.write(REQUEST)
             await reader.readuntil(b"200 OK")
-        ended = asyncio.create_task(reader.read())
+        ended = asyncio.create_task(read_to_end(reader))
         writer.write(b"GET /v1/regions HTTP/1.1\r\nX-Slow: ")
         sent = 0
         while not ended.done():
