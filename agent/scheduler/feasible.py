@@ -69,8 +69,9 @@ class GroupNeeds:
 
     def obstacle(self, node: Node, state: State | None = None) -> str:
         """Return why *node* cannot run the group, as Nomad counts it, or "". *state* has the dynamic volumes."""
-        if not all(has_driver(node, driver) for driver in self.drivers):
-            return MISSING_DRIVERS
+        for driver in self.drivers:
+            if not has_driver(node, driver):
+                return MISSING_DRIVERS
         for constraint in self.constraints:
             if not meets(constraint, node):
                 return described(constraint)
@@ -100,7 +101,7 @@ def covers(job: Job, node: Node) -> bool:
 
 def nodes_in_pool(nodes: Iterable[Node], pool: str) -> list[Node]:
     """Return the ready nodes of *pool*, in order; "all" means every pool."""
-    return [node for node in nodes if node.ready and pool in {node.node_pool, ANY_POOL}]
+    return [node for node in nodes if pool in (node.node_pool, ANY_POOL) and node.ready]
 
 
 def in_datacenters(name: str, datacenters: tuple[str, ...]) -> bool:

@@ -10,15 +10,18 @@ import math
 import random
 from collections import Counter
 from collections.abc import Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from operator import itemgetter
+
+import msgspec
 
 from agent.model import blocks
 from agent.model.alloc import Allocation, AllocMetric, NodeScore, PortMapping
 from agent.model.job import Job, JobType, Resources, TaskGroup
 from agent.model.node import Node
 from agent.scheduler import ports
-from agent.scheduler.feasible import DISTINCT_HOSTS, GroupNeeds, in_datacenters, nodes_in_pool, resolve
+from agent.scheduler.candidates import candidates
+from agent.scheduler.feasible import DISTINCT_HOSTS, GroupNeeds, resolve
 from agent.scheduler.preferences import Deck, Preferences
 from agent.scheduler.rank import RESCHEDULE_PENALTY, anti_affinity, bin_pack, normalized
 from agent.state.store import State
@@ -72,25 +75,30 @@ def _phases(group: TaskGroup) -> list[list[str]]:
     ]
 
 
-@dataclass(frozen=True, slots=True)
-class Found:
+class Found(msgspec.Struct, frozen=True):
     """A node, or None, and the metrics of the search."""
 
     node: Node | None
     metric: AllocMetric
 
 
-@dataclass(slots=True)
-class _Seen:
-    """Counts of one search."""
+class _Refusal(msgspec.Struct, frozen=True):
+    """Why a node cannot take an allocation: it lacks room, or else it is not suitable."""
 
+    reason: str
+    node_class: str
+    is_exhausted: bool
+
+
+class _Search(msgspec.Struct):
+    """The search for one node: what it asks, how many nodes it has judged, and which it refused."""
+
+    ask: GroupAsk
+    wanted: int
+    penalty: frozenset[str]
+    checks_ports: bool
     evaluated: int = 0
-    filtered: int = 0
-    exhausted: int = 0
-    obstacles: Counter[str] = field(default_factory=Counter)
-    dimensions: Counter[str] = field(default_factory=Counter)
-    classes_filtered: Counter[str] = field(default_factory=Counter)
-    classes_exhausted: Counter[str] = field(default_factory=Counter)
+    refused: list[_Refusal] = []
 
 
 Option = tuple[float, Node, float, float, float, float, float]
@@ -105,20 +113,18 @@ class Placer:
         self._prefers_empty = state.scheduler_config.scheduler_algorithm == "spread"
         self._job = job
         self._rng = rng
-        self._datacenters = tuple(job.datacenters or ("*",))
         self._pool = job.node_pool or "default"
-        in_pool = nodes_in_pool(state.nodes(), self._pool)
-        covered = {name for name in {node.datacenter for node in in_pool} if in_datacenters(name, self._datacenters)}
-        self.nodes = [node for node in in_pool if node.datacenter in covered]
-        """The ready nodes in the job's pool and datacenters, by id."""
-        self._in_pool = len(in_pool)
-        self._available = dict(sorted(Counter(node.datacenter for node in self.nodes).items()))
+        self._candidates = candidates(state, self._pool, tuple(job.datacenters or ("*",)))
+        self.nodes = self._candidates.nodes
         self._deck = Deck(self.nodes, rng)
         self._preferences: dict[str, Preferences | None] = {}
         self._ports: dict[str, ports.Taken] = {}
         self._properties: dict[tuple[str, str], Counter[str | None]] = {}
         self._usage: dict[str, Usage] = {}
-        self._capacities: dict[str, Usage] = {}
+        self._verdicts: dict[str, Option | _Refusal] = {}
+        """What is known of nodes for `_asked`, until the plan changes what they run."""
+        self._asked: object = None
+        self._ports_ran_out = False
         self._obstacles: dict[tuple[str, int], str] = {}
         self._neighbours: Counter[tuple[str, str]] = Counter()
         self._on_node: Counter[str] = Counter()
@@ -155,41 +161,53 @@ class Placer:
 
     def find(self, ask: GroupAsk, wanted: int, penalty: frozenset[str]) -> Found:
         """Return the best of a few nodes for *ask*. *wanted* is the group's count, *penalty* has nodes to avoid."""
-        seen = _Seen()
-        preferences = self._preferences_of(ask.group)
-        if preferences is None:
-            return self._chosen(ask, self._some(self._deck, ask, wanted, penalty, seen), seen)
-        options: list[Option] = []
-        for liked, spread, deck in preferences.ranked():
-            for _, node, fit, apart, poor, _, _ in self._some(deck, ask, wanted, penalty, seen):
-                parts = [fit, *filter(None, (apart, poor, liked, spread))]
-                options.append((sum(parts) / len(parts), node, fit, apart, poor, liked, spread))
-            if any(option[1].id not in penalty for option in options):
-                break
-        return self._chosen(ask, options, seen)
-
-    def _some(
-        self, nodes: Iterable[Node], ask: GroupAsk, wanted: int, penalty: frozenset[str], seen: _Seen
-    ) -> list[Option]:
-        options: list[Option] = []
-        skipped: list[Option] = []
-        for node in nodes:
-            option = self._judge(node, ask, wanted, penalty, seen)
-            if option is None:
-                continue
-            if option[0] <= 0 and len(skipped) < SKIPPED_MAX:
-                skipped.append(option)
-                continue
-            options.append(option)
-            if len(options) == self._choices:
-                break
-        return options + skipped[: self._choices - len(options)]
+        # Dynamic ports hardly ever run out, and counting them reads all allocations of a node: ask the winner alone.
+        needed = ask.needs.ports
+        checks_ports = bool(needed) and (self._ports_ran_out or bool(needed[0].value))
+        found = self._search(_Search(ask, wanted, penalty, checks_ports))
+        if needed and not checks_ports and found.node is not None and self._lacks_ports(found.node, needed):
+            self._ports_ran_out = True
+            return self.find(ask, wanted, penalty)
+        return found
 
     def find_on(self, node: Node, ask: GroupAsk) -> Found:
         """Return *node* as a candidate if it has room for *ask*."""
-        seen = _Seen()
-        option = self._judge(node, ask, 1, frozenset(), seen)
-        return self._chosen(ask, [] if option is None else [option], seen)
+        search = _Search(ask, 1, frozenset(), bool(ask.needs.ports))
+        return self._chosen(search, self._some([node], search))
+
+    def _search(self, search: _Search) -> Found:
+        preferences = self._preferences_of(search.ask.group)
+        if preferences is None:
+            return self._chosen(search, self._some(self._deck, search))
+        options: list[Option] = []
+        for liked, spread, deck in preferences.ranked():
+            for _, node, fit, apart, poor, _, _ in self._some(deck, search):
+                options.append((normalized(fit, apart, poor, liked, spread), node, fit, apart, poor, liked, spread))
+            if any(option[1].id not in search.penalty for option in options):
+                break
+        return self._chosen(search, options)
+
+    def _some(self, nodes: Iterable[Node], search: _Search) -> list[Option]:
+        asked = (search.ask, search.wanted, search.penalty, search.checks_ports)
+        # With distinct_property, a placement on one node also rules out others.
+        if asked != self._asked or search.ask.needs.distinct_properties:
+            self._asked, self._verdicts = asked, {}
+        options: list[Option] = []
+        skipped: list[Option] = []
+        for node in nodes:
+            search.evaluated += 1
+            verdict = self._verdicts.get(node.id)
+            if verdict is None:
+                verdict = self._verdicts[node.id] = self._judge(node, search)
+            if not isinstance(verdict, tuple):
+                search.refused.append(verdict)
+            elif verdict[0] <= 0 and len(skipped) < SKIPPED_MAX:
+                skipped.append(verdict)
+            else:
+                options.append(verdict)
+                if len(options) == self._choices:
+                    break
+        return options + skipped[: self._choices - len(options)]
 
     def _preferences_of(self, group: TaskGroup) -> Preferences | None:
         if group.name not in self._preferences:
@@ -214,29 +232,19 @@ class Placer:
         )
         return [(node, count) for node, count in counted if node is not None]
 
-    def _judge(self, node: Node, ask: GroupAsk, wanted: int, penalty: frozenset[str], seen: _Seen) -> Option | None:
-        seen.evaluated += 1
-        obstacle = self._obstacle(node, ask.needs)
-        if obstacle:
-            seen.filtered += 1
-            seen.obstacles[obstacle] += 1
-            if node.node_class:
-                seen.classes_filtered[node.node_class] += 1
-            return None
-        capacity = self._capacities.get(node.id)
-        if capacity is None:
-            capacity = self._capacities[node.id] = node_capacity(node)
-        used = self._used(node.id).plus(ask.usage)
-        dimension = used.exceeded(capacity) or (self._lacks_ports(node, ask.needs.ports) if ask.needs.ports else "")
+    def _judge(self, node: Node, search: _Search) -> Option | _Refusal:
+        needs = search.ask.needs
+        if obstacle := self._obstacle(node, needs):
+            return _Refusal(obstacle, node.node_class, is_exhausted=False)
+        capacity, used = node_capacity(node), self._used(node.id).plus(search.ask.usage)
+        dimension = used.exceeded(capacity) or (self._lacks_ports(node, needs.ports) if search.checks_ports else "")
         if dimension:
-            seen.exhausted += 1
-            seen.dimensions[dimension] += 1
-            if node.node_class:
-                seen.classes_exhausted[node.node_class] += 1
-            return None
+            return _Refusal(dimension, node.node_class, is_exhausted=True)
         fit = 1.0 - bin_pack(used, capacity) if self._prefers_empty else bin_pack(used, capacity)
-        apart = anti_affinity(self._neighbours.get((node.id, ask.group.name), 0), wanted)
-        poor = RESCHEDULE_PENALTY if node.id in penalty else 0.0
+        if node.id not in self._on_node and node.id not in search.penalty:
+            return fit, node, fit, 0.0, 0.0, 0.0, 0.0
+        apart = anti_affinity(self._neighbours[node.id, needs.group], search.wanted)
+        poor = RESCHEDULE_PENALTY if node.id in search.penalty else 0.0
         return normalized(fit, apart, poor), node, fit, apart, poor, 0.0, 0.0
 
     def _obstacle(self, node: Node, needs: GroupNeeds) -> str:
@@ -252,31 +260,25 @@ class Placer:
                 int(most) if most.isdecimal() else 1
             ):
                 return f"distinct_property: {constraint.l_target}={value} used by {count} allocs"
-        # By identity, because an older version of the group has other needs.
+        if not needs.constraints:
+            return needs.obstacle(node, self._state)
+        # Constraints are slow to check. By identity, because an older version of the group has other needs.
         key = (node.id, id(needs))
-        known = self._obstacles.get(key)
-        if known is None:
-            known = self._obstacles[key] = needs.obstacle(node, self._state)
-        return known
+        if key not in self._obstacles:
+            self._obstacles[key] = needs.obstacle(node, self._state)
+        return self._obstacles[key]
 
-    def _chosen(self, ask: GroupAsk, options: list[Option], seen: _Seen) -> Found:
+    def _chosen(self, search: _Search, options: list[Option]) -> Found:
         # Of equal nodes the first wins: sorting is stable, and the order of the nodes is random.
         ranked = sorted(options, key=itemgetter(0), reverse=True)
         metric = AllocMetric(
-            nodes_evaluated=seen.evaluated,
-            nodes_filtered=seen.filtered,
-            nodes_exhausted=seen.exhausted,
-            nodes_in_pool=self._in_pool,
-            nodes_available=self._available,
-            class_filtered=dict(seen.classes_filtered) or None,
-            class_exhausted=dict(seen.classes_exhausted) or None,
-            constraint_filtered=dict(seen.obstacles) or None,
-            dimension_exhausted=dict(seen.dimensions) or None,
-            resources_exhausted=None if options else _exhausted(ask, seen),
+            nodes_evaluated=search.evaluated,
+            nodes_in_pool=self._candidates.in_pool,
+            nodes_available=self._candidates.by_datacenter,
             score_meta_data=[_shown(option) for option in ranked[:SCORES_KEPT]] or None,
             node_pool=self._pool,
         )
-        return Found(ranked[0][1] if ranked else None, metric)
+        return Found(ranked[0][1] if ranked else None, _with_refusals(metric, search) if search.refused else metric)
 
     def _lacks_ports(self, node: Node, wanted: tuple[blocks.Port, ...]) -> str:
         taken = self._taken(node.id)
@@ -302,6 +304,7 @@ class Placer:
         return self._state.usage(node_id) if known is None else known
 
     def _count(self, node_id: str, group: str, by: int) -> None:
+        self._verdicts.pop(node_id, None)
         self._neighbours[node_id, group] += by
         self._on_node[node_id] += by
         preferences = self._preferences.get(group)
@@ -312,14 +315,32 @@ class Placer:
                 counts[resolve(target, node)] += by * (scope in {"", group})
 
 
-def _exhausted(ask: GroupAsk, seen: _Seen) -> dict[str, Resources] | None:
+def _with_refusals(metric: AllocMetric, search: _Search) -> AllocMetric:
+    filtered = [each for each in search.refused if not each.is_exhausted]
+    exhausted = [each for each in search.refused if each.is_exhausted]
+    dimensions = _counted(each.reason for each in exhausted)
+    return msgspec.structs.replace(
+        metric,
+        nodes_filtered=len(filtered),
+        nodes_exhausted=len(exhausted),
+        class_filtered=_counted(each.node_class for each in filtered),
+        class_exhausted=_counted(each.node_class for each in exhausted),
+        constraint_filtered=_counted(each.reason for each in filtered),
+        dimension_exhausted=dimensions,
+        resources_exhausted=_exhausted(search.ask, dimensions) if dimensions and not metric.score_meta_data else None,
+    )
+
+
+def _counted(names: Iterable[str]) -> dict[str, int] | None:
+    return dict(Counter(filter(None, names))) or None
+
+
+def _exhausted(ask: GroupAsk, dimensions: dict[str, int]) -> dict[str, Resources]:
     """Return how much each task asked of the resources that had run out."""
-    if not seen.dimensions:
-        return None
     return {
         name: Resources(
-            cpu=part.cpu if "cpu" in seen.dimensions else 0,
-            memory_mb=part.memory_mb if "memory" in seen.dimensions else 0,
+            cpu=part.cpu if "cpu" in dimensions else 0,
+            memory_mb=part.memory_mb if "memory" in dimensions else 0,
         )
         for name, part in ask.task_resources.items()
     }
@@ -330,4 +351,4 @@ def _shown(option: Option) -> NodeScore:
     scores = {"binpack": fit, "job-anti-affinity": apart, "node-reschedule-penalty": poor}
     if liked or spread:
         scores |= {"node-affinity": liked, "allocation-spread": spread}
-    return NodeScore(node_id=node.id, norm_score=score, scores=scores)
+    return NodeScore(node.id, score, scores)

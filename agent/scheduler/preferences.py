@@ -32,7 +32,7 @@ class Deck:
         for _ in order:
             place = self._next
             if place == self._shuffled:
-                other = self._rng.randrange(place, len(order))
+                other = place + int(self._rng.random() * (len(order) - place))
                 order[place], order[other] = order[other], order[place]
                 self._shuffled += 1
             self._next = (place + 1) % len(order)

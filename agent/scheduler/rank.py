@@ -13,12 +13,11 @@ RESCHEDULE_PENALTY = -1.0
 
 
 def bin_pack(used: Usage, capacity: Usage) -> float:
-    """Return 0 (empty) to 1 (full) for a node of which *used* will be in use; fuller is better."""
+    """Return 0 (empty) to 1 (full) for a node that has room for *used*; fuller is better."""
     free_cpu = 1.0 - used.cpu / capacity.cpu if capacity.cpu > 0 else 0.0
     free_memory = 1.0 - used.memory_mb / capacity.memory_mb if capacity.memory_mb > 0 else 0.0
-    # The exponent is bounded, because a node's capacity may have shrunk below its use.
-    score = 20.0 - 10.0 ** max(free_cpu, -1.0) - 10.0 ** max(free_memory, -1.0)
-    return float(min(BIN_PACK_MAX, max(0.0, score)) / BIN_PACK_MAX)
+    score: float = 20.0 - 10.0**free_cpu - 10.0**free_memory
+    return score / BIN_PACK_MAX
 
 
 def anti_affinity(neighbours: int, wanted: int) -> float:
@@ -26,11 +25,7 @@ def anti_affinity(neighbours: int, wanted: int) -> float:
     return -(neighbours + 1) / wanted if neighbours and wanted > 0 else 0.0
 
 
-def normalized(fit: float, neighbours: float, penalty: float) -> float:
+def normalized(fit: float, neighbours: float, penalty: float, affinity: float = 0.0, spread: float = 0.0) -> float:
     """Return the mean of the scores that apply: always the fit, the others if they are not 0."""
-    total, count = fit, 1
-    if neighbours:
-        total, count = total + neighbours, count + 1
-    if penalty:
-        total, count = total + penalty, count + 1
-    return total / count
+    applying = 5 - (neighbours, penalty, affinity, spread).count(0.0)
+    return (fit + neighbours + penalty + affinity + spread) / applying

@@ -68,7 +68,7 @@ def update_from_client(draft: Draft, command: UpdateAllocsFromClient) -> None:
         node = draft.nodes.get(node_id)
         if node is not None:
             # The node itself has not changed: neither its modify index nor the table's moves, as in Nomad.
-            draft.nodes[node_id] = msgspec.structs.replace(node, last_alloc_update_index=draft.index)
+            draft.nodes = draft.nodes.set(node_id, msgspec.structs.replace(node, last_alloc_update_index=draft.index))
     for evaluation in command.evals:
         draft.put_eval(evaluation)
 

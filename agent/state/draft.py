@@ -47,7 +47,7 @@ class Draft:
         self.state = state
         self.index = index
         self.at = at
-        self.nodes = state.nodes_by_id.mutate()
+        self.nodes = state.nodes_by_id  # no mutation: an unchanged table must stay the same object, see `NodeTable`
         self.jobs = state.jobs_by_key.mutate()
         self.versions = state.versions_by_key.mutate()
         self.summaries = state.summaries_by_key.mutate()
@@ -104,13 +104,13 @@ class Draft:
 
     def put_node(self, node: Node) -> None:
         """Insert or replace a node; its modify index is this command's."""
-        self.nodes[node.id] = msgspec.structs.replace(node, modify_index=self.index)
+        self.nodes = self.nodes.set(node.id, msgspec.structs.replace(node, modify_index=self.index))
         self._nodes[node.id] = None
         self._tables.add(Table.NODES)
 
     def remove_node(self, node_id: NodeID) -> None:
         """Remove a node; its allocations stay until they are collected."""
-        del self.nodes[node_id]
+        self.nodes = self.nodes.delete(node_id)
         self._nodes[node_id] = None
         self._tables.add(Table.NODES)
 
@@ -210,7 +210,7 @@ class Draft:
         statuses, system_keys = self._job_indexes()
         results, order, seen = remember(state, command.request_id, result)
         return State(
-            index=self.index, table_indexes=indexes, nodes_by_id=self.nodes.finish(), jobs_by_key=self.jobs.finish(),
+            index=self.index, table_indexes=indexes, nodes_by_id=self.nodes, jobs_by_key=self.jobs.finish(),
             versions_by_key=self.versions.finish(), summaries_by_key=self.summaries.finish(),
             evals_by_id=self.evals.finish(), allocs_by_id=self.allocs.finish(), node_allocs=self.node_allocs.finish(),
             job_allocs=self.job_allocs.finish(), eval_allocs=self.eval_allocs.finish(),

@@ -89,6 +89,23 @@ class Staged(msgspec.Struct, frozen=True, gc=False):
         return self.size_bytes == self.packed_bytes
 
 
+class NodeTable:
+    """The nodes of a state, as a key for caches: equal for later states until a node changes."""
+
+    def __init__(self, by_id: Map[str, Node]) -> None:
+        self._by_id = by_id
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, NodeTable) and other._by_id is self._by_id
+
+    def __hash__(self) -> int:
+        return id(self._by_id)
+
+    def nodes(self) -> list[Node]:
+        """Return all nodes."""
+        return _sorted(self._by_id, "")
+
+
 class State(msgspec.Struct, frozen=True, gc=False):
     """Everything that the servers agree on, as of `index`.
 
@@ -186,6 +203,10 @@ class State(msgspec.Struct, frozen=True, gc=False):
     def nodes(self, prefix: str = "") -> list[Node]:
         """Return the nodes whose id begins with *prefix*."""
         return _sorted(self.nodes_by_id, prefix)
+
+    def node_table(self) -> NodeTable:
+        """Return the nodes as a key for caches."""
+        return NodeTable(self.nodes_by_id)
 
     def usage(self, node_id: str) -> Usage:
         """Return what the non-terminal allocations of a node take."""

@@ -1,12 +1,12 @@
 """How much of a node its allocations take, and how much there is to take."""
 
-from typing import NamedTuple
+import msgspec
 
 from agent.model.alloc import Allocation
 from agent.model.node import Node
 
 
-class Usage(NamedTuple):
+class Usage(msgspec.Struct, frozen=True, gc=False):
     """Resources taken or there to take: MHz, MB, MB."""
 
     cpu: int = 0

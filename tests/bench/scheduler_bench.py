@@ -1,7 +1,7 @@
 """Placements a second of the scheduler alone, on one core: one evaluation, the plan not submitted.
 
 Run as `python -m tests.bench.scheduler_bench`. The baselines are a real Nomad's on a machine of two cores, the middle
-of its range in the same case; there a ratio above 1 is faster than Nomad.
+of its range in the same case; there a ratio above 1 is faster than Nomad. No node changes between rounds.
 """
 
 import itertools
@@ -19,8 +19,10 @@ from agent.model.node import DriverInfo, Node, NodeCpu, NodeDisk, NodeMemory, No
 from agent.scheduler.process import process
 from agent.state.fsm import apply
 from agent.state.store import State
+from tests.bench.figures import figure
+from tests.bench.register_bench import LOOP_SECONDS, processor
 
-ROUNDS = 5
+ROUNDS = 15
 
 CASES = {
     (JobType.SERVICE, 1000, 300): 5045.0,
@@ -34,21 +36,23 @@ CASES = {
 }
 """Nomad's placements a second by job type, nodes and allocations."""
 
-SPREAD_AND_PORTS = {
-    "spreads": [{"Attribute": "${node.datacenter}"}],
-    "networks": [{"DynamicPorts": [{"Label": "http"}]}],
-}
-"""Services are also measured with these, against Nomad's figure without them."""
+WITH_SPREAD = {(1000, 300): 134.0, (1000, 900): 55.0, (5000, 300): 102.0, (5000, 900): 29.0}
+"""Nomad's placements a second for a service with a spread, which makes it rank far more nodes."""
+
+SPREAD = {"spreads": [{"Attribute": "${meta.rack}"}]}
+PORTS = {"networks": [{"DynamicPorts": [{"Label": "http"}]}]}
+"""No figure of Nomad with ports is recorded, so the baseline is that without them."""
 
 
 def cluster(nodes: int) -> State:
-    """Return a state with so many ready nodes in three datacenters."""
+    """Return a state with so many ready nodes in three datacenters and 25 racks."""
     state = State(upgraded=True)
     for number in range(nodes):
         node = Node(
             id=NodeID(f"node-{number:05}"),
             name=f"n{number}",
             datacenter=f"dc{number % 3}",
+            meta={"rack": f"r{number % 25}"},
             status=NodeStatus.READY,
             drivers={"exec": DriverInfo(detected=True, healthy=True)},
             node_resources=NodeResources(
@@ -83,11 +87,15 @@ def seconds_of(state: State, kind: str, allocs: int, seed: int, **blocks: object
 def main() -> None:
     """Print one figure for each case, the median of the rounds."""
     states = {nodes: cluster(nodes) for nodes in {nodes for _, nodes, _ in CASES}}
-    for (kind, nodes, allocs), baseline in CASES.items():
-        for blocks in ({}, SPREAD_AND_PORTS) if kind == JobType.SERVICE else ({},):
+    print(figure("scheduler.processor", processor(), "s", LOOP_SECONDS))
+    for (kind, nodes, allocs), plain in CASES.items():
+        variants = [("", {}, plain)]
+        if kind == JobType.SERVICE:
+            variants += [("_ports", PORTS, plain), ("_spread_ports", SPREAD | PORTS, WITH_SPREAD[nodes, allocs])]
+        for suffix, blocks, baseline in variants:
             times = [seconds_of(states[nodes], kind, allocs, seed, **blocks) for seed in range(ROUNDS)]
             rate = allocs / statistics.median(times)
-            name = f"scheduler.{kind}{'_spread_ports' if blocks else ''}.{nodes}x{allocs}"
+            name = f"scheduler.{kind}{suffix}.{nodes}x{allocs}"
             sys.stdout.write(f"{name} {rate:.0f} placements/s {baseline:.0f} {rate / baseline:.2f}\n")
 
 

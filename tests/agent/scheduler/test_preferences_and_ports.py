@@ -10,6 +10,7 @@ from agent.leader.plan_apply import evaluate_plan
 from agent.model.command import RegisterJob, RegisterNode, Upgrade
 from agent.model.job import Constraint
 from agent.model.node import NodeNetwork, ReservedNetworks, ReservedResources
+from agent.scheduler.candidates import candidates
 from agent.scheduler.process import process
 from tests.agent.scheduler.test_process import World, job, recorded_node
 
@@ -77,6 +78,26 @@ def test_dynamic_ports_avoid_reserved_and_taken_ones():
     assert {"network: dynamic port selection failed": 1} == outcome.evals[-1].failed_tg_allocs[
         "app"
     ].dimension_exhausted
+
+
+def test_a_node_without_free_ports_does_not_hide_the_others():
+    """The fullest node wins by its score, although it is the first to run out of ports."""
+    world = cluster("aaaaaa")
+    for number in range(12):
+        world.register(job(f"job-{number}", 1, networks=[{"DynamicPorts": [{"Label": "p"}]}]))
+
+    assert 12 == len({(alloc.node_id, alloc.ports[0].value) for alloc in world.state.allocs()})
+
+
+def test_candidates_are_kept_until_a_node_changes():
+    """Other writes do not make the next evaluation read all nodes again."""
+    world = cluster("ab")
+    first = candidates(world.state, "default", ("a",))
+    world.register(job(count=1))
+    assert first is candidates(world.state, "default", ("a",))
+
+    world.commit(RegisterNode, node=recorded_node("n1", datacenter="a"))
+    assert ({"a": 1}, {"a": 2}) == (first.by_datacenter, candidates(world.state, "default", ("a",)).by_datacenter)
 
 
 def test_of_two_plans_for_one_port_the_second_is_refused():
