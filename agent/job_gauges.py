@@ -24,7 +24,7 @@ statsd."""
 _WORK_AT_ONCE = 500.0
 """Microseconds of work after which other tasks get a turn, estimated from the costs below."""
 
-_LOOK, _SAY, _SAY_FIRST = 0.2, 7.0, 70.0
+_LOOK, _SAY, _SAY_FIRST = 1.0, 15.0, 70.0
 """Microseconds for an unchanged job, for a group, and for a group with new series."""
 
 _SHARES = 8

@@ -16,8 +16,9 @@ from contextlib import contextmanager
 from telemetry.clock import Clock
 from telemetry.process import memory_bytes
 
-_THRESHOLDS = (700, 5, 2)
-"""A full collection follows about 12,000 new long-lived objects, and checks only those."""
+_THRESHOLDS = (2500, 0, 0)
+"""A full collection follows about 7,500 new long-lived objects, and checks only those. Few young collections come in
+between: every write copies parts of the tables, and most of these copies are gone after a few more writes."""
 
 _GROWTH, _GROWTH_BYTES = 1.25, 64 * 1024 * 1024
 """How much the process must grow, as a share and at least in bytes, before everything is checked again."""

@@ -55,9 +55,9 @@ if TYPE_CHECKING:
     from agent.node import ClientAgent
     from agent.server import ServerAgent
 
-SWITCH_INTERVAL_SECONDS = 0.0005
-"""How long a busy thread may hold the interpreter while the Raft thread waits. With four busy threads, Raft waits 3 ms
-at the median and 24 ms at the 99th percentile; with Python's default of 5 ms it is 23 ms and 141 ms."""
+SWITCH_INTERVAL_SECONDS = 0.002
+"""How long a busy thread may hold the interpreter while the Raft thread waits. With four busy threads, Raft waits 40 ms
+at the 99th percentile, and 100 ms with Python's default of 5 ms. With 0.5 ms, the switches cost a seventh of all writes."""
 
 HEALTH_SECONDS = 5.0
 """How long a health check waits for a leader, as Nomad's."""
