@@ -8,8 +8,9 @@ import asyncio
 import functools
 import logging
 import random
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from dataclasses import dataclass
 
 import msgspec
@@ -43,6 +44,10 @@ RPC_SECONDS = 10.0
 PLAN_ATTEMPTS_MAX = 5
 """How often a scheduler plans again after the leader refused part of its plan. Nomad's `maxServiceScheduleAttempts`."""
 
+BATCH_MAX, BACKLOG_EACH = 8, 16
+"""For every 16 evaluations that wait, a worker takes one more at a time, up to 8. They share messages and disk syncs,
+which cost more than scheduling a small job. Without a backlog, no evaluation waits behind a slow one."""
+
 
 class _IndexTooOldError(OutriderError):
     """This server's state is too old to schedule."""
@@ -65,6 +70,26 @@ class WorkerSurroundings:
     logger: logging.Logger
     region: str
     schedulers: tuple[str, ...]
+
+
+@dataclass(slots=True)
+class _Held:
+    """An evaluation that the worker holds, and what has come of it so far."""
+
+    evaluation: Evaluation
+    token: str
+    wait_index: int
+    backlog: int
+    results: Sequence[Evaluation] = ()
+    error: OutriderError | None = None
+
+    @contextmanager
+    def keeping_error(self) -> Iterator[None]:
+        """Keep an error instead of raising it, so that the other evaluations go on."""
+        try:
+            yield
+        except OutriderError as error:
+            self.error = error
 
 
 class Worker:
@@ -93,47 +118,53 @@ class Worker:
                 self.busy = False
 
     async def _work(self) -> None:
-        """Process evaluations until none is waiting."""
-        answer = await self._dequeue()
-        while answer.eval is not None:
+        """Process evaluations until none is waiting. Calls that are gathered travel to the leader in one message."""
+        held = await self._take(1)
+        while held:
             self.busy = True
+            # One after the other, so that each sees the plans before it.
+            for each in held:
+                await self._process(each)
+            await asyncio.gather(*map(self._write, held))
+            finished = asyncio.gather(*map(self._finish, held))
+            if error := next((each.error for each in held if each.error), None):
+                await finished
+                raise error
+            self.busy = False
             try:
-                await self._process(answer.eval, answer.token, answer.wait_index)
-            except OutriderError:
-                await self._give_back(answer.eval, answer.token)
-                raise
-            # Both calls travel to the leader in one message.
-            _, answer = await asyncio.gather(self._acknowledge(answer.eval, answer.token), self._dequeue())
+                held = await self._take(min(BATCH_MAX, 1 + held[-1].backlog // BACKLOG_EACH))
+                await finished
+            finally:
+                finished.cancel()
 
-    async def _dequeue(self) -> m.EvalDequeueResponse:
+    async def _take(self, count: int) -> list[_Held]:
+        """Return up to *count* evaluations. Of several requests none waits, because it would delay the others."""
+        calls = [self._dequeue(DEQUEUE_SECONDS if count == 1 else 0.0) for _ in range(count)]
+        answers = await asyncio.gather(*calls, return_exceptions=True)
+        held = [
+            _Held(each.eval, each.token, each.wait_index, each.backlog)
+            for each in answers
+            if isinstance(each, m.EvalDequeueResponse) and each.eval is not None
+        ]
+        if not held and isinstance(answers[0], BaseException):
+            raise answers[0]
+        return held
+
+    async def _dequeue(self, seconds: float) -> m.EvalDequeueResponse:
         request = m.EvalDequeueRequest(
-            region=self._around.region, schedulers=list(self._around.schedulers), timeout_seconds=DEQUEUE_SECONDS
+            region=self._around.region, schedulers=list(self._around.schedulers), timeout_seconds=seconds
         )
         started = self._now()
         answer = await self._around.caller.call(m.EVAL_DEQUEUE, request, DEQUEUE_SECONDS + RPC_SECONDS)
         self._took(metrics.DEQUEUE_EVAL, started)
         return answer
 
-    async def _acknowledge(self, evaluation: Evaluation, token: str) -> None:
-        try:
-            await self._finish(m.EVAL_ACK, evaluation, token)
-        except OutriderError as error:
-            self._around.logger.warning("evaluation not acknowledged: eval=%s reason=%s", evaluation.id, error)
-        self.busy = False
-
-    async def _give_back(self, evaluation: Evaluation, token: str) -> None:
-        try:
-            await self._finish(m.EVAL_NACK, evaluation, token)
-        except OutriderError as error:
-            # The leader takes it back when its time is over. The first error is the one that matters.
-            self._around.logger.debug("evaluation not given back: eval=%s reason=%s", evaluation.id, error)
-
-    async def _process(self, evaluation: Evaluation, token: str, wait_index: int) -> None:
-        await self._catch_up(wait_index)
-        started = self._now()
-        evals = await self._plan(evaluation, token)
-        self._took(metrics.INVOKE_SCHEDULER, started, evaluation.type)
-        await self._write(evaluation, evals, token)
+    async def _process(self, held: _Held) -> None:
+        with held.keeping_error():
+            await self._catch_up(held.wait_index)
+            started = self._now()
+            held.results = await self._plan(held.evaluation, held.token)
+            self._took(metrics.INVOKE_SCHEDULER, started, held.evaluation.type)
 
     async def _plan(self, evaluation: Evaluation, token: str) -> list[Evaluation]:
         """Schedule until the leader accepts the whole plan, and return the evaluations to write."""
@@ -170,32 +201,37 @@ class Worker:
         self._took(metrics.SUBMIT_PLAN, started)
         return answer.result
 
-    async def _write(self, evaluation: Evaluation, evals: list[Evaluation], token: str) -> None:
+    async def _write(self, held: _Held) -> None:
         """Write the evaluation's result; evaluations that follow from it first, so that a failure loses none."""
-        following = [entry for entry in evals if entry.id != evaluation.id]
-        if following:
-            started = self._now()
-            await self._update(m.EVAL_CREATE, following, token)
-            self._took(metrics.CREATE_EVAL, started)
-        for entry in evals:
-            if entry.id != evaluation.id:
-                continue
-            started = self._now()
-            blocked = entry.status == EvalStatus.BLOCKED
-            await self._update(m.EVAL_REBLOCK if blocked else m.EVAL_UPDATE, [entry], token)
-            self._took(metrics.REBLOCK_EVAL if blocked else metrics.UPDATE_EVAL, started)
+        own = [entry for entry in held.results if entry.id == held.evaluation.id]
+        following = [entry for entry in held.results if entry.id != held.evaluation.id]
+        with held.keeping_error():
+            if following:
+                await self._update(m.EVAL_CREATE, metrics.CREATE_EVAL, following, held.token)
+            if own and own[0].status == EvalStatus.BLOCKED:
+                await self._update(m.EVAL_REBLOCK, metrics.REBLOCK_EVAL, own, held.token)
+            elif own:
+                await self._update(m.EVAL_UPDATE, metrics.UPDATE_EVAL, own, held.token)
 
     async def _update(
-        self, method: m.Method[m.EvalUpdateRequest, m.Response], evals: list[Evaluation], token: str
+        self, method: m.Method[m.EvalUpdateRequest, m.Response], metric: Metric, evals: list[Evaluation], token: str
     ) -> None:
+        started = self._now()
         request = m.EvalUpdateRequest(region=self._around.region, evals=evals, eval_token=token)
         await self._around.caller.call(method, request, RPC_SECONDS)
+        self._took(metric, started)
 
-    async def _finish(self, method: m.Method[m.EvalAckRequest, m.Response], evaluation: Evaluation, token: str) -> None:
+    async def _finish(self, held: _Held) -> None:
+        """Acknowledge the evaluation, or give it back after an error. Failing that, the leader takes it back later."""
         started = self._now()
-        request = m.EvalAckRequest(region=self._around.region, eval_id=evaluation.id, token=token)
-        await self._around.caller.call(method, request, RPC_SECONDS)
-        self._took(metrics.SEND_ACK, started)
+        request = m.EvalAckRequest(region=self._around.region, eval_id=held.evaluation.id, token=held.token)
+        try:
+            await self._around.caller.call(m.EVAL_NACK if held.error else m.EVAL_ACK, request, RPC_SECONDS)
+        except OutriderError as error:
+            if held.error is None:  # or else the first error is the one that matters
+                self._around.logger.warning("evaluation not acknowledged: eval=%s reason=%s", request.eval_id, error)
+        else:
+            self._took(metrics.SEND_ACK, started)
 
     async def _catch_up(self, index: int) -> None:
         started = self._now()

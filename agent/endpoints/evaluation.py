@@ -87,7 +87,7 @@ class EvalEndpoint:
             is_paused = self._context.state.scheduler_config.pause_eval_broker
             delivery = None if is_paused else duties.broker.dequeue(request.schedulers, clock.monotonic())
             if delivery is not None:
-                return self._delivered(delivery)
+                return self._delivered(delivery, duties.broker.backlog(request.schedulers))
             duties.work_ready.clear()
             try:
                 async with asyncio.timeout(deadline - clock.monotonic()):
@@ -121,9 +121,8 @@ class EvalEndpoint:
         """Write evaluations for the worker that holds the token."""
         self._assert_outstanding(request.eval_token)
         context = self._context
-        result = await context.propose(
-            UpdateEvals(request_id=context.new_id(), at=context.now_ns(), evals=request.evals)
-        )
+        # Without an id, the result takes no place among those that are kept for repeated requests.
+        result = await context.propose(UpdateEvals(request_id="", at=context.now_ns(), evals=request.evals))
         return context.fresh(m.Response(), result.index)
 
     async def submit_plan(self, request: m.PlanSubmitRequest) -> m.PlanSubmitResponse:
@@ -140,12 +139,12 @@ class EvalEndpoint:
         context.recorder.observe(outrider.PLAN_DURATION_SECONDS, took, (context.name,))
         return context.fresh(m.PlanSubmitResponse(result=result), max(result.alloc_index, context.state.index))
 
-    def _delivered(self, delivery: Delivery) -> m.EvalDequeueResponse:
+    def _delivered(self, delivery: Delivery, backlog: int) -> m.EvalDequeueResponse:
         evaluation = delivery.evaluation
         self._context.recorder.observe(metrics.WAIT_TIME, delivery.waited_seconds * 1000, _labels(evaluation))
         # The scheduler must know what the job's last plan wrote, or it places the same group twice.
         newest = max(evaluation.modify_index, evaluation.snapshot_index, self._job_index(evaluation))
-        response = m.EvalDequeueResponse(eval=evaluation, token=delivery.token, wait_index=newest)
+        response = m.EvalDequeueResponse(eval=evaluation, token=delivery.token, wait_index=newest, backlog=backlog)
         return self._context.fresh(response, self._context.state.index)
 
     def _job_index(self, evaluation: Evaluation) -> int:

@@ -148,6 +148,10 @@ class EvalBroker:
         self._deliveries[evaluation.id] = self._deliveries.get(evaluation.id, 0) + 1
         return Delivery(evaluation, token, now - ready_at)
 
+    def backlog(self, schedulers: Sequence[str]) -> int:
+        """Return how many evaluations are ready for *schedulers*."""
+        return sum(len(queue.heap) for name, queue in self._ready.items() if name in schedulers)
+
     def token(self, eval_id: EvalID) -> str | None:
         """Return the token of *eval_id*'s delivery if a worker has it, or None."""
         unacked = self._unacked.get(eval_id)

@@ -307,6 +307,8 @@ class EvalDequeueResponse(Response, frozen=True, kw_only=True):
     token: str = ""
     wait_index: int = 0
     """The state that the scheduler must have seen before it begins."""
+    backlog: int = 0
+    """How many more evaluations are ready for the same schedulers."""
 
 
 class EvalAckRequest(Request, frozen=True, kw_only=True):

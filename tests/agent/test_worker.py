@@ -48,7 +48,7 @@ class Leader:
             case m.EVAL_DEQUEUE:
                 if not self.work:
                     raise Over
-                return m.EvalDequeueResponse(eval=self.work.pop(), token="token", wait_index=2)
+                return m.EvalDequeueResponse(eval=self.work.pop(), token="token", wait_index=2, backlog=len(self.work))
             case m.PLAN_SUBMIT:
                 return m.PlanSubmitResponse(result=PlanResult(refresh_index=self.refresh_index))
             case _:
@@ -172,3 +172,24 @@ def test_what_fails_is_given_back_once(failing, expected, caplog):
 
     assert expected == leader.names()
     assert ("it is lost" in caplog.text) == ("Nack" in expected)
+
+
+def test_with_a_backlog_several_are_taken_and_one_that_fails_costs_no_other(monkeypatch):
+    """Each is written before it is acknowledged, and only the broken one is given back."""
+    leader, process = Leader(), module.process
+    leader.work = [Evaluation(id=EvalID(f"e{n}"), job_id=JobID("gone"), triggered_by="test") for n in range(200)]
+    monkeypatch.setattr(
+        module, "process", lambda e, *rest, **how: 1 / 0 if e.id == "e195" else process(e, *rest, **how)
+    )
+
+    run(leader)
+
+    written, finished = set(), {}
+    for name, request in leader.calls:
+        if name == "Eval.Update":
+            written.add(request.evals[0].id)
+        elif name != "Eval.Dequeue":
+            finished[request.eval_id] = name, request.eval_id in written
+    assert {f"e{n}": ("Eval.Ack", True) for n in range(200)} | {"e195": ("Eval.Nack", False)} == finished
+    assert ["Update", "Ack", *["Dequeue"] * 8, *["Update"] * 7] == leader.names()[:17]
+    assert ["Dequeue", "Update", "Ack"] * 10 == leader.names()[-30:]
