@@ -23,15 +23,16 @@ ROLES = {"s1": "follower", "s2": "leader", "s3": "follower", "c1": "client", "c2
 INTERVAL_SECONDS = 3
 BY_JOB = """selectors: {servers: 'job="%s"', clients: 'job="%s"'}"""
 SETTINGS = {
-    "healthy": ("healthy", ""),
-    "one-job": ("one-job", BY_JOB % ("one-job", "one-job")),
-    "nothing-matches": ("healthy", BY_JOB % ("nomad-server", "nomad-client")),
-    "same-targets": ("one-job", """selectors: {servers: 'job=~"one.*"', clients: 'job=~".*job"'}"""),
-    "dropped": ("dropped", ""),
-    "honoured": ("honoured", ""),
-    "slow": ("slow", ""),
+    "healthy": "",
+    "one-job": BY_JOB % ("one-job", "one-job"),
+    "nothing-matches": BY_JOB % ("nomad-server", "nomad-client"),
+    "same-targets": """selectors: {servers: 'job=~"same.*"', clients: 'job=~".*targets"'}""",
+    "dropped": "",
+    "honoured": "",
+    "slow": "",
 }
-"""By name: the cluster whose targets are looked at, and a further line of its outrider.yaml."""
+"""A further line of each cluster's outrider.yaml. No two share a cluster: rules that write the same series can fail."""
+WITHOUT_ROLES = ("one-job", "same-targets")
 ODD = {
     "dropped": {
         "metric_relabel_configs": [
@@ -51,12 +52,14 @@ ODD = {
 
 
 def job(cluster, urls):
-    """Return the scrape job of all agents of *cluster*; only that of one-job leaves out what each of them is."""
+    """Return the scrape job of all agents of *cluster*; some leave out what each agent is."""
     targets = [
         {
             "targets": [urlsplit(url).netloc],
             "labels": {"cluster": cluster, "region": "global"}
-            | ({} if cluster == "one-job" else {"instance": name, "role": "client" if name[0] == "c" else "server"}),
+            | (
+                {} if cluster in WITHOUT_ROLES else {"instance": name, "role": "client" if name[0] == "c" else "server"}
+            ),
         }
         for name, url in urls.items()
     ]
@@ -66,7 +69,6 @@ def job(cluster, urls):
 
 def written(folder, name, urls, prometheus):
     """Write outrider.yaml of *name* and the rules that it gives; return both files."""
-    cluster, more = SETTINGS[name]
     lists = [
         f"{word}s: {json.dumps([{'name': n, 'address': urlsplit(u).netloc} for n, u in urls.items() if n[0] == word[0]])}"
         for word in ("server", "client")
@@ -74,7 +76,7 @@ def written(folder, name, urls, prometheus):
     # Nothing waits for the rules, and evaluating all of them each few seconds takes half a processor.
     times = [f"scrape_interval: {INTERVAL_SECONDS}s", "evaluation_interval: 30s"]
     file = folder / f"{name}.yaml"
-    file.write_text("\n".join([f"cluster: {cluster}", f'prometheus: "{prometheus}"', *lists, *times, more, ""]))
+    file.write_text("\n".join([f"cluster: {name}", f'prometheus: "{prometheus}"', *lists, *times, SETTINGS[name], ""]))
     rules = folder / f"{name}.rules.yml"
     rules.write_text(yaml.safe_dump(rule_files(load_settings(file).rules)[NOMAD_FILE]))
     return file, rules
@@ -101,7 +103,7 @@ def check(tmp_path_factory, prometheus_tools):
         configuration = {
             "global": {"scrape_interval": f"{INTERVAL_SECONDS}s", "scrape_timeout": f"{INTERVAL_SECONDS}s"},
             "rule_files": [str(rules) for _, rules in files.values()],
-            "scrape_configs": [job(cluster, urls) for cluster in dict.fromkeys(c for c, _ in SETTINGS.values())],
+            "scrape_configs": [job(cluster, urls) for cluster in SETTINGS],
             "alerting": {"alertmanagers": [{"static_configs": [{"targets": [urlsplit(alertmanager).netloc]}]}]},
         }
         (folder / "prometheus.yml").write_text(yaml.safe_dump(configuration))
@@ -151,7 +153,7 @@ def test_a_healthy_cluster_brings_no_finding(check, name):
 )
 def test_what_keeps_series_from_the_rules_is_one_finding(check, name, check_name, said):
     """It says what is wrong, and nothing else is found."""
-    [finding] = check(name)["findings"]
+    findings = check(name)["findings"]
 
-    assert check_name == finding["check"]
-    assert said in finding["seen"]
+    assert [check_name] == [each["check"] for each in findings], findings
+    assert said in findings[0]["seen"]
