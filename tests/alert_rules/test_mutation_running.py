@@ -1,7 +1,7 @@
 """Wrong rules are noticed by the cases: the check itself on rules of its own, and a part of the shipped rules."""
 
 import os
-import random
+import zlib
 from dataclasses import dataclass, field
 from functools import cache
 
@@ -147,11 +147,12 @@ def test_a_right_rule_that_cannot_be_evaluated_is_an_error():
 @pytest.mark.timeout(600)
 def test_a_part_of_the_wrong_rules_is_noticed():
     """
-    Of an alert or two, others each time, every wrong form is noticed that is not listed among the survivors.
+    Of an alert or two, every wrong form is noticed that is not listed among the survivors. The rules decide which
+    alerts, so that one commit always gets the same verdict.
 
     Dozens of cases read a recorded series, and `make rules-test` tries its rules on them.
     """
-    seed = int(os.environ.get(SEED_VARIABLE) or random.SystemRandom().getrandbits(32))
+    seed = int(os.environ.get(SEED_VARIABLE) or zlib.crc32(survivors_text(shipped_mutants()).encode()))
     print(f"replay: {SEED_VARIABLE}={seed}")
     known, alerts = known_survivors(), rule_graph(case_settings()).alerts
     mutants = [mutant for mutant in shipped_mutants() if mutant.rule in alerts]
