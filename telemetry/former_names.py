@@ -5,6 +5,7 @@ from collections.abc import Callable, Mapping, Sequence
 from importlib import import_module
 from importlib.abc import Loader, MetaPathFinder
 from importlib.machinery import ModuleSpec
+from importlib.util import find_spec
 from types import ModuleType
 from typing import Any
 
@@ -41,4 +42,10 @@ def keep_importable(package: str, moved: Mapping[str, str]) -> None:
 
 def attributes_of(module: str) -> Callable[[str], Any]:
     """Return the `__getattr__` of a package that has the name of a former module, which is now *module*."""
-    return lambda name: getattr(import_module(module), name)
+
+    def attribute(name: str) -> Any:
+        # `from package import name` asks here before it imports a submodule, which must not load *module*.
+        own = f"{module.rpartition('.')[0]}.{name}"
+        return import_module(own) if find_spec(own) else getattr(import_module(module), name)
+
+    return attribute

@@ -1,5 +1,7 @@
 """Modules that have moved can still be imported by the names that they had in 0.1.0."""
 
+import subprocess
+import sys
 from importlib import import_module
 
 import pytest
@@ -32,3 +34,17 @@ def test_a_package_has_what_the_module_of_its_name_had():
     assert parse_settings.__module__ == load_settings.__module__ == "compose.settings.file"
     assert "compose.local.cluster" == LocalCluster.__module__
     assert "alert_rules.recording.rules" == recording_rules.__module__
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize(
+    ("package", "name"),
+    [("alert_rules.recording", "series"), ("compose.local", "links"), ("compose.settings", "yaml_reader")],
+)
+def test_a_module_of_such_a_package_is_imported_alone(package, name):
+    """It does not load the former module, which may import it in turn."""
+    code = f"import sys; from {package} import {name}; print(*sys.modules)"
+
+    loaded = subprocess.run([sys.executable, "-c", code], capture_output=True, text=True, check=True).stdout.split()
+
+    assert not {"alert_rules.recording.rules", "compose.local.cluster", "compose.settings.file"} & set(loaded)
