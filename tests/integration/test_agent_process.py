@@ -10,6 +10,7 @@ import psutil
 import pytest
 import requests
 
+from compose.local.cluster import tasks_below
 from tests.figures import record
 from tests.integration.agents import ADVERTISE, STARTED, Agent, Ports, batch_job, dev_agent, leader_of, server_agents
 from tests.integration.watch import wait_until
@@ -255,7 +256,7 @@ def test_tasks_survive_their_agent(running, tmp_path):
     agent = running(Agent(tmp_path, "both", config, ports)).start().ready().leads()
     agent.put("/v1/jobs", batch_job("stays", 1, "/bin/sleep", "4712"))
     wait_until(lambda: _statuses(agent) == ["running"], 20, "the task runs")
-    task = next(each for each in psutil.process_iter(["cmdline"]) if each.info["cmdline"] == ["/bin/sleep", "4712"])
+    task = next(each for each in tasks_below(tmp_path) if each.cmdline() == ["/bin/sleep", "4712"])
     try:
         agent.kill(signal.SIGTERM)
         agent.wait()

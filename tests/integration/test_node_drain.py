@@ -10,6 +10,7 @@ import psutil
 import pytest
 import requests
 
+from compose.local.cluster import tasks_below
 from compose.local.settings import default_agent_command
 from tests.figures import record
 from tests.integration.agents import ADVERTISE, Agent, Ports, leader_of, server_agents
@@ -17,8 +18,6 @@ from tests.integration.watch import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
-SLEEP_SECONDS = "4713"
-"""By which the tasks of this file are known among the machine's processes."""
 WAIT_SECONDS = 60
 COUNT = 4
 
@@ -27,6 +26,7 @@ class Cluster:
     """Three servers and two clients, asked at whichever server answers."""
 
     def __init__(self, folder):
+        self.folder = folder
         self.servers = server_agents(folder, 3)
         addresses = ", ".join(f'"127.0.0.1:{agent.ports.rpc}"' for agent in self.servers)
         self.clients = [self._client(folder, name, addresses) for name in ("c1", "c2")]
@@ -75,10 +75,12 @@ class Cluster:
     def run(self, id_, count, kind="service"):
         """Register a job of *count* tasks that sleep, and wait until they run."""
         task = {
-            "Name": "t", "Driver": "raw_exec", "Config": {"command": "/bin/sleep", "args": [SLEEP_SECONDS]},
+            "Name": "t", "Driver": "raw_exec", "Config": {"command": "/bin/sleep", "args": ["3600"]},
             "Resources": {"CPU": 20, "MemoryMB": 16},
         }  # fmt: skip
         group = {"Name": "g", "Count": count, "Tasks": [task]}
+        if kind == "service":
+            group["Migrate"] = {"MinHealthyTime": 2_000_000_000}
         job = {"ID": id_, "Type": kind, "Datacenters": ["*"], "TaskGroups": [group]}
         self.put("/v1/jobs", {"Job": job})
         wait_until(lambda: len(self.running(id_)) == count, WAIT_SECONDS, f"{id_} runs")
@@ -110,10 +112,9 @@ class Cluster:
     def close(self):
         for agent in (*self.servers, *self.clients):
             agent.close()
-        for process in psutil.process_iter(["cmdline"]):
-            if process.info["cmdline"] == ["/bin/sleep", SLEEP_SECONDS]:
-                with contextlib.suppress(psutil.NoSuchProcess):
-                    process.kill()
+        for process in tasks_below(self.folder):
+            with contextlib.suppress(psutil.NoSuchProcess):
+                process.kill()
 
 
 @pytest.fixture(scope="module")
