@@ -1,5 +1,6 @@
 """What all tests share."""
 
+import gc
 import shutil
 from pathlib import Path
 
@@ -9,6 +10,17 @@ from compose.tools import TOOLS_FOLDER
 from tests.figures import FIGURES
 
 ROOT = Path(__file__).parents[1]
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_collection():
+    """Hide modules and collected tests from the garbage collector: they stay, and every full collection would check them."""
+    gc.disable()
+    try:
+        return (yield)
+    finally:
+        gc.freeze()
+        gc.enable()
 
 
 @pytest.fixture(scope="session")
