@@ -76,8 +76,8 @@ lint: $(TESTS) ## Check style, types and who imports whom.
 dashboards-shots: $(TESTS) tools ## Take pictures of every dashboard, light, dark and on a phone. Of your own: make dashboards-shots ARGS="--prometheus URL"
 	@$(BIN)/python -m tests.dashboards.shots $(ARGS)
 
-rules-test: $(TESTS) tools ## Run every case of every alert, and every wrong form of every rule on the cases. Minutes.
-	@$(BIN)/python -m tests.alert_rules.prove
+rules-test: $(TESTS) tools ## Run every case of every alert, and every wrong form of every rule on the cases. One rule: make rules-test ONLY=NomadNoLeader
+	@$(BIN)/python -m tests.alert_rules.prove $(ONLY)
 
 replay: $(TESTS) tools ## Replay recorded faults of a real Nomad to a receiver. Others: make replay RECORDINGS=folder
 	@$(BIN)/python -m tests.detection.replay $(RECORDINGS)
