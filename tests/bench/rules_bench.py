@@ -1,22 +1,28 @@
-"""What all rules cost Prometheus, in seconds of evaluation for each interval of 5 s.
+"""What all rules cost Prometheus: one evaluation of each group, and their sum for an interval of 5 s.
 
-The targets serve the scrapes of a real Nomad: five servers whose counters grow, and clients with 20 allocations each, up
-to 20,000 in 5,000 jobs. Clients serve only the series that rules read, so that scraping thousands leaves the machine time.
-Rules that look back for half an hour or a day do so by seconds here. The slow group runs once a minute, and counts with a
-twelfth. Baselines are the promises. Run: `python -m tests.bench.rules_bench [CLIENTS...]`.
+The targets serve the scrapes of a real Nomad: five servers whose counters grow, clients with 20 allocations each, up to
+20,000 in 5,000 jobs, and an exporter. Clients serve only the series that rules read, so that scraping thousands leaves
+the machine time. Rules that look back for half an hour or a day do so by seconds here.
+
+`per_interval` counts the slow group with a twelfth, because it runs once a minute. `all_at_once` is the sum of both.
+Baselines are the promises. Run: `python -m tests.bench.rules_bench [CLIENTS...]`.
 """
 
+import argparse
 import asyncio
 import json
 import re
+import statistics
 import subprocess
-import sys
 import tempfile
 import threading
 import time
 import urllib.request
+from collections import defaultdict
 from pathlib import Path
 
+from alert_rules.recording.slow import SLOW_SECONDS
+from alert_rules.rule_set import GROUP, SLOW_GROUP
 from compose.builder import generate
 from compose.settings.file import parse_settings
 from tests.bench.figures import figure
@@ -26,6 +32,7 @@ from tests.tools import find
 GOLDEN = Path(__file__).parent.parent / "golden" / "nomad-2.0.5"
 SERVERS = 5
 PROMISED_SECONDS = {500: 0.15, 1_000: 0.5, 5_000: 1.0}
+PROMISED_AT_ONCE = {1_000: 1.0}
 ALLOCATIONS_EACH, ALLOCATIONS_MAX, ALLOCATIONS_A_GROUP = 20, 20_000, 4
 _OF_A_TASK = {
     b"memory_rss": b"70",
@@ -35,7 +42,8 @@ _OF_A_TASK = {
     b"cpu_allocated": b"100",
     b"cpu_throttled_periods": b"7",
 }
-WARM_UP_SECONDS, MEASURED_SECONDS = 45.0, 60.0
+WARM_UP_SECONDS, MEASURED_SECONDS = 300.0, 600.0
+"""A selector decodes five minutes of samples and the start of their chunk, and a chunk fills in ten minutes."""
 INTERVAL_SECONDS = 5.0
 _LOOKS_BACK = re.compile(r"\boffset (30m|1d)\b")
 _COUNTED = re.compile(rb"^(nomad_\w+_count|nomad_raft_state_\w+)(\{[^}]*\})? (\d+)$", re.MULTILINE)
@@ -48,7 +56,7 @@ class Targets:
         self._leader = (GOLDEN / "leader.prom").read_bytes()
         self._follower = (GOLDEN / "follower.prom").read_bytes()
         self._clients: list[bytes] = []
-        self._jobs = b""
+        self._jobs = self._exporter = b""
         self._scrapes = 0
         self._loop = asyncio.new_event_loop()
         self.port = 0
@@ -60,11 +68,9 @@ class Targets:
         host = b"".join(line for line in lines if re.match(rb"\w*", line)[0] in read and b"alloc_id" not in line)
         each = min(ALLOCATIONS_EACH, ALLOCATIONS_MAX // clients)
         self._clients = [host + _allocations(number, each) for number in range(clients)]
-        self._jobs = b"".join(
-            b'nomad_nomad_job_summary_%s{job="job-%d",namespace="default",task_group="g"} %d\n' % (name, job, count)
-            for name, count in ((b"queued", 0), (b"starting", 0), (b"running", ALLOCATIONS_A_GROUP))
-            for job in range(clients * each // ALLOCATIONS_A_GROUP)
-        )
+        jobs = range(clients * each // ALLOCATIONS_A_GROUP)
+        self._jobs = _of_jobs(b"nomad_nomad_job_summary", jobs, queued=0, starting=0, running=ALLOCATIONS_A_GROUP)
+        self._exporter = _of_jobs(b"outrider_job", jobs, wanted=ALLOCATIONS_A_GROUP, running=ALLOCATIONS_A_GROUP)
 
     def start(self) -> None:
         ready = threading.Event()
@@ -99,12 +105,19 @@ class Targets:
         writer.close()
 
     def _body(self, path: bytes) -> bytes:
-        if not path.startswith(b"/server"):
+        if path.startswith(b"/exporter"):
+            return self._exporter
+        if path.startswith(b"/client"):
             return self._clients[int(path.rpartition(b"/")[2])]
         self._scrapes += 1
         grown = self._scrapes * 7
         text = self._leader + self._jobs if path.startswith(b"/server/0") else self._follower
         return _COUNTED.sub(lambda match: b"%s%s %d" % (match[1], match[2] or b"", int(match[3]) + grown), text)
+
+
+def _of_jobs(prefix: bytes, jobs: range, **values: int) -> bytes:
+    line = b'%s_%s{job="job-%d",namespace="default",task_group="g"} %d\n'
+    return b"".join(line % (prefix, name.encode(), job, value) for name, value in values.items() for job in jobs)
 
 
 def _allocations(client: int, each: int) -> bytes:
@@ -125,11 +138,11 @@ def configuration(folder: Path, targets: Targets, clients: int) -> None:
         rules.write_text(_LOOKS_BACK.sub("offset 30s", rules.read_text()))
         targets.serve(clients, rules.read_text())
     jobs = ""
-    for role, count in (("server", SERVERS), ("client", clients)):
+    for role, count in (("server", SERVERS), ("client", clients), ("exporter", 1)):
         groups = []
         for number in range(count):
             labels = {"cluster": "bench", "region": "global", "role": role, "instance": f"{role}-{number}"}
-            labels["__metrics_path__"] = f"/{role}/{number}"
+            labels |= {"datacenter": f"dc{number % 3}", "__metrics_path__": f"/{role}/{number}"}
             groups.append({"targets": [f"127.0.0.1:{targets.port}"], "labels": labels})
         (folder / f"{role}.json").write_text(json.dumps(groups))
         jobs += f"- {{job_name: nomad-{role}, file_sd_configs: [{{files: [{role}.json]}}]}}\n"
@@ -138,23 +151,27 @@ def configuration(folder: Path, targets: Targets, clients: int) -> None:
     )
 
 
-def ask(port: int, query: str) -> float:
-    """Return the value of a query with one result."""
-    url = f"http://127.0.0.1:{port}/api/v1/query?query={urllib.request.quote(query)}"
-    with urllib.request.urlopen(url, timeout=20) as answer:
-        result = json.load(answer)["data"]["result"]
-    return float(result[0]["value"][1]) if result else 0.0
+def ask(port: int, path: str) -> dict:
+    """Return the data of an answer of Prometheus' API."""
+    with urllib.request.urlopen(f"http://127.0.0.1:{port}/api/v1/{path}", timeout=20) as answer:
+        return json.load(answer)["data"]
 
 
-def metrics(port: int) -> dict[str, float]:
-    """Return what Prometheus says of itself."""
-    with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=20) as answer:
-        lines = answer.read().decode().splitlines()
-    pairs = (line.rpartition(" ") for line in lines if not line.startswith("#"))
-    return {name.partition("{")[0]: float(value) for name, _, value in pairs}
+def evaluations(port: int) -> tuple[dict[str, float], dict[str, float]]:
+    """Watch Prometheus for a while; return the mean seconds of each group, and of each rule."""
+    groups, rules = defaultdict(dict), defaultdict(dict)
+    end = time.monotonic() + MEASURED_SECONDS
+    while time.monotonic() < end:
+        for group in ask(port, "rules")["groups"]:
+            groups[group["name"]][group["lastEvaluation"]] = group["evaluationTime"]
+            for rule in group["rules"]:
+                assert not rule.get("lastError"), rule
+                rules[rule["name"]][rule["lastEvaluation"]] = rule["evaluationTime"]
+        time.sleep(INTERVAL_SECONDS)
+    return tuple({name: statistics.mean(each.values()) for name, each in found.items()} for found in (groups, rules))
 
 
-def measure(prometheus: str, folder: Path, name: str, clients: int) -> None:
+def measure(prometheus: str, folder: Path, name: str, clients: int, warm_up: float) -> None:
     """Run a Prometheus, and print what its rules take."""
     [port] = free_ports(1)
     command = [
@@ -165,36 +182,40 @@ def measure(prometheus: str, folder: Path, name: str, clients: int) -> None:
     ]
     process = subprocess.Popen(command, stderr=subprocess.DEVNULL)
     try:
-        time.sleep(WARM_UP_SECONDS)
-        before, began = metrics(port), time.monotonic()
-        time.sleep(MEASURED_SECONDS)
-        after, took = metrics(port), time.monotonic() - began
-        total = "prometheus_rule_group_duration_seconds_sum"
-        spent = (after[total] - before[total]) / took * INTERVAL_SECONDS
-        print(figure(f"{name}.targets_up", ask(port, "count(up == 1)"), "count"))
-        print(figure(f"{name}.series", after["prometheus_tsdb_head_series"], "count"))
-        print(figure(f"{name}.evaluation", spent, "s", PROMISED_SECONDS.get(clients)))
-        with urllib.request.urlopen(f"http://127.0.0.1:{port}/api/v1/rules", timeout=20) as answer:
-            for group in json.load(answer)["data"]["groups"]:
-                print(figure(f"{name}.{group['name']}", group["evaluationTime"], "s"))
-                slowest = sorted(group["rules"], key=lambda rule: -rule["evaluationTime"])[:12]
-                print("slowest:", ", ".join(f"{rule['name']} {rule['evaluationTime']:.3f}" for rule in slowest))
+        time.sleep(warm_up)
+        groups, rules = evaluations(port)
+        [up] = ask(port, "query?query=sum(up)")["result"]
     finally:
         process.kill()
         process.wait()
+    print(figure(f"{name}.targets_up", float(up["value"][1]), "count"))
+    for group, seconds in groups.items():
+        print(figure(f"{name}.{group}", seconds, "s"))
+    fast, slow = groups[GROUP], groups[SLOW_GROUP]
+    print(
+        figure(
+            f"{name}.per_interval", fast + slow * INTERVAL_SECONDS / SLOW_SECONDS, "s", PROMISED_SECONDS.get(clients)
+        )
+    )
+    print(figure(f"{name}.all_at_once", fast + slow, "s", PROMISED_AT_ONCE.get(clients)))
+    slowest = sorted(rules, key=rules.get, reverse=True)[:16]
+    print("slowest:", ", ".join(f"{rule} {rules[rule]:.3f}" for rule in slowest), flush=True)
 
 
-def main() -> int:
-    """Print the figures for every Prometheus that is found."""
-    targets = Targets()
+def main() -> None:
+    """Print the figures for the newest Prometheus that is found."""
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("clients", type=int, nargs="*", default=PROMISED_SECONDS)
+    parser.add_argument("--warm-up", type=float, default=WARM_UP_SECONDS, help="seconds before the measurement")
+    options = parser.parse_args()
+    prometheus, targets = find("prometheus")[-1], Targets()
     targets.start()
-    for prometheus in find("prometheus"):
-        for clients in map(int, sys.argv[1:] or PROMISED_SECONDS):
-            with tempfile.TemporaryDirectory() as folder:
-                configuration(Path(folder), targets, clients)
-                measure(prometheus.path, Path(folder), f"rules.{prometheus.version}.{clients}_clients", clients)
-    return 0
+    for clients in options.clients:
+        with tempfile.TemporaryDirectory() as folder:
+            configuration(Path(folder), targets, clients)
+            name = f"rules.{prometheus.version}.{clients}_clients"
+            measure(prometheus.path, Path(folder), name, clients, options.warm_up)
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

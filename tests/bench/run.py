@@ -24,7 +24,7 @@ BENCHES = {
     "clients": "tests.bench.clients_bench",
     "jobs": "tests.bench.jobs_bench",
 }
-TIMEOUT_SECONDS = 1_800
+TIMEOUT_SECONDS = 3_600
 _FIGURE = re.compile(r"\S+ [-+0-9.einfa]+ \S+( [-+0-9.einfa]+ [-+0-9.einfa]+)?\Z")
 
 
