@@ -195,8 +195,8 @@ def standard(settings: RuleSettings) -> dict[str, str]:
     `$window`: at least four scrapes. `$bridge`: across one that failed. `$scrape` and `$fine`: the interval and a fifth
     of it. `$index_age`: as old as an index can look. `$restart`: longer than a restart is seen. `$forming`: until a new
     region has a leader. `$turn`: until what two servers do at once is seen.
-    `$mean`, `$recent` and `$events`: the windows. `$scrape_seconds` and `$alertmanagers` are plain numbers.
-    `$clusters`: 1 for each cluster.
+    `$mean`, `$recent` and `$events`: the windows. `$scrape_seconds`, `$window_seconds` and `$alertmanagers` are plain
+    numbers. `$clusters`: 1 for each cluster.
     """
     times = settings.times
     return {
@@ -208,6 +208,7 @@ def standard(settings: RuleSettings) -> dict[str, str]:
         ),
         "scrape_seconds": f"{times.scrape_interval_seconds:.15g}",
         "window": format_duration(budget.window_seconds(times)),
+        "window_seconds": f"{budget.window_seconds(times):.15g}",
         "bridge": format_duration(budget.bridge_seconds(times)),
         "scrape": format_duration(times.scrape_interval_seconds),
         "fine": format_duration(times.scrape_interval_seconds / 5),

@@ -111,7 +111,7 @@ SCRAPE_SLOW = AlertSpec(
     and on (cluster, region, instance) up{role="server"} == 1
     or
     scrape_duration_seconds{role="client"} > $share * $scrape_seconds
-    and on (cluster, region, instance) up{role="client"} == 1
+    unless on (cluster, region, instance) outrider:client_silent
     """,
     onset=budget.SCRAPE,
     hold_seconds=60.0,
@@ -217,10 +217,12 @@ CERTIFICATE_ALMOST_EXPIRED = AlertSpec(
 
 DESCRIPTORS = AlertSpec(
     alert="NomadFileDescriptorsLow",
+    # For thousands of clients a short range costs about half as much as a selector, which decodes five minutes.
     expr="""
     process_open_fds{role="server"} / process_max_fds{role="server"} > $share
     or
-    process_open_fds{role="client"} / process_max_fds{role="client"} > $share
+    last_over_time(process_open_fds{role="client"}[$window])
+    / last_over_time(process_max_fds{role="client"}[$window]) > $share
     """,
     onset=budget.SCRAPE,
     hold_seconds=60.0,

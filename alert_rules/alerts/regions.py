@@ -14,9 +14,9 @@ ZONE_DOWN = AlertSpec(
     # Needs the target label `datacenter`. One agent that is server and client is no zone. Without a majority,
     # NomadQuorumLost says more; but an alert that already fires goes on, because its zone is still down.
     expr=f"""
-    count by ({_ZONE}) (up{{role="server", datacenter!=""}} or up{{role="client", datacenter!=""}}) > 1
+    count by ({_ZONE}) (up{{role="server", datacenter!=""}} or outrider:client_target_down{{datacenter!=""}}) > 1
     and max by ({_ZONE}) (up{{role="server"}}) == 0
-    and max by ({_ZONE}) (up{{role="client"}}) == 0
+    and count by ({_ZONE}) (outrider:client_target_down) == outrider:zone_clients
     and on (cluster, region) (
       outrider:servers_up >= outrider:servers_quorum
       or ALERTS{{alertname="NomadZoneDown", alertstate="firing"}}

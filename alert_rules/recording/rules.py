@@ -393,10 +393,15 @@ UNLESS_OUT_OF_SERVICE = """unless on (cluster, region, instance)
 """Leaves out clients that took no work any more when they ended: somebody had drained them, and nothing is lost."""
 
 _CLIENTS: list[tuple[Metric, str]] = [
+    # A selector costs some microseconds for every series that it matches, before any filter. So rules and panels read
+    # these few series instead of those of all clients wherever they can.
+    (recorded.CLIENT_TARGET_DOWN, 'up{role="client"} == 0'),
+    (recorded.ZONE_CLIENTS, 'count by (cluster, region, datacenter) (up{role="client"})'),
+    (recorded.CLIENT_SILENT, "group by (cluster, region, instance) (outrider:client_target_down)"),
     (
         recorded.CLIENTS_TARGETED,
         """
-          count by (cluster, region) (up{role="client"})
+          sum by (cluster, region) (outrider:zone_clients)
         or
           0 * outrider:servers_expected
         """,
@@ -404,29 +409,25 @@ _CLIENTS: list[tuple[Metric, str]] = [
     (
         recorded.CLIENTS_DOWN,
         f"""
-          count by (cluster, region) (up{{role="client"}} == 0 {UNLESS_OUT_OF_SERVICE})
+          count by (cluster, region) (outrider:client_target_down {UNLESS_OUT_OF_SERVICE})
         or
           0 * outrider:servers_expected
         """,
     ),
-    # For dashboards: of a thousand clients they ask only for those that do not answer.
-    (recorded.CLIENT_SILENT, 'group by (cluster, region, instance) (up{role="client"} == 0)'),
-    # Each time a client went, for it may miss a heartbeat each time. Further back than heartbeats are counted: it went
-    # before it missed one. One that is no target any more went as well, when the cluster shrinks: no scrape of it failed.
+    # A client may miss a heartbeat each time it fails, so each failure counts. The window is longer than that of missed
+    # heartbeats, because the failure comes first. A removed target counts too, although none of its scrapes failed.
     (
         recorded.CLIENTS_GONE,
         """
           sum by (cluster, region) (
-            resets(up{role="client"}[$events])
-            + (max_over_time(up{role="client"}[$events]) == bool 0)
-          )
-          + on (cluster, region) (
+              resets(up{role="client"}[$events]) > 0
+            or on (cluster, region, instance)
+              outrider:client_silent
+            or
               count by (cluster, region) (
                 last_over_time(up{role="client"}[$events]) == 1
-                unless (up{role="client"} and present_over_time(up{role="client"}[$window]))
+                unless timestamp(up{role="client"}) > time() - $window_seconds
               )
-            or
-              0 * outrider:servers_expected
           )
         or
           0 * outrider:servers_expected
@@ -444,7 +445,13 @@ _CLIENTS: list[tuple[Metric, str]] = [
     (
         recorded.CLIENTS_UNHEARD,
         """
-          count by (cluster, region) (up{role="client"} == 1) - outrider:heartbeats_active
+          (
+            (
+                outrider:clients_targeted - count by (cluster, region) (outrider:client_target_down)
+              or
+                outrider:clients_targeted
+            ) > 0
+          ) - outrider:heartbeats_active
         or
           0 * outrider:servers_expected
         """,
@@ -468,7 +475,7 @@ _CLIENTS: list[tuple[Metric, str]] = [
         """
           count by (cluster, region) (
             outrider_client_servers_connected > 0
-            and on (cluster, region, instance) up{role="client"} == 1
+            unless on (cluster, region, instance) outrider:client_silent
           )
         or
           0 * outrider:servers_expected

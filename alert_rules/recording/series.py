@@ -6,7 +6,7 @@ are expected, whatever is scraped.
 
 from functools import partial
 
-from telemetry.catalogue import CATALOGUE
+from telemetry.catalogue import CATALOGUE, TARGET_LABELS
 from telemetry.catalogue.metric import Absent, Kind, Metric, Presence, Role, Unit
 
 _SOURCE = "alert_rules/recording/rules.py"
@@ -196,6 +196,19 @@ SERVERS_GONE = _recorded("outrider:servers_gone", "Times a server's scrapes bega
 
 # Clients.
 
+CLIENT_TARGET_DOWN = _recorded(
+    "outrider:client_target_down",
+    "`up` of each client whose last scrape failed: 0, with all labels of its target.",
+    unit=Unit.BOOLEAN,
+    labels=tuple(sorted(TARGET_LABELS)),
+    present=Presence.AFTER_FIRST_EVENT,
+)
+ZONE_CLIENTS = _recorded(
+    "outrider:zone_clients",
+    "Clients that Prometheus scrapes in each datacenter.",
+    labels=(*_REGION, "datacenter"),
+    present=Presence.WHEN_CONFIGURED,
+)
 CLIENTS_TARGETED = _recorded("outrider:clients_targeted", "Clients that Prometheus scrapes.")
 CLIENTS_DOWN = _recorded(
     "outrider:clients_down", "Clients whose last scrape failed, without those that were out of service before."
@@ -237,27 +250,28 @@ CLIENTS_CONNECTED = _recorded(
     "Clients of ours that have a connection to a server; native ones do not say so.",
 )
 
-TASK_MEMORY_RATIO = _recorded(
+_of_task = partial(_recorded, labels=_TASK, present=Presence.WHEN_CONFIGURED)
+TASK_MEMORY = _of_task(
+    "outrider:task_memory_bytes", "Memory that a task holds in its fullest allocation; once a minute.", unit=Unit.BYTES
+)
+TASK_MEMORY_RESERVED = _of_task(
+    "outrider:task_memory_reserved_bytes", "Memory that a task reserves; once a minute.", unit=Unit.BYTES
+)
+TASK_MEMORY_RATIO = _of_task(
     "outrider:task_memory_ratio",
     "Memory that a task holds of what it may have, in its fullest allocation, once a minute; absent below a half, and where"
     " the driver sets no limit.",
     unit=Unit.RATIO,
-    labels=_TASK,
-    present=Presence.WHEN_CONFIGURED,
 )
-TASK_MEMORY_FILLING = _recorded(
+TASK_MEMORY_FILLING = _of_task(
     "outrider:task_memory_filling_ratio",
     "`outrider:task_memory_ratio` of tasks that reach their limit within four hours, and held less a day ago; once a minute.",
     unit=Unit.RATIO,
-    labels=_TASK,
-    present=Presence.WHEN_CONFIGURED,
 )
-TASK_THROTTLED_PERIODS = _recorded(
+TASK_THROTTLED_PERIODS = _of_task(
     "outrider:task_throttled_periods",
     "Periods in which the kernel held a task back for its CPU quota, of the 3,000 in five minutes; once a minute, and absent"
     " at 0.",
-    labels=_TASK,
-    present=Presence.WHEN_CONFIGURED,
 )
 POOL_SHORTAGE = _recorded(
     "outrider:pool_shortage_ratio",
@@ -309,7 +323,7 @@ JOB_CPU = _of_job(
 )
 JOB_MEMORY = _of_job(
     "outrider:job_memory_ratio",
-    "Share of the memory reserved by its tasks that a job uses; once a minute.",
+    "Share of the memory reserved by its tasks that a job uses, each task in its fullest allocation; once a minute.",
     unit=Unit.RATIO,
 )
 SCHEDULING_MILLISECONDS = _recorded(

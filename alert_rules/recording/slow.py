@@ -7,18 +7,19 @@ SLOW_SECONDS = 60.0
 """How often they are evaluated."""
 
 OF_A_GROUP = "cluster, region, namespace, exported_job, task_group"
+_OF_A_JOB = "sum by (cluster, region, namespace, exported_job)"
 
 
-def _used(usage: str, reserved: str) -> str:
-    by_job = "sum by (cluster, region, namespace, exported_job)"
-    return f"{by_job} (nomad_client_allocs_{usage}) / {by_job} (nomad_client_allocs_{reserved})"
+def _of_allocations(metric: str) -> str:
+    """Return PromQL for a metric of every allocation, at about half the cost of a selector, which decodes five minutes."""
+    return f"last_over_time(nomad_client_allocs_{metric}[1m])"
 
 
 _JOBS: list[tuple[Metric, str]] = [
     (
         recorded.JOB_WANTED,
         f"""
-        sum by (cluster, region, namespace, exported_job) (
+        {_OF_A_JOB} (
           max by ({OF_A_GROUP}) (outrider_job_wanted)
           or
           max by ({OF_A_GROUP}) (
@@ -27,26 +28,31 @@ _JOBS: list[tuple[Metric, str]] = [
         ) > 0
         """,
     ),
-    (recorded.JOB_CPU, _used("cpu_total_ticks", "cpu_allocated")),
-    (recorded.JOB_MEMORY, _used("memory_rss", "memory_allocated")),
+    (
+        recorded.JOB_CPU,
+        f"{_OF_A_JOB} ({_of_allocations('cpu_total_ticks')}) / {_OF_A_JOB} ({_of_allocations('cpu_allocated')})",
+    ),
+    (
+        recorded.JOB_MEMORY,
+        f"{_OF_A_JOB} (outrider:task_memory_bytes) / {_OF_A_JOB} (outrider:task_memory_reserved_bytes)",
+    ),
 ]
 
 _HELD = recorded.TASK_MEMORY_RATIO.name
 _OF_A_TASK = "max by (cluster, region, namespace, exported_job, task_group, task)"
 
-# Once for each task of a group: its allocations are joined before anything is compared, which takes a third of the time.
+# Reading the series of all allocations is most of what the rules cost. So each metric is read once, and reduced to one
+# series for each task of a group before anything is compared.
 _TASKS: list[tuple[Metric, str]] = [
+    (recorded.TASK_MEMORY, f"{_OF_A_TASK} ({_of_allocations('memory_rss')})"),
+    (recorded.TASK_MEMORY_RESERVED, f"{_OF_A_TASK} ({_of_allocations('memory_allocated')})"),
     # Without cgroups there is no limit, and no `usage`. Drivers that know nothing more say the same of both, the cache of
     # files included.
     (
         recorded.TASK_MEMORY_RATIO,
         f"""
-        ({_OF_A_TASK} (nomad_client_allocs_memory_rss) < {_OF_A_TASK} (nomad_client_allocs_memory_usage))
-        / (
-          {_OF_A_TASK} (nomad_client_allocs_memory_max_allocated)
-          or
-          {_OF_A_TASK} (nomad_client_allocs_memory_allocated)
-        )
+        (outrider:task_memory_bytes < {_OF_A_TASK} ({_of_allocations("memory_usage")}))
+        / ({_OF_A_TASK} ({_of_allocations("memory_max_allocated")}) or outrider:task_memory_reserved_bytes)
         > 0.5
         """,
     ),
@@ -90,12 +96,13 @@ _HOSTS: list[tuple[Metric, str]] = [
         """,
     ),
     # Two samples say as much as a regression over half an hour of them, at a fraction of the cost.
+    # Four hours are eight half hours: now + 8 * (now - before) < 0.
     (
         recorded.DISK_FILLING,
         f"""
         max by (cluster, region, instance, disk) (
           nomad_client_host_disk_used_percent
-          and {_FREE} + 8 * ({_FREE} - {_FREE} offset 30m) < 0
+          and 9 * {_FREE} < 8 * {_FREE} offset 30m
         )
         """,
     ),
@@ -112,4 +119,4 @@ _HOSTS: list[tuple[Metric, str]] = [
     ),
 ]
 
-SLOW_RULES = [*_JOBS, *_TASKS, *_HOSTS]
+SLOW_RULES = [*_TASKS, *_JOBS, *_HOSTS]

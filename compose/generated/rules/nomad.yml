@@ -285,32 +285,34 @@ groups:
       sum by (cluster, region) (resets(up{cluster="demo", role="server"}[10m]))
       or
         0 * outrider:servers_expected{cluster="demo"}
+  - record: outrider:client_target_down
+    expr: up{cluster="demo", role="client"} == 0
+  - record: outrider:zone_clients
+    expr: count by (cluster, region, datacenter) (up{cluster="demo", role="client"})
+  - record: outrider:client_silent
+    expr: group by (cluster, region, instance) (outrider:client_target_down{cluster="demo"})
   - record: outrider:clients_targeted
     expr: |-
-      count by (cluster, region) (up{cluster="demo", role="client"})
+      sum by (cluster, region) (outrider:zone_clients{cluster="demo"})
       or
         0 * outrider:servers_expected{cluster="demo"}
   - record: outrider:clients_down
     expr: |-
-      count by (cluster, region) (up{cluster="demo", role="client"} == 0 unless on (cluster, region, instance)
+      count by (cluster, region) (outrider:client_target_down{cluster="demo"} unless on (cluster, region, instance)
       last_over_time(nomad_client_allocations_running{cluster="demo", node_scheduling_eligibility="ineligible"}[5m]))
         or
           0 * outrider:servers_expected{cluster="demo"}
-  - record: outrider:client_silent
-    expr: group by (cluster, region, instance) (up{cluster="demo", role="client"} == 0)
   - record: outrider:clients_gone
     expr: |-
       sum by (cluster, region) (
-          resets(up{cluster="demo", role="client"}[10m])
-          + (max_over_time(up{cluster="demo", role="client"}[10m]) == bool 0)
-        )
-        + on (cluster, region) (
+            resets(up{cluster="demo", role="client"}[10m]) > 0
+          or on (cluster, region, instance)
+            outrider:client_silent{cluster="demo"}
+          or
             count by (cluster, region) (
               last_over_time(up{cluster="demo", role="client"}[10m]) == 1
-              unless (up{cluster="demo", role="client"} and present_over_time(up{cluster="demo", role="client"}[22s]))
+              unless timestamp(up{cluster="demo", role="client"}) > time() - 22
             )
-          or
-            0 * outrider:servers_expected{cluster="demo"}
         )
       or
         0 * outrider:servers_expected{cluster="demo"}
@@ -321,7 +323,13 @@ groups:
       )
   - record: outrider:clients_unheard
     expr: |-
-      count by (cluster, region) (up{cluster="demo", role="client"} == 1) - outrider:heartbeats_active{cluster="demo"}
+      (
+          (
+              outrider:clients_targeted{cluster="demo"} - count by (cluster, region) (outrider:client_target_down{cluster="demo"})
+            or
+              outrider:clients_targeted{cluster="demo"}
+          ) > 0
+        ) - outrider:heartbeats_active{cluster="demo"}
       or
         0 * outrider:servers_expected{cluster="demo"}
   - record: outrider:heartbeats_missed
@@ -342,7 +350,7 @@ groups:
     expr: |-
       count by (cluster, region) (
           outrider_client_servers_connected{cluster="demo"} > 0
-          and on (cluster, region, instance) up{cluster="demo", role="client"} == 1
+          unless on (cluster, region, instance) outrider:client_silent{cluster="demo"}
         )
       or
         0 * outrider:servers_expected{cluster="demo"}
@@ -928,9 +936,9 @@ groups:
       __panelId__: '703281'
   - alert: NomadZoneDown
     expr: |-
-      count by (cluster, region, datacenter) (up{cluster="demo", role="server", datacenter!=""} or up{cluster="demo", role="client", datacenter!=""}) > 1
+      count by (cluster, region, datacenter) (up{cluster="demo", role="server", datacenter!=""} or outrider:client_target_down{cluster="demo", datacenter!=""}) > 1
       and max by (cluster, region, datacenter) (up{cluster="demo", role="server"}) == 0
-      and max by (cluster, region, datacenter) (up{cluster="demo", role="client"}) == 0
+      and count by (cluster, region, datacenter) (outrider:client_target_down{cluster="demo"}) == outrider:zone_clients{cluster="demo"}
       and on (cluster, region) (
         outrider:servers_up{cluster="demo"} >= outrider:servers_quorum{cluster="demo"}
         or ALERTS{cluster="demo", alertname="NomadZoneDown", alertstate="firing"}
@@ -1482,7 +1490,7 @@ groups:
       and on (cluster, region, instance) up{cluster="demo", role="server"} == 1
       or
       scrape_duration_seconds{cluster="demo", role="client"} > 0.5 * 5
-      and on (cluster, region, instance) up{cluster="demo", role="client"} == 1
+      unless on (cluster, region, instance) outrider:client_silent{cluster="demo"}
     for: 1m
     keep_firing_for: 10s
     labels:
@@ -1625,7 +1633,8 @@ groups:
     expr: |-
       process_open_fds{cluster="demo", role="server"} / process_max_fds{cluster="demo", role="server"} > 0.8
       or
-      process_open_fds{cluster="demo", role="client"} / process_max_fds{cluster="demo", role="client"} > 0.8
+      last_over_time(process_open_fds{cluster="demo", role="client"}[22s])
+      / last_over_time(process_max_fds{cluster="demo", role="client"}[22s]) > 0.8
     for: 1m
     labels:
       severity: warning
@@ -2008,7 +2017,7 @@ groups:
       __dashboardUid__: outrider-clients
       __panelId__: '990092'
   - alert: NomadTaskThrottled
-    expr: 100 * outrider:task_throttled_periods{cluster="demo"} / 3000 > 50
+    expr: clamp_max(100 * outrider:task_throttled_periods{cluster="demo"} / 3000, 100) > 50
     for: 10m
     labels:
       severity: info
@@ -2182,6 +2191,22 @@ groups:
 - name: outrider-jobs
   interval: 1m
   rules:
+  - record: outrider:task_memory_bytes
+    expr: max by (cluster, region, namespace, exported_job, task_group, task) (last_over_time(nomad_client_allocs_memory_rss{cluster="demo"}[1m]))
+  - record: outrider:task_memory_reserved_bytes
+    expr: max by (cluster, region, namespace, exported_job, task_group, task) (last_over_time(nomad_client_allocs_memory_allocated{cluster="demo"}[1m]))
+  - record: outrider:task_memory_ratio
+    expr: |-
+      (outrider:task_memory_bytes{cluster="demo"} < max by (cluster, region, namespace, exported_job, task_group, task) (last_over_time(nomad_client_allocs_memory_usage{cluster="demo"}[1m])))
+      / (max by (cluster, region, namespace, exported_job, task_group, task) (last_over_time(nomad_client_allocs_memory_max_allocated{cluster="demo"}[1m])) or outrider:task_memory_reserved_bytes{cluster="demo"})
+      > 0.5
+  - record: outrider:task_memory_filling_ratio
+    expr: |-
+      (outrider:task_memory_ratio{cluster="demo"} < 1) > (1 + 8 * outrider:task_memory_ratio{cluster="demo"} offset 30m) / 9
+      unless outrider:task_memory_ratio{cluster="demo"} offset 1d > 0.95 * outrider:task_memory_ratio{cluster="demo"}
+  - record: outrider:task_throttled_periods
+    expr: max by (cluster, region, namespace, exported_job, task_group, task) (delta(nomad_client_allocs_cpu_throttled_periods{cluster="demo"}[5m]))
+      > 0
   - record: outrider:job_wanted
     expr: |-
       sum by (cluster, region, namespace, exported_job) (
@@ -2192,27 +2217,11 @@ groups:
         )
       ) > 0
   - record: outrider:job_cpu_ratio
-    expr: sum by (cluster, region, namespace, exported_job) (nomad_client_allocs_cpu_total_ticks{cluster="demo"}) / sum by
-      (cluster, region, namespace, exported_job) (nomad_client_allocs_cpu_allocated{cluster="demo"})
+    expr: sum by (cluster, region, namespace, exported_job) (last_over_time(nomad_client_allocs_cpu_total_ticks{cluster="demo"}[1m]))
+      / sum by (cluster, region, namespace, exported_job) (last_over_time(nomad_client_allocs_cpu_allocated{cluster="demo"}[1m]))
   - record: outrider:job_memory_ratio
-    expr: sum by (cluster, region, namespace, exported_job) (nomad_client_allocs_memory_rss{cluster="demo"}) / sum by (cluster,
-      region, namespace, exported_job) (nomad_client_allocs_memory_allocated{cluster="demo"})
-  - record: outrider:task_memory_ratio
-    expr: |-
-      (max by (cluster, region, namespace, exported_job, task_group, task) (nomad_client_allocs_memory_rss{cluster="demo"}) < max by (cluster, region, namespace, exported_job, task_group, task) (nomad_client_allocs_memory_usage{cluster="demo"}))
-      / (
-        max by (cluster, region, namespace, exported_job, task_group, task) (nomad_client_allocs_memory_max_allocated{cluster="demo"})
-        or
-        max by (cluster, region, namespace, exported_job, task_group, task) (nomad_client_allocs_memory_allocated{cluster="demo"})
-      )
-      > 0.5
-  - record: outrider:task_memory_filling_ratio
-    expr: |-
-      (outrider:task_memory_ratio{cluster="demo"} < 1) > (1 + 8 * outrider:task_memory_ratio{cluster="demo"} offset 30m) / 9
-      unless outrider:task_memory_ratio{cluster="demo"} offset 1d > 0.95 * outrider:task_memory_ratio{cluster="demo"}
-  - record: outrider:task_throttled_periods
-    expr: max by (cluster, region, namespace, exported_job, task_group, task) (delta(nomad_client_allocs_cpu_throttled_periods{cluster="demo"}[5m]))
-      > 0
+    expr: sum by (cluster, region, namespace, exported_job) (outrider:task_memory_bytes{cluster="demo"}) / sum by (cluster,
+      region, namespace, exported_job) (outrider:task_memory_reserved_bytes{cluster="demo"})
   - record: outrider:pool_shortage_ratio
     expr: |-
       (
@@ -2229,7 +2238,7 @@ groups:
     expr: |-
       max by (cluster, region, instance, disk) (
         nomad_client_host_disk_used_percent{cluster="demo"}
-        and nomad_client_host_disk_available{cluster="demo"} + 8 * (nomad_client_host_disk_available{cluster="demo"} - nomad_client_host_disk_available{cluster="demo"} offset 30m) < 0
+        and 9 * nomad_client_host_disk_available{cluster="demo"} < 8 * nomad_client_host_disk_available{cluster="demo"} offset 30m
       )
   - record: outrider:client_pressure_percent
     expr: |-

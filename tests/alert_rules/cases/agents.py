@@ -159,6 +159,7 @@ CASES = (
         series={
             'up{role="server",instance="s1"}': flat(1, 300),
             'up{role="client",instance="c1"}': flat(1, 300),
+            'up{role="client",instance="down"}': flat(0, 300),
             'scrape_duration_seconds{role="server",instance="s1"}': then((2.5, 12), (2.6, 30), (0.1, 19)),
             'scrape_duration_seconds{role="client",instance="c1"}': then((2.5, 12), (3, 30), (0.1, 19)),
         },

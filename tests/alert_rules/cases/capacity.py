@@ -17,6 +17,15 @@ def _client(
     }
 
 
+def _pool(name: str, promised: float, free: float, what: tuple[str, ...] = ("memory", "cpu")) -> dict[str, str]:
+    """Return a node pool of two equal clients."""
+    first, second = (
+        _client(f"{name}-{number}", promised, free, what=what, labels=f'{_ELIGIBLE},node_pool="{name}"')
+        for number in (1, 2)
+    )
+    return first | second
+
+
 def _full(what: str, most: float = 900) -> dict[str, str]:
     """Return three clients that are almost full, before and after their class changed, and one that takes nothing."""
     return {
@@ -157,6 +166,13 @@ _CPU = (
     ),
     Case(
         alert="NomadTaskThrottled",
+        name="in all periods, of which a real Nomad counted a few too many",
+        series={_THROTTLED: "3015x200"},
+        fires=(fires(700.0, value=100),),
+        severity="info",
+    ),
+    Case(
+        alert="NomadTaskThrottled",
         name="in half of all periods, and in more while it started",
         series={_THROTTLED: "2400x100 1500x200"},
         silent=(490.0, 700.0, 1_400.0),
@@ -186,6 +202,16 @@ CASES = (
         series={**_client("c1", 800, 200), **_client("c2", 700, 300), **_client("c3", 700, 300)},
         fires=(fires(1_000.0, value=1.25),),
         silent=(850.0,),
+    ),
+    *(
+        Case(
+            alert="NomadNoRoomForLostClient",
+            name=f"one node pool is short of {what}, and the room in another does not help",
+            interval=15.0,
+            series=_pool("gpu", 100, 900) | _pool("gpu", 800, 200, what=(what,)) | _pool("default", 100, 900),
+            fires=(fires(1_000.0, value=2.5, node_pool="gpu"),),
+        )
+        for what in ("memory", "cpu")
     ),
     Case(
         alert="NomadNoRoomForLostClient",

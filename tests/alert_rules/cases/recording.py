@@ -1,6 +1,7 @@
 """Cases of the recording rules: what they make of series, whichever alert rests on it."""
 
 from tests.alert_rules.case import Case, recorded
+from tests.alert_rules.case_series import flat
 
 S1 = 'role="server",instance="s1"'
 S2 = 'role="server",instance="s2"'
@@ -429,7 +430,38 @@ def _memory(task: str, allocation: str, **megabytes: float) -> dict[str, str]:
     return {f"nomad_client_allocs_memory_{what}{{{labels}}}": f"{value:g}x20" for what, value in megabytes.items()}
 
 
+def _wanted(
+    by_exporters: dict[str, int], running: int, job: str, group: str = "g", namespace: str = "n"
+) -> dict[str, str]:
+    """Return what exporters and two servers say of a group of which one allocation starts and two are queued."""
+    of = f'namespace="{namespace}",exported_job="{job}",task_group="{group}"'
+    return {
+        f'outrider_job_wanted{{instance="{name}",{of}}}': flat(count, 100) for name, count in by_exporters.items()
+    } | {
+        f'nomad_nomad_job_summary_{state}{{instance="{server}",{of}}}': flat(count, 100)
+        for server, counts in (("s1", (running, 1, 2)), ("deposed", (1, 0, 0)))
+        for state, count in zip(("running", "starting", "queued"), counts, strict=True)
+    }
+
+
 TASKS = (
+    Case(
+        name="a job wants what the exporter says of its groups, else what runs, starts and is queued",
+        series={
+            **_wanted({"e1": 9, "e2": 8}, 4, "web"),
+            **_wanted({"e1": 1}, 4, "web", group="h"),
+            **_wanted({"e1": 1}, 4, "web", namespace="other"),
+            **_wanted({"e1": 0}, 4, "stopped"),
+            **_wanted({}, 4, "api"),
+            **_wanted({}, 5, "api", group="h"),
+        },
+        recorded=(
+            recorded("outrider:job_wanted", 60.0, 10, namespace="n", exported_job="web"),
+            recorded("outrider:job_wanted", 60.0, 1, namespace="other", exported_job="web"),
+            recorded("outrider:job_wanted", 60.0, None, exported_job="stopped"),
+            recorded("outrider:job_wanted", 60.0, 15, exported_job="api"),
+        ),
+    ),
     Case(
         name="the memory of a task is that of its fullest allocation, of what it may have",
         series={
@@ -447,6 +479,51 @@ TASKS = (
             recorded("outrider:task_memory_ratio", 60.0, None, task="unlimited"),
             recorded("outrider:task_memory_ratio", 60.0, None, task="cached"),
             recorded("outrider:task_memory_ratio", 60.0, None, task="half"),
+        ),
+    ),
+    Case(
+        name="a job uses a share of what all its tasks reserve, and of memory each in its fullest allocation",
+        series={
+            **_memory("one", "a", rss=40, allocated=100),
+            **_memory("one", "b", rss=70, allocated=100),
+            **_memory("two", "a", rss=30, allocated=300),
+            **_memory("two", "older", rss=20, allocated=200),
+            **{
+                f"nomad_client_allocs_cpu_{what}{{{_task(task, allocation)}}}": f"{value}x20"
+                for task, allocation, used, reserved in (
+                    ("one", "a", 10, 100),
+                    ("one", "b", 50, 100),
+                    ("two", "a", 90, 300),
+                )
+                for what, value in (("total_ticks", used), ("allocated", reserved))
+            },
+        },
+        recorded=(
+            recorded("outrider:job_memory_ratio", 60.0, 0.25, exported_job="web"),
+            recorded("outrider:job_cpu_ratio", 60.0, 0.3, exported_job="web"),
+        ),
+    ),
+    Case(
+        name="an allocation that has ended counts for a minute, with its last values",
+        series={
+            f"nomad_client_allocs_{what}{{{_task(task, 'a')}}}": f"{2 * value + 50}x4 {value}x5 stale"
+            for task, values in (
+                ("one", {"memory_rss": 80, "memory_usage": 90, "memory_allocated": 100}),
+                ("one", {"cpu_total_ticks": 30, "cpu_allocated": 100}),
+                ("bursts", {"memory_rss": 120, "memory_usage": 130, "memory_max_allocated": 200}),
+            )
+            for what, value in values.items()
+        },
+        recorded=(
+            recorded("outrider:task_memory_ratio", 60.0, 0.8, task="one"),
+            recorded("outrider:task_memory_ratio", 60.0, 0.6, task="bursts"),
+            recorded("outrider:job_cpu_ratio", 60.0, 0.3),
+            recorded("outrider:task_memory_ratio", 100.0, 0.8, task="one"),
+            recorded("outrider:task_memory_ratio", 100.0, 0.6, task="bursts"),
+            recorded("outrider:job_cpu_ratio", 100.0, 0.3),
+            recorded("outrider:task_memory_bytes", 125.0, None),
+            recorded("outrider:task_memory_reserved_bytes", 125.0, None),
+            recorded("outrider:job_cpu_ratio", 125.0, None),
         ),
     ),
     Case(

@@ -52,11 +52,20 @@ CASES = (
         fires=(fires(80.0, value=3, datacenter="a"), fires(250.0, value=3, datacenter="a")),
         silent=(55.0, 70.0),
     ),
+    Case(
+        alert="NomadZoneDown",
+        name="a zone of one server and one client dies",
+        severity="critical",
+        series={key: values for key, values in _zones(**_ZONE_A).items() if "ca2" not in key},
+        fires=(fires(80.0, value=2, datacenter="a"),),
+    ),
     *(
         Case(alert="NomadZoneDown", name=name, series=series, silent=(80.0, 250.0))
         for name, series in {
             "one client of the zone still answers": _zones(sa=_DOWN, ca1=_DOWN),
             "the zone's server still answers": _zones(ca1=_DOWN, ca2=_DOWN),
+            "one of the zone's two servers still answers": _zones(**_ZONE_A)
+            | {'up{role="server",instance="sa2",datacenter="a"}': _UP},
             "a majority of servers goes with it": _zones(**_ZONE_A, sb=_DOWN),
             "the zone restarts within ten seconds": _zones(**dict.fromkeys(_ZONE_A, then((1, 12), (0, 3), (1, 46)))),
             "only the other zones are labelled": {
