@@ -221,6 +221,19 @@ CLIENTS = (
         ),
     ),
     Case(
+        name="clients that answer beyond those that the leader waits for, while one after the other fails",
+        series={
+            'up{role="client",instance="c1"}': "1x10 0x30",
+            'up{role="client",instance="c2"}': "1x20 0x20",
+            'up{role="client",instance="c3"}': "1x30 0x10",
+            "outrider:heartbeats_active": flat(4, 200),
+        },
+        recorded=tuple(
+            recorded("outrider:clients_unheard", at, value)
+            for at, value in ((25.0, -1), (75.0, -2), (125.0, -3), (175.0, 0))
+        ),
+    ),
+    Case(
         name="no client is a target",
         series=up(750, "s1"),
         recorded=(
