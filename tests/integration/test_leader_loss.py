@@ -75,7 +75,7 @@ def test_a_survivor_without_a_majority_says_so(servers, survivor_led):
     assert (500, "No cluster leader") == (write.status_code, write.text)
     assert write_seconds < HOLD_SECONDS + 1.5
     assert (200, "false") == (stale.status_code, stale.headers["X-Nomad-Knownleader"])
-    assert int(stale.headers["X-Nomad-Lastcontact"]) >= 5_000
+    assert int(stale.headers["X-Nomad-Lastcontact"]) > 1_000 * (HOLD_SECONDS - 0.5)
     assert (200, "") == (stale_leader.status_code, stale_leader.json())
     assert 200 == metrics.status_code
     assert max(stale_seconds, metrics_seconds) < AT_ONCE_SECONDS
