@@ -20,7 +20,8 @@ _ALONE = """
 disable_update_check = true
 consul { auto_advertise = false server_auto_join = false client_auto_join = false }
 client {
-  gc_max_allocs = 1000
+  gc_max_allocs     = 1000
+  network_interface = "lo"
   options {
     "fingerprint.denylist" = "env_aws,env_gce,env_azure,env_digitalocean,consul,vault"
     "driver.allowlist"     = "raw_exec"
