@@ -96,7 +96,7 @@ _TABLE = Row(
             title="Jobs",
             description=(
                 "Allocations, restarts within the last hour, and the share of the reserved CPU and memory that each job "
-                "uses, memory in the fullest allocations. Only Outrider's exporter knows deployments."
+                "uses. Memory is that of each task's fullest allocation; only Outrider's exporter knows deployments."
             ),
             unit=Unit.COUNT,
             kind=PanelKind.TABLE,

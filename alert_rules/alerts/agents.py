@@ -217,7 +217,7 @@ CERTIFICATE_ALMOST_EXPIRED = AlertSpec(
 
 DESCRIPTORS = AlertSpec(
     alert="NomadFileDescriptorsLow",
-    # For thousands of clients a short range costs about half as much as a selector, which decodes five minutes.
+    # There may be thousands of clients. A plain selector decodes five minutes of samples, so a short range is cheaper.
     expr="""
     process_open_fds{role="server"} / process_max_fds{role="server"} > $share
     or

@@ -393,8 +393,8 @@ UNLESS_OUT_OF_SERVICE = """unless on (cluster, region, instance)
 """Leaves out clients that took no work any more when they ended: somebody had drained them, and nothing is lost."""
 
 _CLIENTS: list[tuple[Metric, str]] = [
-    # A selector costs some microseconds for every series that it matches, before any filter. So rules and panels read
-    # these few series instead of those of all clients wherever they can.
+    # Prometheus loads every series that a selector matches, even if a filter drops it. So rules and panels read the
+    # next three series, which are few, instead of `up` of all clients.
     (recorded.CLIENT_TARGET_DOWN, 'up{role="client"} == 0'),
     (recorded.ZONE_CLIENTS, 'count by (cluster, region, datacenter) (up{role="client"})'),
     (recorded.CLIENT_SILENT, "group by (cluster, region, instance) (outrider:client_target_down)"),

@@ -11,7 +11,7 @@ _OF_A_JOB = "sum by (cluster, region, namespace, exported_job)"
 
 
 def _of_allocations(metric: str) -> str:
-    """Return PromQL for a metric of every allocation, at about half the cost of a selector, which decodes five minutes."""
+    """Return PromQL for a metric of every allocation. A plain selector decodes five minutes of samples, and is slower."""
     return f"last_over_time(nomad_client_allocs_{metric}[1m])"
 
 
