@@ -2,6 +2,7 @@
 
 import resource
 import signal
+import threading
 from collections.abc import Callable
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -24,24 +25,41 @@ SERIES_MANY = 51_000
 
 
 @contextmanager
+def _few_descriptors(pid):
+    """Keep the limit of a process a fifth above the descriptors that it has open: their number changes by more."""
+    limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
+    is_over = threading.Event()
+
+    def follow():
+        while not is_over.wait(0.2):
+            resource.prlimit(pid, resource.RLIMIT_NOFILE, (psutil.Process(pid).num_fds() * 6 // 5, limits[1]))
+
+    follower = threading.Thread(target=follow, name="descriptor-limit")
+    follower.start()
+    try:
+        yield
+    finally:
+        is_over.set()
+        follower.join()
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, limits)
+
+
+@contextmanager
 def unseen_and_stale(bench):
     """A client answers scrapes and reaches no server, a server is scraped through a cache, one has few descriptors."""
     bench.put_job("wide", 3, cpu=bench.client_megahertz() * 6 // 10)
-    # Until then a client opens files that it closes again, and the limit would be too high.
+    # Until then a client opens files, and the limit would be in its way.
     wait_until(lambda: len(bench.nodes_of("wide")) == 3, SHOWN_SECONDS_MAX, "wide runs")
     # A follower: what the leader says has to arrive.
     cached = bench.followers()[0]
     bench.proxy.freeze(bench.agent_url(cached), 'version="', 'version="0.0.0-')
     bench.rebuild(servers=bench.servers(behind_proxy=cached))
     bench.instances["cache"] = bench.proxy.url
-    client = bench.cluster.pid("client-1")
-    limits = resource.prlimit(client, resource.RLIMIT_NOFILE)
-    resource.prlimit(client, resource.RLIMIT_NOFILE, (psutil.Process(client).num_fds() * 6 // 5, limits[1]))
     bench.network.isolate(["client-3"], Cut.REFUSE)
     try:
-        yield
+        with _few_descriptors(bench.cluster.pid("client-1")):
+            yield
     finally:
-        resource.prlimit(client, resource.RLIMIT_NOFILE, limits)
         bench.network.mend()
         bench.rebuild()
 
