@@ -18,6 +18,7 @@ from dashboards.selecting import (
     none_is_good,
     restarts,
     running,
+    wanted,
 )
 from telemetry.catalogue.metric import Unit
 
@@ -29,6 +30,11 @@ _MISSING = f"outrider:job_missing{{{_ALL}}}"
 
 def _each(expr: str) -> str:
     return f"sum by ({_BY_JOB}) ({expr})"
+
+
+def _share(used: str, reserved: str) -> str:
+    """Return PromQL for the share of what each job reserves that it uses."""
+    return _each(" / ".join(_each(f"{series}{{{_ALL}}}") for series in (used, reserved)))
 
 
 def _most(series: str) -> str:
@@ -105,17 +111,17 @@ _TABLE = Row(
                 Series(_each(_MISSING), "missing", steps=none_is_good(Color.BAD)),
                 # Runs of batch jobs that are over have 0, and there are thousands.
                 Series(_each(f"({running(_ALL)}) > 0"), "running"),
-                Series(_each(f"outrider:job_wanted{{{_ALL}}}"), "wanted"),
+                Series(_each(f"({wanted(_ALL)}) > 0"), "wanted"),
                 Series(restarts(_ALL, _BY_JOB), "restarts", steps=none_is_good(Color.CAUTION)),
                 Series(deployment(_ALL), "last deployment", words=DEPLOYMENT_WORDS),
                 Series(
-                    _each(f"outrider:job_cpu_ratio{{{_ALL}}}"),
+                    _share("nomad_client_allocs_cpu_total_ticks", "nomad_client_allocs_cpu_allocated"),
                     "CPU",
                     unit=Unit.RATIO,
                     steps=none_is_good(Color.CAUTION),
                 ),
                 Series(
-                    _each(f"outrider:job_memory_ratio{{{_ALL}}}"),
+                    _share("outrider:task_memory_bytes", "outrider:task_memory_reserved_bytes"),
                     "memory",
                     unit=Unit.RATIO,
                     steps=MEMORY_STEPS,

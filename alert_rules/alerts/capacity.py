@@ -138,8 +138,8 @@ MEMORY_FILLING = AlertSpec(
 
 THROTTLED = AlertSpec(
     alert="NomadTaskThrottled",
-    # Nomad samples the counter at its own pace, so five minutes can seem to have more than their 3,000 periods.
-    expr="clamp_max(100 * outrider:task_throttled_periods / 3000, 100) > $share",
+    # Nomad samples the counter at its own pace, so two minutes can seem to have more than their 1,200 periods.
+    expr="clamp_max(100 * outrider:task_throttled_periods / 1200, 100) > $share",
     onset=_RECORDED,
     hold_seconds=600.0,
     hold_why="A task that starts may need much CPU for a while.",

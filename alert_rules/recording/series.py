@@ -270,7 +270,7 @@ TASK_MEMORY_FILLING = _of_task(
 )
 TASK_THROTTLED_PERIODS = _of_task(
     "outrider:task_throttled_periods",
-    "Periods in which the kernel held a task back for its CPU quota, of the 3,000 in five minutes; once a minute, and absent"
+    "Periods in which the kernel held a task back for its CPU quota, of the 1,200 in two minutes; once a minute, and absent"
     " at 0.",
 )
 POOL_SHORTAGE = _recorded(
@@ -313,18 +313,6 @@ JOB_MISSING = _recorded(
     "Allocations that a job lacks; nothing for jobs that lack none. Without the exporter, those that wait to be placed.",
     labels=("cluster", "region", "namespace", "exported_job"),
     present=Presence.AFTER_FIRST_EVENT,
-)
-_of_job = partial(
-    _recorded, labels=("cluster", "region", "namespace", "exported_job"), present=Presence.WHEN_CONFIGURED
-)
-JOB_WANTED = _of_job("outrider:job_wanted", "Allocations that a job asks for; once a minute.")
-JOB_CPU = _of_job(
-    "outrider:job_cpu_ratio", "Share of the CPU reserved by its tasks that a job uses; once a minute.", unit=Unit.RATIO
-)
-JOB_MEMORY = _of_job(
-    "outrider:job_memory_ratio",
-    "Share of the memory reserved by its tasks that a job uses, each task in its fullest allocation; once a minute.",
-    unit=Unit.RATIO,
 )
 SCHEDULING_MILLISECONDS = _recorded(
     "outrider:scheduling_milliseconds",

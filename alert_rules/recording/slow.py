@@ -1,4 +1,4 @@
-"""Rules that read every job, allocation or client, for what changes over minutes or hours. They run once a minute."""
+"""Rules that read every allocation or client, for what changes over minutes or hours. They run once a minute."""
 
 from alert_rules.recording import series as recorded
 from telemetry.catalogue.metric import Metric
@@ -7,36 +7,12 @@ SLOW_SECONDS = 60.0
 """How often they are evaluated."""
 
 OF_A_GROUP = "cluster, region, namespace, exported_job, task_group"
-_OF_A_JOB = "sum by (cluster, region, namespace, exported_job)"
 
 
 def _of_allocations(metric: str) -> str:
     """Return PromQL for a metric of every allocation. A plain selector decodes five minutes of samples, and is slower."""
     return f"last_over_time(nomad_client_allocs_{metric}[1m])"
 
-
-_JOBS: list[tuple[Metric, str]] = [
-    (
-        recorded.JOB_WANTED,
-        f"""
-        {_OF_A_JOB} (
-          max by ({OF_A_GROUP}) (outrider_job_wanted)
-          or
-          max by ({OF_A_GROUP}) (
-            nomad_nomad_job_summary_running + nomad_nomad_job_summary_starting + nomad_nomad_job_summary_queued
-          )
-        ) > 0
-        """,
-    ),
-    (
-        recorded.JOB_CPU,
-        f"{_OF_A_JOB} ({_of_allocations('cpu_total_ticks')}) / {_OF_A_JOB} ({_of_allocations('cpu_allocated')})",
-    ),
-    (
-        recorded.JOB_MEMORY,
-        f"{_OF_A_JOB} (outrider:task_memory_bytes) / {_OF_A_JOB} (outrider:task_memory_reserved_bytes)",
-    ),
-]
 
 _HELD = recorded.TASK_MEMORY_RATIO.name
 _OF_A_TASK = "max by (cluster, region, namespace, exported_job, task_group, task)"
@@ -67,7 +43,7 @@ _TASKS: list[tuple[Metric, str]] = [
     ),
     (
         recorded.TASK_THROTTLED_PERIODS,
-        f"{_OF_A_TASK} (delta(nomad_client_allocs_cpu_throttled_periods[5m])) > 0",
+        f"{_OF_A_TASK} (delta(nomad_client_allocs_cpu_throttled_periods[2m])) > 0",
     ),
 ]
 
@@ -119,4 +95,4 @@ _HOSTS: list[tuple[Metric, str]] = [
     ),
 ]
 
-SLOW_RULES = [*_TASKS, *_JOBS, *_HOSTS]
+SLOW_RULES = [*_TASKS, *_HOSTS]

@@ -266,10 +266,11 @@ def _in_trouble(value: float) -> Callable[[int, int], float | None]:
     return lambda number, second: value if number % 100 == 0 and second > RANGE_SECONDS - 3_600 else None
 
 
-def _by_job(clients: int) -> list[Series]:
-    """Make what a rule says of each job."""
+def _by_task(clients: int) -> list[Series]:
+    """Make what a rule says of the only task of each job."""
+    task = {"namespace": NAMESPACE, "task_group": "web", "task": "server"}
     return [
-        Series({"namespace": NAMESPACE, "exported_job": f"job-{number}"}, lambda _second: 0.5, first=_NOW)
+        Series({**task, "exported_job": f"job-{number}"}, lambda _second: 2**28, first=_NOW)
         for number in range(JOBS_PER_CLIENT * clients)
     ]
 
@@ -343,9 +344,8 @@ _MADE: Mapping[str, Callable[[int], list[Series]]] = {
         )
         for number in range(min(clients, _GONE_CLIENTS))
     ],
-    "outrider:job_wanted": _by_job,
-    "outrider:job_cpu_ratio": _by_job,
-    "outrider:job_memory_ratio": _by_job,
+    "outrider:task_memory_bytes": _by_task,
+    "outrider:task_memory_reserved_bytes": _by_task,
     "outrider:job_missing": lambda _clients: [
         Series({"namespace": NAMESPACE, "exported_job": f"job-{number}"}, lambda second: _in_trouble(1)(0, second))
         for number in range(50)

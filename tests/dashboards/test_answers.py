@@ -126,7 +126,31 @@ def test_what_a_job_is_to_have_is_known_without_the_exporter_too(answers, has_ex
         told += [series("outrider_job_wanted", "3 3", OF), series("outrider_job_running", "1 1", OF)]
 
     answers(column("running"), told, {"1m": [(ROW, 1)]})
+    answers(column("wanted"), told, {"1m": [(ROW, wanted)]})
     answers(exprs(JOB, "Running allocations")[1], told, {"1m": [("{}", wanted)]})
+
+
+def test_a_job_uses_a_share_of_what_all_its_tasks_reserve(answers):
+    """CPU counts for every allocation, and memory for each task. Another namespace has a job of the same name."""
+    other = OF.replace('"namespace"', '"other"')
+    told = [
+        series(name, f"{value} {value}", labels)
+        for names, rows in (
+            (
+                ("nomad_client_allocs_cpu_total_ticks", "nomad_client_allocs_cpu_allocated"),
+                ((f'{OF}, alloc_id="a"', 10, 100), (f'{OF}, alloc_id="b"', 140, 400), (other, 900, 900)),
+            ),
+            (
+                ("outrider:task_memory_bytes", "outrider:task_memory_reserved_bytes"),
+                ((f'{OF}, task="one"', 70, 100), (f'{OF}, task="two"', 30, 300), (other, 900, 900)),
+            ),
+        )
+        for labels, *values in rows
+        for name, value in zip(names, values, strict=True)
+    ]
+
+    answers(column("CPU"), told, {"1m": [(ROW, 0.3)]})
+    answers(column("memory"), told, {"1m": [(ROW, 0.25)]})
 
 
 def test_restarts_are_counted_although_their_counter_ends_after_a_minute(answers):

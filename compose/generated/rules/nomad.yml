@@ -2017,7 +2017,7 @@ groups:
       __dashboardUid__: outrider-clients
       __panelId__: '990092'
   - alert: NomadTaskThrottled
-    expr: clamp_max(100 * outrider:task_throttled_periods{cluster="demo"} / 3000, 100) > 50
+    expr: clamp_max(100 * outrider:task_throttled_periods{cluster="demo"} / 1200, 100) > 50
     for: 10m
     labels:
       severity: info
@@ -2205,23 +2205,8 @@ groups:
       (outrider:task_memory_ratio{cluster="demo"} < 1) > (1 + 8 * outrider:task_memory_ratio{cluster="demo"} offset 30m) / 9
       unless outrider:task_memory_ratio{cluster="demo"} offset 1d > 0.95 * outrider:task_memory_ratio{cluster="demo"}
   - record: outrider:task_throttled_periods
-    expr: max by (cluster, region, namespace, exported_job, task_group, task) (delta(nomad_client_allocs_cpu_throttled_periods{cluster="demo"}[5m]))
+    expr: max by (cluster, region, namespace, exported_job, task_group, task) (delta(nomad_client_allocs_cpu_throttled_periods{cluster="demo"}[2m]))
       > 0
-  - record: outrider:job_wanted
-    expr: |-
-      sum by (cluster, region, namespace, exported_job) (
-        max by (cluster, region, namespace, exported_job, task_group) (outrider_job_wanted{cluster="demo"})
-        or
-        max by (cluster, region, namespace, exported_job, task_group) (
-          nomad_nomad_job_summary_running{cluster="demo"} + nomad_nomad_job_summary_starting{cluster="demo"} + nomad_nomad_job_summary_queued{cluster="demo"}
-        )
-      ) > 0
-  - record: outrider:job_cpu_ratio
-    expr: sum by (cluster, region, namespace, exported_job) (last_over_time(nomad_client_allocs_cpu_total_ticks{cluster="demo"}[1m]))
-      / sum by (cluster, region, namespace, exported_job) (last_over_time(nomad_client_allocs_cpu_allocated{cluster="demo"}[1m]))
-  - record: outrider:job_memory_ratio
-    expr: sum by (cluster, region, namespace, exported_job) (outrider:task_memory_bytes{cluster="demo"}) / sum by (cluster,
-      region, namespace, exported_job) (outrider:task_memory_reserved_bytes{cluster="demo"})
   - record: outrider:pool_shortage_ratio
     expr: |-
       (

@@ -159,7 +159,7 @@ _CPU = (
     Case(
         alert="NomadTaskThrottled",
         name="in four fifths of all periods",
-        series={_THROTTLED: "2400x200"},
+        series={_THROTTLED: "960x200"},
         fires=(fires(700.0, value=80, exported_job="web", task="server"),),
         silent=(590.0,),
         severity="info",
@@ -167,14 +167,14 @@ _CPU = (
     Case(
         alert="NomadTaskThrottled",
         name="in all periods, of which a real Nomad counted a few too many",
-        series={_THROTTLED: "3015x200"},
+        series={_THROTTLED: "1206x200"},
         fires=(fires(700.0, value=100),),
         severity="info",
     ),
     Case(
         alert="NomadTaskThrottled",
         name="in half of all periods, and in more while it started",
-        series={_THROTTLED: "2400x100 1500x200"},
+        series={_THROTTLED: "960x100 600x200"},
         silent=(490.0, 700.0, 1_400.0),
     ),
 )

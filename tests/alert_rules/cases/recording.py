@@ -1,7 +1,6 @@
 """Cases of the recording rules: what they make of series, whichever alert rests on it."""
 
 from tests.alert_rules.case import Case, recorded
-from tests.alert_rules.case_series import flat
 
 S1 = 'role="server",instance="s1"'
 S2 = 'role="server",instance="s2"'
@@ -430,38 +429,7 @@ def _memory(task: str, allocation: str, **megabytes: float) -> dict[str, str]:
     return {f"nomad_client_allocs_memory_{what}{{{labels}}}": f"{value:g}x20" for what, value in megabytes.items()}
 
 
-def _wanted(
-    by_exporters: dict[str, int], running: int, job: str, group: str = "g", namespace: str = "n"
-) -> dict[str, str]:
-    """Return what exporters and two servers say of a group of which one allocation starts and two are queued."""
-    of = f'namespace="{namespace}",exported_job="{job}",task_group="{group}"'
-    return {
-        f'outrider_job_wanted{{instance="{name}",{of}}}': flat(count, 100) for name, count in by_exporters.items()
-    } | {
-        f'nomad_nomad_job_summary_{state}{{instance="{server}",{of}}}': flat(count, 100)
-        for server, counts in (("s1", (running, 1, 2)), ("deposed", (1, 0, 0)))
-        for state, count in zip(("running", "starting", "queued"), counts, strict=True)
-    }
-
-
 TASKS = (
-    Case(
-        name="a job wants what the exporter says of its groups, else what runs, starts and is queued",
-        series={
-            **_wanted({"e1": 9, "e2": 8}, 4, "web"),
-            **_wanted({"e1": 1}, 4, "web", group="h"),
-            **_wanted({"e1": 1}, 4, "web", namespace="other"),
-            **_wanted({"e1": 0}, 4, "stopped"),
-            **_wanted({}, 4, "api"),
-            **_wanted({}, 5, "api", group="h"),
-        },
-        recorded=(
-            recorded("outrider:job_wanted", 60.0, 10, namespace="n", exported_job="web"),
-            recorded("outrider:job_wanted", 60.0, 1, namespace="other", exported_job="web"),
-            recorded("outrider:job_wanted", 60.0, None, exported_job="stopped"),
-            recorded("outrider:job_wanted", 60.0, 15, exported_job="api"),
-        ),
-    ),
     Case(
         name="the memory of a task is that of its fullest allocation, of what it may have",
         series={
@@ -482,25 +450,18 @@ TASKS = (
         ),
     ),
     Case(
-        name="a job uses a share of what all its tasks reserve, and of memory each in its fullest allocation",
+        name="a task holds and reserves the most of any of its allocations",
         series={
             **_memory("one", "a", rss=40, allocated=100),
             **_memory("one", "b", rss=70, allocated=100),
             **_memory("two", "a", rss=30, allocated=300),
             **_memory("two", "older", rss=20, allocated=200),
-            **{
-                f"nomad_client_allocs_cpu_{what}{{{_task(task, allocation)}}}": f"{value}x20"
-                for task, allocation, used, reserved in (
-                    ("one", "a", 10, 100),
-                    ("one", "b", 50, 100),
-                    ("two", "a", 90, 300),
-                )
-                for what, value in (("total_ticks", used), ("allocated", reserved))
-            },
         },
         recorded=(
-            recorded("outrider:job_memory_ratio", 60.0, 0.25, exported_job="web"),
-            recorded("outrider:job_cpu_ratio", 60.0, 0.3, exported_job="web"),
+            recorded("outrider:task_memory_bytes", 60.0, 70, task="one"),
+            recorded("outrider:task_memory_bytes", 60.0, 30, task="two"),
+            recorded("outrider:task_memory_reserved_bytes", 60.0, 100, task="one"),
+            recorded("outrider:task_memory_reserved_bytes", 60.0, 300, task="two"),
         ),
     ),
     Case(
@@ -509,7 +470,6 @@ TASKS = (
             f"nomad_client_allocs_{what}{{{_task(task, 'a')}}}": f"{2 * value + 50}x4 {value}x5 stale"
             for task, values in (
                 ("one", {"memory_rss": 80, "memory_usage": 90, "memory_allocated": 100}),
-                ("one", {"cpu_total_ticks": 30, "cpu_allocated": 100}),
                 ("bursts", {"memory_rss": 120, "memory_usage": 130, "memory_max_allocated": 200}),
             )
             for what, value in values.items()
@@ -517,13 +477,10 @@ TASKS = (
         recorded=(
             recorded("outrider:task_memory_ratio", 60.0, 0.8, task="one"),
             recorded("outrider:task_memory_ratio", 60.0, 0.6, task="bursts"),
-            recorded("outrider:job_cpu_ratio", 60.0, 0.3),
             recorded("outrider:task_memory_ratio", 100.0, 0.8, task="one"),
             recorded("outrider:task_memory_ratio", 100.0, 0.6, task="bursts"),
-            recorded("outrider:job_cpu_ratio", 100.0, 0.3),
             recorded("outrider:task_memory_bytes", 125.0, None),
             recorded("outrider:task_memory_reserved_bytes", 125.0, None),
-            recorded("outrider:job_cpu_ratio", 125.0, None),
         ),
     ),
     Case(
@@ -535,7 +492,7 @@ TASKS = (
             f"nomad_client_allocs_cpu_throttled_periods{{{_task('restarted', 'a')}}}": "7000x60 0x40",
         },
         recorded=(
-            recorded("outrider:task_throttled_periods", 400.0, 1_800, task="one", task_group="g", exported_job="web"),
+            recorded("outrider:task_throttled_periods", 400.0, 720, task="one", task_group="g", exported_job="web"),
             recorded("outrider:task_throttled_periods", 400.0, None, task="well"),
             recorded("outrider:task_throttled_periods", 400.0, None, task="restarted"),
         ),
