@@ -17,6 +17,7 @@ from dashboards.selecting import (
     highest,
     marked,
     none_is_good,
+    oom_kills,
     restarts,
     running,
     wanted,
@@ -76,12 +77,9 @@ _SUMS = Row(
         ),
         Panel(
             title="Out-of-memory kills",
-            description=(
-                "Tasks killed for lack of memory within the last hour. Raise their `memory`, or find the leak; only "
-                "Outrider's exporter knows this."
-            ),
+            description="Tasks killed for lack of memory within the last hour. Raise their `memory`, or find the leak.",
             kind=PanelKind.STAT,
-            series=(Series(f"sum(outrider_job_oom_kills{{{_OF}}} or 0 * outrider_job_wanted{{{_OF}}})", "kills"),),
+            series=(Series(f"sum({oom_kills(_OF)}) or 0 * sum({running(_OF)})", "kills"),),
             steps=none_is_good(Color.BAD),
             when_empty="unknown",
             width=5,

@@ -16,6 +16,7 @@ from dashboards.selecting import (
     deployment,
     foremost,
     none_is_good,
+    oom_kills,
     restarts,
     running,
     wanted,
@@ -37,14 +38,20 @@ def _share(used: str, reserved: str) -> str:
     return _each(" / ".join(_each(f"{series}{{{_ALL}}}") for series in (used, reserved)))
 
 
+def _peak(series: str) -> str:
+    return f"max_over_time({series}[$__range] @ end())"
+
+
 def _most(series: str) -> str:
     """Return PromQL for the jobs with the highest values of *series* in the time range."""
-    return foremost(_each(series), _each(f"max_over_time({series}[$__range] @ end())"), _BY_JOB)
+    return foremost(_each(series), _each(_peak(series)), _BY_JOB)
 
 
 _FAILING = " or ".join(f"last_over_time(nomad_client_allocs_{event}{{{_ALL}}}[10m])" for event in ("restart", "failed"))
 
 _FAILED = f'max by ({_BY_JOB}) (outrider_job_deployment_seconds{{status="failed", {_ALL}}})'
+
+_KILLED = foremost(_each(oom_kills(_ALL)), _each(oom_kills(_ALL, _peak)), _BY_JOB)
 
 _SUMS = Row(
     "Summary",
@@ -163,12 +170,9 @@ _TIME = Row(
         ),
         Panel(
             title="Out-of-memory kills by job",
-            description=(
-                f"Tasks killed for lack of memory within the last hour, of the {SHOWN_MAX} jobs with most. Only "
-                "Outrider's exporter knows this."
-            ),
-            series=(Series(_most(f"outrider_job_oom_kills{{{_ALL}}}"), "{{namespace}} {{exported_job}}"),),
-            when_empty="none or no exporter",
+            description=f"Tasks killed for lack of memory within the last hour, of the {SHOWN_MAX} jobs with most.",
+            series=(Series(_KILLED, "{{namespace}} {{exported_job}}"),),
+            when_empty="none",
             width=8,
             height=8,
         ),

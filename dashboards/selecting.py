@@ -138,6 +138,12 @@ def running(of: str) -> str:
     return _of_groups(f"outrider_job_running{{{of}}}", f"nomad_nomad_job_summary_running{{{of}}}")
 
 
+def oom_kills(of: str, seen: Seen = _as_it_is) -> str:
+    """Return PromQL for how many tasks of each group were killed for lack of memory within the last hour."""
+    counts = (seen(f"{name}{{{of}}}") for name in ("outrider_job_oom_kills", "outrider:group_oom_kills"))
+    return " or ".join(f"max by ({_GROUP}) ({count})" for count in counts)
+
+
 def _of_groups(exporters: str, nomads: str) -> str:
     return f"max by ({_GROUP}) ({exporters}) or max by ({_GROUP}) ({nomads} {LED})"
 

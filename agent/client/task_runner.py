@@ -189,6 +189,7 @@ class Tally(Enum):
     COMPLETE = "complete"
     FAILED = "failed"
     RESTART = "restart"
+    OOM_KILLED = "oom_killed"
 
 
 @dataclass(frozen=True, slots=True)
@@ -282,7 +283,8 @@ def _setup_failed(at: _At, life: TaskLife, event: Event) -> Step:
 def _exited(at: _At, life: TaskLife, event: Event) -> Step:
     assert isinstance(event, Exited)
     life = _with(life, info=_terminated(life.info, at.now, event.result), handle=None)
-    return _after_end(at, life, Outcome.SUCCESS if event.result.successful else Outcome.FAILURE)
+    life, effects = _after_end(at, life, Outcome.SUCCESS if event.result.successful else Outcome.FAILURE)
+    return life, (Count(Tally.OOM_KILLED), *effects) if event.result.oom_killed else effects
 
 
 def _exited_while_stopping(at: _At, life: TaskLife, event: Event) -> Step:

@@ -30,6 +30,7 @@ _TALLIES = {
     Tally.COMPLETE: catalogue.ALLOCS_COMPLETE,
     Tally.FAILED: catalogue.ALLOCS_FAILED,
     Tally.RESTART: catalogue.ALLOCS_RESTART,
+    Tally.OOM_KILLED: catalogue.ALLOCS_OOM_KILLED,
 }
 
 _HOOKS = {

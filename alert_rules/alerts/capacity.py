@@ -107,7 +107,7 @@ MEMORY_FILLING = AlertSpec(
     alert="NomadTaskMemoryFilling",
     expr="""
     100 * outrider:task_memory_filling_ratio > $used
-    unless on (cluster, region, namespace, exported_job, task_group) outrider_job_oom_kills
+    unless on (cluster, region, namespace, exported_job, task_group) (outrider_job_oom_kills or outrider:group_oom_kills)
     """,
     onset=_RECORDED,
     hold_seconds=1_800.0,

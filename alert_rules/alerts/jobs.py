@@ -1,5 +1,8 @@
 """Alerts about the service and system jobs that run on Nomad, from what `outrider exporter` says of each task group.
 
+Nomad's own metrics suffice only for tasks that ran out of memory. They do not say how many allocations a job wants, and
+they count a restart by an operator or a template like a crash.
+
 One job is one notification: while nothing of it runs, that is all that is told, and of the warnings the first one
 silences the others. So a crash loop that makes a deployment fail is not told twice.
 """
@@ -110,16 +113,16 @@ CRASH_LOOPING = AlertSpec(
 
 OUT_OF_MEMORY = AlertSpec(
     alert="NomadJobOutOfMemory",
-    expr=_alone("NomadJobOutOfMemory", f"max by ({OF_A_GROUP}) (outrider_job_oom_kills) > 0"),
+    expr=_alone(
+        "NomadJobOutOfMemory", f"(max by ({OF_A_GROUP}) (outrider_job_oom_kills) > 0 or outrider:group_oom_kills)"
+    ),
     onset=_TOLD,
     hold_why="The kernel has killed a task already.",
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.WARNING,
     summary=group_summary("ran out of memory"),
     description=f"""
-    The kernel killed {{{{ $value }}}} of its tasks within the last hour, for they reached the `memory` of their
-    `resources`. Give them more, or find the leak. {LOOK}
+    The kernel killed at least {{{{ $value }}}} of its tasks within the last hour, because they reached the `memory` of
+    their `resources`. Give them more, or find the leak. {LOOK}
     """,
     is_owned=True,
     dashboard=JOB,

@@ -526,6 +526,16 @@ _SCHEDULER: list[tuple[Metric, str]] = [
         )
         """,
     ),
+    # The counter starts anew a minute after each kill, so its highest value is a lower bound. Runs of periodic and
+    # dispatched jobs are left out, as by the exporter: each run has a new name, and would be another alert.
+    # The exporter knows whether the owner of a job wants alerts, so it decides, also while it restarts.
+    (
+        recorded.GROUP_OOM_KILLS,
+        f"""
+        sum by ({OF_A_GROUP}) (max_over_time(nomad_client_allocs_oom_killed{{parent_id=""}}[1h]))
+        unless on (cluster, region) present_over_time(outrider_jobs_left_out[1h])
+        """,
+    ),
     (
         recorded.SCHEDULING_MILLISECONDS,
         "\n        or".join(_run_milliseconds(scheduler) for scheduler in ("service", "batch", "system", "sysbatch")),

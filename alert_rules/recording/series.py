@@ -314,6 +314,12 @@ JOB_MISSING = _recorded(
     labels=("cluster", "region", "namespace", "exported_job"),
     present=Presence.AFTER_FIRST_EVENT,
 )
+GROUP_OOM_KILLS = _recorded(
+    "outrider:group_oom_kills",
+    "Tasks killed for lack of memory within the last hour, at least, as the clients count them; absent where an exporter does.",
+    labels=("cluster", "region", "namespace", "exported_job", "task_group"),
+    present=Presence.AFTER_FIRST_EVENT,
+)
 SCHEDULING_MILLISECONDS = _recorded(
     "outrider:scheduling_milliseconds",
     "Mean time of one scheduling, by scheduler; absent while nothing is scheduled.",

@@ -59,6 +59,16 @@ CAPACITY_FAULTS = (
         lasts_seconds=45.0,
     ),
     Fault(
+        name="out-of-memory-no-exporter",
+        what="The kernel kills a task once at its memory limit, and only its client tells.",
+        action=Register(greedy_job),
+        arrives=on(_SMALL, one("NomadJobOutOfMemory", needs_seconds=_START_SECONDS)),
+        setup=Setup.EXEC,
+        lasts_seconds=45.0,
+        # The kill counts for an hour after its counter has expired.
+        quiet_seconds=3_900.0,
+    ),
+    Fault(
         name="memory-leak",
         what="A task near its memory limit keeps growing.",
         action=Register(leaking_job),

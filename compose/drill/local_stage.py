@@ -1,6 +1,7 @@
 """A watched cluster of local processes as a stage for faults: relays between all of them, and everything undone again."""
 
 import math
+import os
 import random
 import resource
 import shutil
@@ -123,6 +124,8 @@ class LocalStage(Watched):
             raise Unable("this fault takes two versions of a real Nomad: --nomad PATH --upgrade-from PATH")
         if self.settings.setup is Setup.FLEET and self.settings.nomad is not None:
             raise Unable("simulated clients speak only the RPC of Outrider's agent")
+        if self.settings.setup is Setup.EXEC and os.geteuid() != 0:
+            raise Unable("Nomad's exec driver needs root")
         if self.settings.setup is Setup.DISKS:
             self._disks.prepare()
         try:
@@ -455,7 +458,7 @@ def _plain_settings(settings: StageSettings) -> LocalSettings:
         alertmanager_port=settings.ports + 5,
         receiver_port=settings.ports + 6,
         exporter_port=settings.ports + 7 if settings.setup in {Setup.EXPORTER, Setup.LIMITS} else None,
-        chroot_files=chroot_files() if settings.setup is Setup.LIMITS else {},
+        chroot_files=chroot_files() if settings.setup in {Setup.EXEC, Setup.LIMITS} else {},
         scrape_interval_seconds=times.scrape_interval_seconds,
         evaluation_interval_seconds=times.evaluation_interval_seconds,
         group_wait_seconds=times.group_wait_seconds,

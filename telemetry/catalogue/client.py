@@ -115,6 +115,7 @@ ALLOCS_RUNNING = _task_event("nomad_client_allocs_running", "Times a task began 
 ALLOCS_COMPLETE = _task_event("nomad_client_allocs_complete", "Times a task ended well.")
 ALLOCS_FAILED = _task_event("nomad_client_allocs_failed", "Times a task failed for good, each counted twice.")
 ALLOCS_RESTART = _task_event("nomad_client_allocs_restart", "Times a task was restarted.")
+ALLOCS_OOM_KILLED = _task_event("nomad_client_allocs_oom_killed", "Times a task was killed for lack of memory.")
 
 # Resources a task uses; only with publish_allocation_metrics.
 

@@ -346,6 +346,9 @@ _MADE: Mapping[str, Callable[[int], list[Series]]] = {
     ],
     "outrider:task_memory_bytes": _by_task,
     "outrider:task_memory_reserved_bytes": _by_task,
+    "outrider:group_oom_kills": lambda _clients: [
+        Series({"namespace": NAMESPACE, "exported_job": JOB, "task_group": "web"}, lambda _second: None)
+    ],
     "outrider:job_missing": lambda _clients: [
         Series({"namespace": NAMESPACE, "exported_job": f"job-{number}"}, lambda second: _in_trouble(1)(0, second))
         for number in range(50)

@@ -174,3 +174,17 @@ def test_lists_searches_and_volumes(agents):
     wait_until(folder.exists, 10, "the volume")
     assert server._session.delete(server.url(f"/v1/volume/host/{volume}")).ok
     wait_until(lambda: not folder.exists() and not server.get("/v1/volumes?type=host").json(), 10, "its end")
+
+
+def test_a_task_that_runs_out_of_memory_is_counted_by_its_client(agents):
+    """The kernel kills it once, and it runs well after its restart."""
+    server, client = agents
+    if "exec" not in drivers_of(server):
+        pytest.skip("the exec driver does not work here")
+    config = {"command": "sh", "args": ["-c", "test -e /local/k && exec sleep 600; : > /local/k; exec tail /dev/zero"]}
+    task = {"Name": "t", "Driver": "exec", "Config": config, "Resources": {"MemoryMB": 32}, "KillTimeout": 1}
+    server.put("/v1/jobs", {"Job": {"ID": "greedy", "TaskGroups": [{"Name": "g", "Tasks": [task]}]}})
+
+    _, kills = wait_until(lambda: client.metric(catalogue.ALLOCS_OOM_KILLED.name), 60, "the kill")
+
+    assert 1 == kills

@@ -379,6 +379,10 @@ groups:
         or
         max by (cluster, region, namespace, exported_job, task_group) (nomad_nomad_job_summary_queued{cluster="demo"} > 0)
       )
+  - record: outrider:group_oom_kills
+    expr: |-
+      sum by (cluster, region, namespace, exported_job, task_group) (max_over_time(nomad_client_allocs_oom_killed{cluster="demo", parent_id=""}[1h]))
+      unless on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1h])
   - record: outrider:scheduling_milliseconds
     expr: |-
       label_replace(
@@ -1733,7 +1737,7 @@ groups:
       __panelId__: '594281'
   - alert: NomadJobOutOfMemory
     expr: |-
-      max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_oom_kills{cluster="demo"}) > 0
+      (max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_oom_kills{cluster="demo"}) > 0 or outrider:group_oom_kills{cluster="demo"})
       unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
       unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
     labels:
@@ -1744,9 +1748,9 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} ran out of memory (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: The kernel killed {{ $value }} of its tasks within the last hour, for they reached the `memory` of their
-        `resources`. Give them more, or find the leak. `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{
-        $labels.exported_job }}` shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job
+      description: The kernel killed at least {{ $value }} of its tasks within the last hour, because they reached the `memory`
+        of their `resources`. Give them more, or find the leak. `nomad alloc logs -stderr -namespace {{ $labels.namespace
+        }} -job {{ $labels.exported_job }}` shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job
         }}` its allocations.
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobOutOfMemory.md{{ end
         }}'
@@ -2000,7 +2004,7 @@ groups:
   - alert: NomadTaskMemoryFilling
     expr: |-
       100 * outrider:task_memory_filling_ratio{cluster="demo"} > 90
-      unless on (cluster, region, namespace, exported_job, task_group) outrider_job_oom_kills{cluster="demo"}
+      unless on (cluster, region, namespace, exported_job, task_group) (outrider_job_oom_kills{cluster="demo"} or outrider:group_oom_kills{cluster="demo"})
     for: 30m
     labels:
       severity: warning

@@ -79,6 +79,13 @@ def test_a_batch_task_runs_once_and_completes():
     assert "Exit Code: 0" == stage.life.info.events[-1].display_message
 
 
+def test_a_kill_for_lack_of_memory_is_counted_beside_the_restart():
+    """Nomad counts both."""
+    stage = Stage().post(Begin(), Started(HANDLE), Exited(ExitResult(137, oom_killed=True)))
+
+    assert (Count(Tally.OOM_KILLED), Count(Tally.RESTART)) == stage.effects[:2]
+
+
 def test_a_failing_task_waits_restarts_and_then_fails():
     """Within its policy a task waits and starts again; beyond it, it has failed, which Nomad counts twice."""
     stage = Stage().post(Begin(), Started(HANDLE), Exited(ExitResult(3)))

@@ -120,6 +120,13 @@ _MEMORY = (
     ),
     Case(
         alert="NomadTaskMemoryFilling",
+        name="it was killed already, of which only its client tells",
+        interval=_FIVE_MINUTES,
+        series={_HELD: "0.8+0.005x39", f'nomad_client_allocs_oom_killed{{instance="c1",{_GROUP}}}': "_x26 1 stale"},
+        silent=(8_400.0, 10_800.0),
+    ),
+    Case(
+        alert="NomadTaskMemoryFilling",
         name="a heap that grows and then stays",
         interval=_FIVE_MINUTES,
         series={_HELD: "0.1x10 0.3+0.2x2 0.95x60"},

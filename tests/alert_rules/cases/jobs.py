@@ -15,6 +15,12 @@ def _firing(alert: str) -> dict[str, str]:
     return {f'ALERTS{{alertname="{alert}",alertstate="firing",{labels}}}': flat(1, _LONG)}
 
 
+def _killed(allocation: str, more: str = "") -> str:
+    """Return the counter of a task's kills for lack of memory, as its client has it."""
+    labels = 'instance="c1",namespace="default",exported_job="web",task_group="g",task="t"'
+    return f'nomad_client_allocs_oom_killed{{{more}{labels},alloc_id="{allocation}"}}'
+
+
 CASES = (
     Case(
         alert="NomadJobDown",
@@ -71,6 +77,31 @@ CASES = (
         series={f"outrider_job_oom_kills{{{_GROUP}}}": f"_x12 {then((1, 6), (2, 50))} stale"},
         fires=(fires(70.0, value=1), fires(300.0, value=2)),
         silent=(50.0, 500.0),
+    ),
+    Case(
+        alert="NomadJobOutOfMemory",
+        name="without an exporter, clients tell of it for a minute",
+        interval=60.0,
+        series={
+            _killed("a"): "_x2 1 2 stale",
+            _killed("b"): "_x10 1 stale",
+            _killed("c").replace('"g"', '"h"'): "_x20 1 stale",
+            _killed("run", 'parent_id="tick",').replace('"web"', '"tick/periodic-1"'): "_x2 1 stale",
+            'outrider_jobs_left_out{instance="exporter",region="other"}': "0x90",
+        },
+        fires=(
+            fires(300.0, value=2, namespace="default", exported_job="web", task_group="g"),
+            fires(900.0, value=3, task_group="g"),
+            fires(4_500.0, value=1, task_group="h"),
+        ),
+        silent=(100.0, 4_900.0),
+    ),
+    Case(
+        alert="NomadJobOutOfMemory",
+        name="its owner wants no alerts, and the exporter that knows it is away for a while",
+        interval=60.0,
+        series={_killed("a"): "_x2 1 stale", 'outrider_jobs_left_out{instance="exporter"}': "0x5 stale _x45 0x20"},
+        silent=(300.0, 900.0, 3_000.0),
     ),
     Case(
         alert="NomadJobOutOfMemory",

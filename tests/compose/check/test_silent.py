@@ -6,7 +6,7 @@ from alert_rules.alerts import SPECS
 from compose.check.silent import silent_alerts
 from tests.compose.check.world import healthy, target, with_body, with_prometheus
 
-OF_JOBS = {spec.alert for spec in SPECS if spec.is_owned}
+OF_JOBS = {spec.alert for spec in SPECS if spec.is_owned} - {"NomadJobOutOfMemory"}
 
 
 def running(version, *, has_exporter):

@@ -72,6 +72,10 @@ PROVEN: dict[Metric, Proven] = {
             "against the calls that the test makes",
         ),
     ),
+    client.ALLOCS_OOM_KILLED: Proven(
+        "tests/jobs/test_commands.py::test_a_task_that_runs_out_of_memory_is_counted_by_its_client",
+        "against the one kill of its task",
+    ),
     client.ALLOCS_MEMORY_USAGE: Proven(
         "tests/jobs/test_commands.py::test_an_isolated_task_is_measured", "against the limit of its task"
     ),

@@ -218,6 +218,7 @@ ELSEWHERE = frozenset(
         *OF_ACLS,
         *OF_RECORDS,
         client.ALLOCS_MEMORY_USAGE,
+        client.ALLOCS_OOM_KILLED,
     )
 }
 """The cluster of the life has no TLS, ACLs, Consul, stream of events, variables or isolated tasks; the tests that see these names are those of `elsewhere.PROVEN`."""
