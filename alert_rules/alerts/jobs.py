@@ -1,7 +1,7 @@
 """Alerts about the service and system jobs that run on Nomad, from what `outrider exporter` says of each task group.
 
 Nomad's own metrics suffice only for tasks that ran out of memory. They do not say how many allocations a job wants, and
-they count a restart by an operator or a template like a crash.
+they count a restart by an operator like a crash.
 
 One job is one notification: while nothing of it runs, that is all that is told, and of the warnings the first one
 silences the others. So a crash loop that makes a deployment fail is not told twice.

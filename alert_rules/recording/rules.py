@@ -526,9 +526,9 @@ _SCHEDULER: list[tuple[Metric, str]] = [
         )
         """,
     ),
-    # The counter starts anew a minute after each kill, so its highest value is a lower bound. Runs of periodic and
-    # dispatched jobs are left out, as by the exporter: each run has a new name, and would be another alert.
-    # The exporter knows whether the owner of a job wants alerts, so it decides, also while it restarts.
+    # The counter expires a minute after the last kill and restarts at 1, so its highest value is a lower bound.
+    # Runs of periodic and dispatched jobs are left out: each run has a new name, and would be another alert.
+    # Only the exporter knows which owners turned alerts off. So a region that had one within the hour has no series.
     (
         recorded.GROUP_OOM_KILLS,
         f"""

@@ -316,7 +316,7 @@ JOB_MISSING = _recorded(
 )
 GROUP_OOM_KILLS = _recorded(
     "outrider:group_oom_kills",
-    "Tasks killed for lack of memory within the last hour, at least, as the clients count them; absent where an exporter does.",
+    "Lower bound of a group's out-of-memory kills within the last hour; absent in a region with an exporter.",
     labels=("cluster", "region", "namespace", "exported_job", "task_group"),
     present=Presence.AFTER_FIRST_EVENT,
 )

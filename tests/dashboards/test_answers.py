@@ -153,6 +153,16 @@ def test_a_job_uses_a_share_of_what_all_its_tasks_reserve(answers):
     answers(column("memory"), told, {"1m": [(ROW, 0.25)]})
 
 
+@pytest.mark.parametrize("name", ["outrider_job_oom_kills", "outrider:group_oom_kills"])
+def test_out_of_memory_kills_are_shown_with_and_without_the_exporter(answers, name):
+    """A job that runs and had no kill shows 0."""
+    [expr] = exprs(JOB, "Out-of-memory kills")
+    runs = [series("nomad_nomad_job_summary_running", "1 1", OF), series("outrider:leader", "1 1")]
+
+    answers(expr, [*runs, series(name, "2 2", OF)], {"1m": [("{}", 2)]})
+    answers(expr, runs, {"1m": [("{}", 0)]})
+
+
 def test_restarts_are_counted_although_their_counter_ends_after_a_minute(answers):
     """Three of an allocation and one of another; those of two hours ago do not count."""
     told = [

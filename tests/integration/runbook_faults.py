@@ -26,7 +26,7 @@ SERIES_MANY = 51_000
 
 @contextmanager
 def _few_descriptors(pid):
-    """Keep the limit of a process a fifth above the descriptors that it has open: their number changes by more."""
+    """Keep the limit of a process 20 % above its open descriptors. Their number varies too much for a fixed limit."""
     limits = resource.prlimit(pid, resource.RLIMIT_NOFILE)
     is_over = threading.Event()
 
@@ -48,7 +48,7 @@ def _few_descriptors(pid):
 def unseen_and_stale(bench):
     """A client answers scrapes and reaches no server, a server is scraped through a cache, one has few descriptors."""
     bench.put_job("wide", 3, cpu=bench.client_megahertz() * 6 // 10)
-    # Until then a client opens files, and the limit would be in its way.
+    # Starting a task needs descriptors, so the limit is lowered only after that.
     wait_until(lambda: len(bench.nodes_of("wide")) == 3, SHOWN_SECONDS_MAX, "wide runs")
     # A follower: what the leader says has to arrive.
     cached = bench.followers()[0]
