@@ -32,10 +32,50 @@ def _trouble(name: str, unit: Unit, meaning: str, *labels: str) -> Metric:
 # Always there, for each task group of a service or system job.
 
 WANTED = _said("outrider_job_wanted", Unit.COUNT, "Allocations that the job asks for.", *_GROUP)
-RUNNING = _said("outrider_job_running", Unit.COUNT, "Allocations that run.", *_GROUP)
+RUNNING = _said("outrider_job_running", Unit.COUNT, "Allocations whose main tasks all run.", *_GROUP)
 PENDING = _said("outrider_job_pending", Unit.COUNT, "Allocations that are placed and do not run yet.", *_GROUP)
 LEFT_OUT = _said(
     "outrider_jobs_left_out", Unit.COUNT, "Jobs without series, because there are more than the exporter follows."
+)
+
+# What the exporter can see.
+
+NAMESPACE_SEEN = _said(
+    "outrider_namespace_seen_seconds",
+    Unit.UNIX_SECONDS,
+    "The time of this scrape, while the exporter has a current and complete view of the jobs of the namespace.",
+    "namespace",
+)
+BLIND = _said(
+    "outrider_jobs_blind",
+    Unit.BOOLEAN,
+    "1 while the exporter cannot see what it should; absent otherwise. `reason` is starting, denied, unreachable,"
+    " no leader, unreadable, too many jobs, checks or consul.",
+    "reason",
+)
+PARTIAL = _said(
+    "outrider_jobs_partial",
+    Unit.COUNT,
+    "Namespaces that are watched, while the token allows only some of them; absent otherwise.",
+)
+SERVICES_UNWATCHED = _said(
+    "outrider_services_unwatched",
+    Unit.COUNT,
+    "Services with checks whose results the exporter does not have. `reason` is no consul or unreadable.",
+    "reason",
+)
+SERVICE_UNWATCHED = _said(
+    "outrider_job_service_unwatched",
+    Unit.BOOLEAN,
+    "1 for each of the first 100 services that `outrider_services_unwatched` counts.",
+    *_GROUP,
+    "service",
+    "reason",
+)
+CHECKS_ROUND_SECONDS = _said(
+    "outrider_checks_round_seconds",
+    Unit.SECONDS,
+    "Time between two reads of Nomad's checks of a healthy group; absent if no group has such checks.",
 )
 
 # While there is something to say.
@@ -55,12 +95,65 @@ CHANGE_DEADLINE = _said(
     *_GROUP,
     "change",
 )
+STATE_SECONDS = _trouble(
+    "outrider_job_state_seconds",
+    Unit.SECONDS,
+    "How long a wanted service group has not served steadily. `state` is starting, replacing, interrupted, unknown, down"
+    " or recovering, and `cause` says in a sentence what broke.",
+    *_GROUP,
+    "state",
+    "cause",
+)
 DOWN = _trouble(
     "outrider_job_down",
     Unit.COUNT,
-    "0 from the moment a service group that ran has no running allocation left, and how many it wants once this lasts too"
-    " long; absent otherwise, and while a deployment or drain replaces the group.",
+    "0 from the moment a service group that served stops serving, and how many allocations it wants once that lasts too"
+    " long; absent otherwise, and while a healthy group is being replaced. `together` is yes if more than ten jobs went"
+    " down at about the same time.",
     *_GROUP,
+    "together",
+)
+PAGED = _trouble(
+    "outrider_job_paged_seconds",
+    Unit.UNIX_SECONDS,
+    "When the page about a group that is down became due; 0 if that was before the exporter started. The highest value"
+    " decides the label `together` of the page, so that a restart of the exporter does not change it.",
+    *_GROUP,
+    "together",
+)
+OUTAGE_SEEN = _trouble(
+    "outrider_job_outage_seen_seconds",
+    Unit.UNIX_SECONDS,
+    "The time of this scrape, while a page about the group must stay open: it is down, or it does not serve and Nomad no"
+    " longer knows for how long.",
+    *_GROUP,
+)
+UNKNOWN = _trouble(
+    "outrider_job_unknown",
+    Unit.COUNT,
+    "Allocations on disconnected clients. Nomad does not know whether they run.",
+    *_GROUP,
+)
+SIDECARS_DOWN = _trouble(
+    "outrider_job_sidecars_down",
+    Unit.COUNT,
+    "Allocations whose main tasks run while the sidecar `task` does not.",
+    *_GROUP,
+    "task",
+)
+SERVICE_FAILING = _trouble(
+    "outrider_job_service_failing",
+    Unit.COUNT,
+    "Allocations on which the checks of `service` fail, while they pass on none and are not known to have ever passed.",
+    *_GROUP,
+    "service",
+)
+UNPLACED = _trouble(
+    "outrider_job_unplaced",
+    Unit.COUNT,
+    "Allocations for which the scheduler finds no client. `reason` is Nomad's.",
+    *_GROUP,
+    "reason",
 )
 MISSING = _trouble(
     "outrider_job_missing",
@@ -99,9 +192,11 @@ DEPLOYMENT_SECONDS = _trouble(
     "outrider_job_deployment_seconds",
     Unit.SECONDS,
     "Time since the last progress of a deployment that is not done. Its status is Nomad's, or promotion while healthy"
-    " canaries wait for it; a failed one stays until the next one, or for an hour after Nomad rolled it back.",
+    " canaries wait for it; a failed one stays until the next one, or for an hour after Nomad reverted it."
+    " `reverted_to` is the version of the job that Nomad went back to.",
     *_JOB,
     "status",
+    "reverted_to",
 )
 
 # Runs of batch jobs.

@@ -333,7 +333,7 @@ def _group_samples(labels: tuple[str, ...], group: Group, owner: Owner, now: flo
     if down is not None:
         is_due = down >= owner.down_after_seconds and not group.is_tried
         group.is_told_down = group.is_told_down or is_due
-        yield Sampled(series.DOWN, float(group.wanted if is_due else 0), owned)
+        yield Sampled(series.DOWN, float(group.wanted if is_due else 0), (*labels, "", *owner.labels))
     if missing := group.missing(now):
         yield Sampled(
             series.MISSING, float(missing), (*labels, group.kind, "client" if group.lost_client else "", *owner.labels)
@@ -356,7 +356,7 @@ def _deployment_samples(key: _Key, known: Known, now: float) -> Iterator[Sampled
     for progress in (known.rolled_back, known.progress):
         if progress is not None and progress.status in {*_UNFINISHED, "promotion", "failed"} and known.owner.alerts:
             yield Sampled(
-                series.DEPLOYMENT_SECONDS, max(0.0, now - progress.at), (*key, progress.status, *known.owner.labels)
+                series.DEPLOYMENT_SECONDS, max(0.0, now - progress.at), (*key, progress.status, "", *known.owner.labels)
             )
             return
 
