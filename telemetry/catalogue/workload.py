@@ -229,3 +229,19 @@ LATE_SECONDS = _trouble(
     "How long ago a periodic job should have started and did not.",
     *_JOB,
 )
+RUN_WAITING_SECONDS = _trouble(
+    "outrider_job_run_waiting_seconds",
+    Unit.SECONDS,
+    "How long the run that has waited longest has had no client, or a main task that has not started; absent below 10 s."
+    " `run` is its job ID, and `reason` says what it waits for.",
+    *_JOB,
+    "run",
+    "task_group",
+    "reason",
+)
+BLOCKED_SECONDS = _trouble(
+    "outrider_job_blocked_seconds",
+    Unit.SECONDS,
+    "How long ago Nomad first skipped a start of a job with `prohibit_overlap`, because a run is still on a client.",
+    *_JOB,
+)

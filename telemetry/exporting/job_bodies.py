@@ -31,6 +31,7 @@ class TaskEvent(msgspec.Struct, frozen=True):
     Signal: int = 0
     RestartReason: str = ""
     Details: dict[str, str] | None = None
+    DisplayMessage: str = ""
 
 
 class TaskState(msgspec.Struct, frozen=True):
@@ -74,6 +75,7 @@ class Allocation(msgspec.Struct, frozen=True):
     DesiredTransition: Transition | None = None
     DeploymentStatus: AllocationHealth | None = None
     TaskStates: dict[str, TaskState] | None = None
+    ClientDescription: str = ""
 
     @property
     def is_wanted(self) -> bool:
@@ -117,12 +119,32 @@ class Limits(msgspec.Struct, frozen=True):
     Enabled: bool = False
 
 
+class TaskLifecycle(msgspec.Struct, frozen=True):
+    """When a task runs that is not a main task."""
+
+    Hook: str = ""
+    Sidecar: bool = False
+
+
+class Task(msgspec.Struct, frozen=True):
+    """A task of a group."""
+
+    Name: str
+    Lifecycle: TaskLifecycle | None = None
+
+
 class TaskGroup(msgspec.Struct, frozen=True):
     """A group of a job."""
 
     Name: str
     Count: int = 1
     Scaling: Limits | None = None
+    Tasks: list[Task] | None = None
+
+    @property
+    def main_tasks(self) -> frozenset[str]:
+        """The names of the tasks without `lifecycle`."""
+        return frozenset(task.Name for task in self.Tasks or () if task.Lifecycle is None)
 
     @property
     def is_at_maximum(self) -> bool:
@@ -140,6 +162,10 @@ class Schedule(msgspec.Struct, frozen=True):
     ProhibitOverlap: bool = False
 
 
+class Parameters(msgspec.Struct, frozen=True):
+    """The `parameterized` block of a job; only its presence matters."""
+
+
 class Job(msgspec.Struct, frozen=True):
     """A job as it was registered."""
 
@@ -154,18 +180,32 @@ class Job(msgspec.Struct, frozen=True):
     Meta: dict[str, str] | None = None
     Periodic: Schedule | None = None
     TaskGroups: list[TaskGroup] | None = None
+    ParameterizedJob: Parameters | None = None
+    Status: str = ""
+    ModifyIndex: int = 0
 
 
 class GroupSummary(msgspec.Struct, frozen=True):
-    """Those of a group that have no place."""
+    """How many allocations of a group have no place, and how many ever ended."""
 
     Queued: int = 0
+    Complete: int = 0
+    Failed: int = 0
+    Lost: int = 0
+
+
+class ChildrenSummary(msgspec.Struct, frozen=True):
+    """How many children of a job ever ended."""
+
+    Dead: int = 0
 
 
 class Summaries(msgspec.Struct, frozen=True):
     """How many allocations of each group are in which state."""
 
     Summary: dict[str, GroupSummary] | None = None
+    Children: ChildrenSummary | None = None
+    ModifyIndex: int = 0
 
 
 class JobStub(msgspec.Struct, frozen=True):
@@ -178,6 +218,9 @@ class JobStub(msgspec.Struct, frozen=True):
     JobModifyIndex: int = 0
     SubmitTime: int = 0
     JobSummary: Summaries | None = None
+    Periodic: bool = False
+    Status: str = ""
+    ModifyIndex: int = 0
 
 
 class DeploymentGroup(msgspec.Struct, frozen=True):
@@ -209,6 +252,26 @@ class Deployment(msgspec.Struct, frozen=True):
     TaskGroups: dict[str, DeploymentGroup] | None = None
 
 
+class PlacementFailure(msgspec.Struct, frozen=True):
+    """Why the scheduler found no client for a group."""
+
+    NodesEvaluated: int = 0
+    ClassFiltered: dict[str, int] | None = None
+    ConstraintFiltered: dict[str, int] | None = None
+    DimensionExhausted: dict[str, int] | None = None
+    QuotaExhausted: list[str] | None = None
+
+    @property
+    def reason(self) -> str:
+        """Nomad's reasons, without the counts of clients, which change."""
+        reasons = [
+            *(f"{dimension} exhausted" for dimension in sorted(self.DimensionExhausted or ())),
+            *(f"quota limit {limit} reached" for limit in self.QuotaExhausted or ()),
+            *(f"constraint {constraint}" for constraint in sorted(self.ConstraintFiltered or ())),
+        ] or [f"class {name} filtered" for name in sorted(self.ClassFiltered or ())]
+        return "; ".join(reasons) or ("" if self.NodesEvaluated else "no eligible client in its datacenters and pool")
+
+
 class Evaluation(msgspec.Struct, frozen=True):
     """What a scheduler came to."""
 
@@ -216,6 +279,8 @@ class Evaluation(msgspec.Struct, frozen=True):
     JobID: str
     Status: str = ""
     QueuedAllocations: dict[str, int] | None = None
+    FailedTGAllocs: dict[str, PlacementFailure] | None = None
+    ModifyIndex: int = 0
 
 
 class Payload(msgspec.Struct, frozen=True, rename="pascal"):
@@ -255,7 +320,7 @@ class Failure(NamedTuple):
 
 
 def parent_of(job: str) -> str:
-    """Return the job under whose name *job* counts: itself, or the one that started it."""
+    """Guess from its ID which job started *job*. The exporter itself goes by `ParentID`."""
     found = _CHILD.match(job)
     return found[1] if found else job
 

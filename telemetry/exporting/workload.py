@@ -18,10 +18,9 @@ from telemetry.exporting.job_bodies import (
     Job,
     JobStub,
     TaskGroup,
-    parent_of,
 )
 from telemetry.exporting.owner import Default, Owner, owner_of, problems
-from telemetry.exporting.runs import Runs
+from telemetry.exporting.runs import Runs, lineage
 from telemetry.registry import Sampled
 
 GROUPS_MAX = 10_000
@@ -150,6 +149,8 @@ class Workload:
                         # An operator's "JobDeregistered", or "JobBatchDeregistered" of the garbage collection.
                         if not event.Type.endswith("Deregistered"):
                             self._register(payload.job, now)
+                        elif payload.job.ParentID and (runs := self._runs_of(*key)):
+                            runs.deregistered(payload.job.ID, event.Index)
                         elif key not in self._jobs or self._jobs[key].modified <= event.Index:
                             self._forget(key)
                     case payload if payload.allocation is not None:
@@ -190,21 +191,29 @@ class Workload:
                 found.append(Sampled(series.SETTING_REFUSED, 1.0, (*key, known.problems)))
             found += _deployment_samples(key, known, now)
             if known.runs is not None:
-                known.runs.look(now)
-                found += _run_samples(key, known.runs, known.owner, now)
+                found += known.runs.samples(key, known.owner, now)
             self._settle(key, known)
         return found
+
+    def _runs_of(self, namespace: str, job: str) -> Runs | None:
+        """Return the runs of the batch job that *job* is, or descends from."""
+        for name in lineage(job):
+            known = self._jobs.get((namespace, name))
+            if known is not None and known.runs is not None and known.runs.has(job):
+                return known.runs
+        return None
 
     def _register(self, job: Job, now: float) -> None:
         key = (job.Namespace, job.ID)
         if job.ParentID:
-            parent = self._jobs.get((job.Namespace, job.ParentID))
-            if parent is not None and parent.runs is not None:
-                parent.runs.begun(job.SubmitTime / NANOSECONDS)
+            if runs := self._runs_of(job.Namespace, job.ParentID):
+                runs.listed(job)
             return
         known = self._jobs.get(key)
         # Nomad tells of a job each time its status changes, too.
         if known is not None and job.JobModifyIndex <= known.modified:
+            if known.runs is not None:
+                known.runs.register(job, now)
             return
         if job.Stop:
             self._forget(key)
@@ -222,7 +231,7 @@ class Workload:
         known.problems = "; ".join(problems(job.Meta or {}))[:PROBLEM_LETTERS_MAX]
         known.owner = owner_of(job.Namespace, job.ID, job.Meta or {}, self._defaults)
         if known.runs is not None:
-            known.runs.schedule(job.Periodic, job.SubmitTime / NANOSECONDS, now)
+            known.runs.register(job, now)
         else:
             self._regroup(known, named, now, is_stable=job.Stable)
             for name, group in known.groups.items():
@@ -256,19 +265,19 @@ class Workload:
         summary = stub.JobSummary.Summary if stub.JobSummary is not None else None
         for name, group in (known.groups if known is not None else {}).items():
             group.queued = (summary or {})[name].Queued if name in (summary or {}) else 0
-        parent = self._jobs.get((stub.Namespace, stub.ParentID)) if stub.ParentID else None
-        if parent is not None and parent.runs is not None:
-            parent.runs.begun(stub.SubmitTime / NANOSECONDS)
+        if runs := self._runs_of(stub.Namespace, stub.ParentID or stub.ID):
+            runs.listed(stub)
 
     def _allocated(self, allocation: Allocation, now: float) -> None:
-        key = (allocation.Namespace, parent_of(allocation.JobID))
+        key = (allocation.Namespace, allocation.JobID)
+        if runs := self._runs_of(*key):
+            runs.allocation(allocation, now)
+            return
         known = self._jobs.get(key)
         if known is None:
             return
         group = known.groups.get(allocation.TaskGroup)
-        if known.runs is not None:
-            known.runs.allocation(allocation, now)
-        elif group is not None:
+        if group is not None:
             group.allocation(allocation, now)
         self._settle(key, known)
 
@@ -297,6 +306,9 @@ class Workload:
 
     def _evaluated(self, evaluation: Evaluation) -> None:
         key = (evaluation.Namespace, evaluation.JobID)
+        if runs := self._runs_of(*key):
+            runs.evaluation(evaluation)
+            return
         known = self._jobs.get(key)
         if known is None or evaluation.QueuedAllocations is None:
             return
@@ -359,21 +371,3 @@ def _deployment_samples(key: _Key, known: Known, now: float) -> Iterator[Sampled
                 series.DEPLOYMENT_SECONDS, max(0.0, now - progress.at), (*key, progress.status, "", *known.owner.labels)
             )
             return
-
-
-def _run_samples(key: _Key, runs: Runs, owner: Owner, now: float) -> Iterator[Sampled]:
-    if runs.started_at:
-        yield Sampled(series.RUN_START, runs.started_at, key)
-    if runs.duration is not None:
-        yield Sampled(series.RUN_DURATION, runs.duration, key)
-    if runs.usual_seconds is not None:
-        yield Sampled(series.RUN_USUAL, runs.usual_seconds, key)
-    if not owner.alerts:
-        return
-    owned = (*key, *owner.labels)
-    if runs.failures:
-        yield Sampled(series.RUNS_FAILED, float(runs.failures), (*key, *runs.last_failure, *owner.labels))
-    if running := runs.running_seconds(now):
-        yield Sampled(series.RUN_SECONDS, running, owned)
-    if late := runs.late_seconds(now):
-        yield Sampled(series.LATE_SECONDS, late, owned)

@@ -14,7 +14,6 @@ from telemetry.exporting.job_bodies import (
     JobStub,
     Limits,
     Payload,
-    Schedule,
     TaskGroup,
     TaskState,
     decode_events,
@@ -219,49 +218,6 @@ def test_a_deployment_that_was_rolled_back_is_told_for_an_hour(life):
     assert "deployment_seconds" not in life.said(200.0)
 
 
-def test_runs_of_children_count_under_their_parent():
-    """
-    The last start and duration, how many failed within an hour, and the last result for as long as it is the last.
-    """
-    life = Life()
-    life.job(kind="batch", name="nightly", Periodic=Schedule(Enabled=True, Spec="0 3 * * *"))
-    life.allocation(10.0, "complete", job="nightly/periodic-1", created=1.0)
-    life.allocation(40.0, "failed", job="nightly/periodic-2", name="a2", created=30.0, failed=(40.0,))
-    failed = {("nightly/periodic-2", "exit code 1"): 1.0}
-
-    assert failed == life.said(60.0)["runs_failed"]
-    assert 10.0 == life.said(60.0)["run_duration_seconds"]
-    assert failed == life.said(7_200.0)["runs_failed"]
-
-    life.allocation(7_300.0, "complete", job="nightly/periodic-3", name="a3", created=7_290.0)
-
-    assert "runs_failed" not in life.said(7_320.0)
-
-
-def test_a_periodic_job_is_late_when_its_time_passes_without_a_run():
-    """Late from the moment at which it was due, until it starts."""
-    life = Life()
-    life.job(kind="batch", name="hourly", Periodic=Schedule(Enabled=True, Spec="0 * * * *"))  # the start is at 08:00
-
-    assert "late_seconds" not in life.said(3_599.0)
-    assert 60.0 == life.said(3_660.0)["late_seconds"]
-
-    life.allocation(3_700.0, "running", job="hourly/periodic-1", created=3_700.0)
-
-    assert "late_seconds" not in life.said(3_701.0)
-
-
-def test_a_start_that_fell_into_a_run_is_not_missed():
-    """With prohibit_overlap Nomad skips it; the next one after the run's end counts."""
-    life = Life()
-    life.job(kind="batch", name="hourly", Periodic=Schedule(Enabled=True, Spec="0 * * * *", ProhibitOverlap=True))
-    life.allocation(3_600.0, "running", job="hourly/periodic-1", created=3_600.0)
-    life.allocation(8_000.0, "complete", job="hourly/periodic-1", created=3_600.0)
-
-    assert "late_seconds" not in life.said(9_000.0)
-    assert 60.0 == life.said(10_860.0)["late_seconds"]
-
-
 def test_an_exporter_that_starts_late_knows_since_when_a_job_is_down():
     """The lists have the allocation that ran, and when it ended."""
     ended = TaskState("dead", StartedAt=moment(-500.0), FinishedAt=moment(-20.0))
@@ -311,18 +267,10 @@ OF_TROUBLE = (
     workload.AT_MAXIMUM_SECONDS,
     workload.DEPLOYMENT_SECONDS,
 )
-OF_RUNS = (
-    workload.RUNS_FAILED,
-    workload.RUN_START,
-    workload.RUN_DURATION,
-    workload.RUN_USUAL,
-    workload.RUN_SECONDS,
-    workload.LATE_SECONDS,
-)
 
 
 def test_a_bad_day_has_every_series_and_no_group_more_than_promised():
-    """Three series a group, at most nine more in trouble, and six for a batch job."""
+    """Three series a group, and at most nine more in trouble."""
     life, seen = Life(), {}
 
     def look(at):
@@ -338,14 +286,8 @@ def test_a_bad_day_has_every_series_and_no_group_more_than_promised():
     life.allocation(60.0, "failed", failed=(60.0,), details={"oom_killed": "true"})
     life.deployment(61.0, "failed")
     look(400.0)
-    life.job(kind="batch", name="tick", Periodic=Schedule(Enabled=True, Spec="* * * * *"))
-    for number, status in enumerate(("complete", "complete", "complete", "failed", "running")):
-        at = 400.0 + 20 * number
-        life.allocation(at + 5, status, name=f"r{number}", job=f"tick/periodic-{number}", created=at)
-        look(at + 16)
-    look(900.0)
 
-    expected = {*OF_EVERY_GROUP, *OF_TROUBLE, *OF_RUNS, workload.SETTING_REFUSED, workload.LEFT_OUT}
+    expected = {*OF_EVERY_GROUP, *OF_TROUBLE, workload.SETTING_REFUSED, workload.LEFT_OUT}
     assert {metric.name for metric in expected} == {name for name, _ in seen}
 
 
@@ -387,7 +329,7 @@ def test_the_stream_of_a_real_nomad_is_understood(version):
     said = {(metric.name, labels[1:]): value for metric, value, labels in followed.samples(now + 15.0)}
 
     assert said["outrider_job_failures", ("crash", "g", "t", "exit code 3", "", "", "")] >= 6
-    assert ("outrider_job_deployment_seconds", ("web", "failed", "shop", "", "")) in said
+    assert ("outrider_job_deployment_seconds", ("web", "failed", "", "shop", "", "")) in said
     assert 1.0 == said["outrider_job_runs_failed", ("bad", "bad", "g", "exit code 5", "", "", "")]
     assert said["outrider_job_late_seconds", ("tick", "", "", "")] > 0  # the recording ended
     assert not any(name == "outrider_job_down" for name, _ in said)

@@ -1,0 +1,236 @@
+"""The allocations of one batch job or child, and what they say about its run. Pure."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+from enum import Enum, auto
+from typing import NamedTuple
+
+from telemetry.exporting.job_bodies import NANOSECONDS, Allocation, Evaluation, Job, JobStub, TaskState, failures
+
+SETTLED_SECONDS = 10.0
+"""How long after its last allocation ended a run is over: Nomad places another after 5 s, or says that it will."""
+REASON_LETTERS_MAX = 300
+
+# Nomad marks such an allocation complete. Source: AllocTimeoutReasonMaxRunDuration in Nomad's structs.
+_TIMED_OUT = "allocation exceeded max_run_duration"
+_NO_CLIENT = "no client found"
+
+
+class FailedRun(NamedTuple):
+    """Which run failed, where and why. *job* is the child's ID for a periodic or parameterized job."""
+
+    job: str = ""
+    group: str = ""
+    reason: str = ""
+
+
+class Result(NamedTuple):
+    """A run that is over. Results sort by their end."""
+
+    ended_at: float
+    started_at: float
+    failures: tuple[FailedRun, ...]
+    was_stopped: bool
+
+
+class Wait(NamedTuple):
+    """A part of a run that has not started. Waits sort by their beginning."""
+
+    since: float
+    job: str
+    group: str
+    reason: str
+
+
+class Stage(Enum):
+    """Where an allocation is in its life."""
+
+    LIVE = auto()
+    AWAITS_REPLACEMENT = auto()
+    ENDED = auto()
+
+
+class Attempt(NamedTuple):
+    """What is kept of an allocation."""
+
+    modified: int
+    group: str
+    stage: Stage
+    created_at: float
+    ended_at: float
+    reported_at: float
+    """When the servers learned that it ended."""
+    successor: str
+    failure: str
+    unstarted: Mapping[str, str] | None
+    """The last event of each task that has not started; None until the client reports any task."""
+
+
+@dataclass(slots=True)
+class Run:
+    """A job that runs: a child, or a plain batch job. Everything may be delivered again, and in any order."""
+
+    job: str
+    started_at: float
+    """When the job was submitted."""
+    attempts: dict[str, Attempt] = field(default_factory=dict)
+    was_placed: bool = False
+    is_stopped: bool = False
+    _is_dead: bool = False
+    _modified: int = -1
+    _queued: tuple[str, ...] = ()
+    _queued_index: int = 0
+    _reasons: Mapping[str, str] = field(default_factory=dict)
+    _reasons_index: int = 0
+
+    def status(self, job: Job | JobStub) -> bool:
+        """Take in the job's status; return whether that changed anything."""
+        before = (self.is_stopped, self._is_dead, self._queued, self.was_placed)
+        if job.ModifyIndex > self._modified:
+            self._modified, self.is_stopped, self._is_dead = job.ModifyIndex, job.Stop, job.Status == "dead"
+        if isinstance(job, JobStub) and job.JobSummary is not None:
+            groups = job.JobSummary.Summary or {}
+            self._queue({name: group.Queued for name, group in groups.items()}, job.JobSummary.ModifyIndex)
+            self.was_placed |= any(group.Complete or group.Failed or group.Lost for group in groups.values())
+        return before != (self.is_stopped, self._is_dead, self._queued, self.was_placed)
+
+    def stop(self, index: int) -> None:
+        """Take in that the job was stopped or purged at *index*."""
+        if index >= self._modified:
+            self._modified, self.is_stopped = index, True
+
+    def evaluation(self, evaluation: Evaluation) -> bool:
+        """Take in what the scheduler could not place; return whether that changed anything."""
+        before = (self._queued, self._reasons)
+        if evaluation.QueuedAllocations is not None:
+            self._queue(evaluation.QueuedAllocations, evaluation.ModifyIndex)
+        if evaluation.FailedTGAllocs and evaluation.ModifyIndex >= self._reasons_index:
+            self._reasons = {name: failed.reason for name, failed in evaluation.FailedTGAllocs.items()}
+            self._reasons_index = evaluation.ModifyIndex
+        return before != (self._queued, self._reasons)
+
+    def allocation(self, allocation: Allocation, now: float) -> bool:
+        """Take in an allocation; return whether it is newer than what was known."""
+        known = self.attempts.get(allocation.ID)
+        if known is not None and allocation.ModifyIndex <= known.modified:
+            return False
+        attempt = _attempt(allocation, now)
+        if known is not None and known.stage is not Stage.LIVE:
+            attempt = attempt._replace(reported_at=known.reported_at)
+        self.attempts[allocation.ID], self.was_placed = attempt, True
+        return True
+
+    @property
+    def is_active(self) -> bool:
+        """Whether an allocation is live, or Nomad is still going to place one."""
+        stages = {attempt.stage for attempt in self.attempts.values()}
+        is_owed = bool(self._queued) or not self.was_placed or Stage.AWAITS_REPLACEMENT in stages
+        return Stage.LIVE in stages or (is_owed and self._may_be_placed)
+
+    def is_over(self, now: float) -> bool:
+        """Return whether the run has ended, and Nomad has had the time to try again."""
+        last = max((attempt.reported_at for attempt in self.attempts.values()), default=self.started_at)
+        return not self.is_active and now - last >= SETTLED_SECONDS
+
+    def rounds(self, *, is_child: bool) -> list[list[Attempt]]:
+        """Return the allocations by run, oldest first: a plain job runs again under the same ID, after a pause."""
+        found: list[list[Attempt]] = []
+        busy_until = float("-inf")
+        successors = {attempt.successor for attempt in self.attempts.values()}
+        for name, attempt in sorted(self.attempts.items(), key=lambda item: item[1].created_at):
+            continues = is_child or name in successors or attempt.created_at < busy_until + SETTLED_SECONDS
+            if not (found and continues):
+                found.append([])
+            found[-1].append(attempt)
+            busy_until = max(busy_until, attempt.ended_at)
+        return found
+
+    def result(self, attempts: list[Attempt]) -> Result:
+        """Return how one of the `rounds` ended."""
+        failed = sorted(FailedRun(self.job, each.group, each.failure) for each in attempts if each.failure)
+        return Result(
+            max(each.ended_at for each in attempts), attempts[0].created_at, tuple(failed[:1]), self.is_stopped
+        )
+
+    def never_placed(self, group: str) -> Result:
+        """Return the result of a run that ended without an allocation, as sysbatch runs do when no client matches."""
+        group = min(self._reasons, default=group)
+        failed = () if self.is_stopped else (FailedRun(self.job, group, self._unplaced_reason(group)),)
+        return Result(self.started_at, self.started_at, failed, self.is_stopped)
+
+    def unplaced(self) -> Iterator[Wait]:
+        """Yield each group that needs a client and has no live allocation."""
+        if not self._may_be_placed:
+            return
+        if not self.was_placed and not self._queued:
+            yield Wait(self.started_at, self.job, "", "not scheduled yet")
+        for group in self._queued:
+            own = [attempt for attempt in self.attempts.values() if attempt.group == group]
+            if all(attempt.stage is not Stage.LIVE for attempt in own):
+                since = max([self.started_at, *(attempt.ended_at for attempt in own)])
+                yield Wait(since, self.job, group, self._unplaced_reason(group))
+
+    def pending(self, main_tasks: Mapping[str, frozenset[str]]) -> Iterator[Wait]:
+        """Yield each allocation with a main task that has not started. *main_tasks* has their names by group."""
+        for attempt in self.attempts.values():
+            if attempt.stage is not Stage.LIVE:
+                continue
+            if attempt.unstarted is None:
+                yield Wait(attempt.created_at, self.job, attempt.group, "the client has not started the allocation")
+            elif tasks := main_tasks.get(attempt.group, frozenset()).intersection(attempt.unstarted):
+                reason = f"task {min(tasks)} is pending: {attempt.unstarted[min(tasks)]}".removesuffix(": ")
+                yield Wait(attempt.created_at, self.job, attempt.group, reason[:REASON_LETTERS_MAX])
+
+    @property
+    def _may_be_placed(self) -> bool:
+        return not (self.is_stopped or self._is_dead)
+
+    def _queue(self, counts: Mapping[str, int], index: int) -> None:
+        if index >= self._queued_index:
+            self._queued, self._queued_index = tuple(sorted(name for name in counts if counts[name] > 0)), index
+
+    def _unplaced_reason(self, group: str) -> str:
+        return f"{_NO_CLIENT}: {self._reasons.get(group, '')}".removesuffix(": ")[:REASON_LETTERS_MAX]
+
+
+def _attempt(allocation: Allocation, now: float) -> Attempt:
+    reported_at = min(allocation.ModifyTime / NANOSECONDS, now)
+    created_at = allocation.CreateTime / NANOSECONDS
+    if allocation.is_wanted:
+        stage, ended_at = Stage.LIVE, float("inf")
+    else:
+        is_replaced_later = allocation.FollowupEvalID and not allocation.NextAllocation
+        stage = Stage.AWAITS_REPLACEMENT if is_replaced_later else Stage.ENDED
+        # The client's clock dates the end of a task, and may differ from the servers'.
+        ended_at = max(created_at, min(allocation.ended_at, reported_at))
+    states = allocation.TaskStates or {}
+    unstarted = {task: _last_event(state) for task, state in states.items() if _has_not_started(state)}
+    return Attempt(
+        modified=allocation.ModifyIndex,
+        group=allocation.TaskGroup,
+        stage=stage,
+        created_at=created_at,
+        ended_at=ended_at,
+        reported_at=reported_at,
+        successor=allocation.NextAllocation or "",
+        failure="" if allocation.NextAllocation else _failure(allocation),
+        unstarted=unstarted if states else None,
+    )
+
+
+def _has_not_started(state: TaskState) -> bool:
+    return state.State == "pending" and (state.StartedAt is None or state.StartedAt.year == 1)
+
+
+def _last_event(state: TaskState) -> str:
+    return (state.Events[-1].DisplayMessage or state.Events[-1].Type) if state.Events else ""
+
+
+def _failure(allocation: Allocation) -> str:
+    """Return why an allocation failed; nothing if it did not."""
+    if allocation.ClientDescription == _TIMED_OUT:
+        return _TIMED_OUT
+    if allocation.ClientStatus == "failed":
+        last = max(failures(allocation), default=None)
+        return "failed" if last is None else last.reason
+    return "lost" if allocation.ClientStatus == "lost" else ""
