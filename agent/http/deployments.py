@@ -58,6 +58,6 @@ ROUTES = (
     get("/v1/deployment/{key}", showing(r.DEPLOYMENT_GET, "deployment not found")),
     get("/v1/deployment/allocations/{key}", allocations),
     write("/v1/deployment/{operation:fail|pause|promote|allocation-health}/{key}", change),
-    get("/v1/job/{key:.+}/deployments", listing(r.JOB_DEPLOYMENTS)),
+    get("/v1/job/{key:.+}/deployments", listing(r.JOB_DEPLOYMENTS, by_age=True, newest_first=True)),
     get("/v1/job/{key:.+}/deployment", latest),
 )

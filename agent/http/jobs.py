@@ -3,6 +3,7 @@
 import asyncio
 import itertools
 from typing import Any
+from urllib.parse import quote
 
 import msgspec
 from aiohttp import web
@@ -25,6 +26,7 @@ from agent.http.query import CALL_TIMEOUT_SECONDS, Query, R, ask, boolean, read_
 from agent.http.reply import (
     Reply,
     Route,
+    by_namespace,
     get,
     json_reply,
     one_reply,
@@ -70,7 +72,13 @@ async def jobs(api: AgentApi, request: web.Request) -> Reply:
     """Answer with the jobs and the counts of their allocations, by id."""
     query = read_query(api, request, filters=True)
     response = await ask(api, m.JOB_LIST, query)
-    page = paged(response.jobs, lambda entry: f"{entry.job.namespace}.{entry.job.id}", query, job_stub_body)
+    page = paged(
+        response.jobs,
+        lambda entry: f"{entry.job.namespace}.{quote(entry.job.id)}",
+        query,
+        job_stub_body,
+        place=by_namespace,
+    )
     headers = {**read_headers(response), **page.headers()}
     return json_reply([job_stub_body(entry) for entry in page.items], headers=headers)
 

@@ -2,13 +2,13 @@
 
 from collections.abc import Callable
 from typing import Any
-from urllib.parse import quote
+from urllib.parse import quote, unquote
 
 from aiohttp import web
 
 from agent.http.api import AgentApi
 from agent.http.query import R, ask, read_query
-from agent.http.reply import Handler, Reply, json_reply, one_reply, paged, read_headers, write_reply
+from agent.http.reply import Handler, Reply, by_index, json_reply, one_reply, paged, read_headers, write_reply
 from agent.rpc.methods import Method, Response
 from agent.rpc.records import Asked, Found
 
@@ -21,14 +21,21 @@ async def about(api: AgentApi, request: web.Request, method: Method[Asked, R]) -
     return await ask(api, method, read_query(api, request), key=request.match_info.get("key", ""))
 
 
-def listing(method: Finds, body: Body = lambda record: record, *, by_age: bool = False) -> Handler:
-    """Return a handler that answers with a page of the records; *by_age* puts the oldest first."""
+def listing(
+    method: Finds, body: Body = lambda record: record, *, by_age: bool = False, newest_first: bool = False
+) -> Handler:
+    """Return a handler that answers with a page of the records; *by_age* puts the oldest first, unless *newest_first*."""
+    place: Callable[[str], Any] = by_index if by_age else unquote
+
+    def token(record: Any) -> str:
+        return f"{record.create_index}.{quote(record.key)}" if by_age else quote(record.key)
 
     async def handler(api: AgentApi, request: web.Request) -> Reply:
         query = read_query(api, request, filters=True)
         response = await ask(api, method, query, key=request.match_info.get("key", ""))
-        records = sorted(response.records, key=lambda record: record.create_index) if by_age else response.records
-        page = paged(records[::-1] if query.reverse else records, lambda record: quote(record.key), query, body)
+        descending = query.reverse != newest_first
+        records = sorted(response.records, key=lambda record: place(token(record)), reverse=descending)
+        page = paged(records, token, query, body, place=place, descending=descending)
         return json_reply(list(map(body, page.items)), headers=read_headers(response) | page.headers())
 
     return handler

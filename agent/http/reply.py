@@ -4,9 +4,12 @@ Source: Nomad, command/agent/http.go (setMeta, wrap). Header names are spelt as 
 """
 
 import json
+import operator
+from bisect import bisect_left
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any, Generic, TypeVar
+from urllib.parse import unquote
 
 import msgspec
 from aiohttp import web
@@ -142,25 +145,47 @@ class Page(Generic[Item]):
 
 
 def paged(
-    items: Sequence[Item], token: Callable[[Item], str], query: Query, shown: Callable[[Item], Any] = lambda item: item
+    items: Sequence[Item],
+    token: Callable[[Item], str],
+    query: Query,
+    shown: Callable[[Item], Any] = lambda item: item,
+    *,
+    place: Callable[[str], Any] = unquote,
+    descending: bool = False,
 ) -> Page[Item]:
     """Return the page of *items* that *query* asks for; *token* names an item, *shown* has the fields for filters.
 
-    If the token's item is gone, the page starts at the end of the list, so that a reader stops and does not start over.
+    *place* turns a token into the key by which *items* are sorted. If the token's item is gone, the page starts with
+    the next one.
     """
     if query.filter:
         kept = keeps(query.filter)
         items = [item for item in items if kept(msgspec.to_builtins(shown(item)))]
     start = 0
     if query.next_token:
-        start = next((at for at, item in enumerate(items) if token(item) == query.next_token), len(items))
+        wanted, reached = place(query.next_token), operator.le if descending else operator.ge
+        start = bisect_left(items, 1, key=lambda item: reached(place(token(item)), wanted))
     end = start + query.per_page if query.per_page else len(items)
     following = token(items[end]) if end < len(items) else ""
     return Page(items[start:end], following)
 
 
+def by_index(token: str) -> tuple[int, str, str]:
+    """Return the sort key of the token INDEX.ID. A number with fewer digits comes first."""
+    index, _, id_ = token.partition(".")
+    return len(index), index, unquote(id_)
+
+
+def by_namespace(token: str) -> tuple[str, str]:
+    """Return the sort key of the token NAMESPACE.ID. As text, prod-eu.web would come before prod.web."""
+    namespace, _, id_ = token.partition(".")
+    return namespace, unquote(id_)
+
+
 def by_age(response: Response, items: Sequence[Aged], query: Query, body: Callable[[Aged], Any]) -> Reply:
     """Return the page of *items* that *query* asks for, oldest first, or newest first with `?reverse=true`."""
     ordered = sorted(items, key=lambda item: (item.create_index, item.id), reverse=query.reverse)
-    page = paged(ordered, lambda item: f"{item.create_index}.{item.id}", query)
+    page = paged(
+        ordered, lambda item: f"{item.create_index}.{item.id}", query, place=by_index, descending=query.reverse
+    )
     return json_reply([body(item) for item in page.items], headers={**read_headers(response), **page.headers()})

@@ -4,7 +4,7 @@ import pytest
 
 from agent.errors import RequestRefused
 from agent.http.query import Query, parse_query
-from agent.http.reply import paged
+from agent.http.reply import by_index, by_namespace, paged
 
 
 def test_nothing_asked():
@@ -45,8 +45,17 @@ def test_index_that_is_none(index):
         parse_query({"index": index}, "global", 0.0)
 
 
-def test_token_of_an_item_that_is_gone():
-    """A page that begins at an item removed meanwhile is empty, so that its reader ends."""
-    page = paged(["a", "b"], str, Query(region="global", per_page=1, next_token="gone"))
+@pytest.mark.parametrize("descending", [False, True])
+@pytest.mark.parametrize(
+    ("place", "tokens"),
+    [(by_namespace, ["prod.a", "prod.z", "prod-eu.a", "staging.a"]), (by_index, ["9.f", "98.b", "98.c", "102.a"])],
+)
+def test_token_of_an_item_that_is_gone(place, tokens, descending):
+    """A page starts with its token's item, or with the next one if that was removed, although text sorts otherwise."""
+    tokens = tokens[::-1] if descending else tokens
+    for at, token in enumerate(tokens):
+        query = Query(region="global", next_token=token)
+        left = [each for each in tokens if each != token]
 
-    assert ([], "") == (list(page.items), page.next_token)
+        assert tokens[at:] == paged(tokens, str, query, place=place, descending=descending).items
+        assert tokens[at + 1 :] == paged(left, str, query, place=place, descending=descending).items
