@@ -15,13 +15,14 @@ import errno
 import hashlib
 import json
 import os
+import re
 import socket
 import ssl
 import tempfile
 import threading
-from collections.abc import Callable, Collection, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from dataclasses import dataclass, fields, replace
+from dataclasses import dataclass, field, fields, replace
 from email.utils import parsedate_to_datetime
 from pathlib import Path
 from typing import Any, BinaryIO, Self
@@ -34,6 +35,7 @@ from telemetry import answer_time
 from telemetry.clock import Clock, SystemClock
 
 DEFAULT_ADDRESS = "http://127.0.0.1:4646"
+_NOMAD_HEADER = "X-Nomad-Token"
 
 TIMEOUT_SECONDS = 30.0
 """For one answer: servers hold a request about five seconds for a leader, on either of two hops."""
@@ -47,6 +49,11 @@ BODY_BYTES_MAX = 256 * 1024 * 1024
 RETRY_PAUSE_SECONDS = 0.25
 
 Params = Mapping[str, str | int]
+
+_Key = tuple[str, str]
+"""Namespace and ID of an item of a list."""
+
+_INDEX_AND_UUID = re.compile(r"\d+\.([0-9a-f-]{36})")
 
 
 class ApiFailure(Exception):
@@ -91,6 +98,7 @@ class ApiSettings:
     timeout_seconds: float = TIMEOUT_SECONDS
     retry_seconds: float = 0.0
     """For how long a read that could not be sent is tried again; 0 for one try."""
+    token_header: str = _NOMAD_HEADER
 
     def __post_init__(self) -> None:
         parts = urlsplit(self.address)
@@ -140,6 +148,7 @@ class ApiAnswer:
     next_token: str = ""
     served_at: float | None = None
     """When the agent's own clock says that it answered, in whole Unix seconds; None when it does not say."""
+    headers: Mapping[str, str] = field(default_factory=dict, compare=False, repr=False)
 
 
 class NomadApi:
@@ -258,14 +267,32 @@ class NomadApi:
         per_page: int = 1000,
         decode: Callable[[bytes], Any] = json.loads,
     ) -> Iterator[Any]:
-        """Return the items of a long list, page by page. Raises ApiFailure, also while being read."""
-        query: dict[str, str | int] = {**(params or {}), "per_page": per_page}
+        """Return each item of a long list once. Raises ApiFailure, also while being read.
+
+        Items are dictionaries or objects with `ID` and, if they have one, `Namespace`. Nomad compares page tokens as
+        text, in another order than the list has, so a page can start too early (for ever) or too late. A page counts
+        only if it starts with the item that its token names. Otherwise the rest comes from one read without pages.
+        Source: Nomad, nomad/state/paginator.
+        """
+        seen: set[_Key] = set()
+        token = ""
         while True:
-            answer = self.get(path, query, decode=decode)
-            yield from answer.value
-            if not answer.next_token:
+            paging: Params = {"per_page": per_page, "next_token": token} if token else {"per_page": per_page}
+            answer = self.get(path, {**(params or {}), **paging}, decode=decode)
+            items = _items(answer, path)
+            if not token and not answer.next_token:
+                yield from items
                 return
-            query["next_token"] = answer.next_token
+            first = _key(items[0]) if items else None
+            if first is None or first in seen or (token and not _names(token, first)):
+                break
+            yield from _unseen(items, seen)
+            token = answer.next_token
+            if not token:
+                return
+        timeout = max(self.settings.timeout_seconds, TIMEOUT_SECONDS)
+        whole = _answer(self._send("GET", path, dict(params or {}), None, timeout), (), decode)
+        yield from _unseen(_items(whole, path), seen)
 
     def _send(self, method: str, path: str, query: dict[str, str | int], data: bytes | None, timeout: float) -> "_Raw":
         if self.settings.region:
@@ -325,6 +352,8 @@ class NomadApi:
 
     def _hint(self, error: BaseException) -> str:
         """Return what may be behind a connection that ended without a word: few listeners say that they ask for more."""
+        if self.settings.token_header != _NOMAD_HEADER:
+            return ""
         is_bare = self.settings.address.startswith("https:") and not self.settings.client_cert
         ended = any(isinstance(cause, ConnectionError | ssl.SSLEOFError) for cause in _causes(error))
         if not is_bare or not ended or any(isinstance(cause, ConnectionRefusedError) for cause in _causes(error)):
@@ -353,6 +382,38 @@ def with_overrides(settings: ApiSettings, overrides: Mapping[str, Any]) -> ApiSe
     return replace(settings, **{name: value for name, value in overrides.items() if value not in {None, ""}})
 
 
+def _items(answer: ApiAnswer, path: str) -> Sequence[Any]:
+    if not isinstance(answer.value, list | tuple):
+        raise ApiMalformed(f"GET {path}: the answer is not a list; is this the address of an agent?")
+    return answer.value
+
+
+def _key(item: Any) -> _Key | None:
+    """Return what identifies *item*, or None if it has no ID."""
+    if isinstance(item, dict):
+        namespace, id_ = item.get("Namespace"), item.get("ID")
+    else:
+        namespace, id_ = getattr(item, "Namespace", None), getattr(item, "ID", None)
+    return (str(namespace or ""), id_) if isinstance(id_, str) else None
+
+
+def _names(token: str, key: _Key) -> bool:
+    """Tell whether *token* names the item with *key*: Nomad writes ID, NAMESPACE.ID or INDEX.ID."""
+    namespace, id_ = key
+    by_index = _INDEX_AND_UUID.fullmatch(token)
+    return token in {id_, f"{namespace}.{id_}"} or (by_index is not None and by_index[1] == id_)
+
+
+def _unseen(items: Sequence[Any], seen: set[_Key]) -> Iterator[Any]:
+    """Yield the *items* that are not in *seen*, and add them to it."""
+    for item in items:
+        key = _key(item)
+        if key not in seen:
+            yield item
+        if key is not None:
+            seen.add(key)
+
+
 def _session(settings: ApiSettings) -> requests.Session:
     session = requests.Session()
     session.trust_env = False
@@ -365,7 +426,7 @@ def _session(settings: ApiSettings) -> requests.Session:
     answer_time.use_in(session, settings.tls_server_name)
     session.headers["User-Agent"] = "outrider"
     if settings.token:
-        session.headers["X-Nomad-Token"] = settings.token
+        session.headers[settings.token_header] = settings.token
     return session
 
 
@@ -410,6 +471,7 @@ def _answer(raw: _Raw, accept: Collection[int] = (), decode: Callable[[bytes], A
         last_contact_seconds=_number(raw.headers.get("X-Nomad-Lastcontact")) / 1000,
         next_token=raw.headers.get("X-Nomad-Nexttoken", ""),
         served_at=_moment(raw.headers.get("Date")),
+        headers=raw.headers,
     )
 
 

@@ -126,9 +126,10 @@ class FakeNomad:
         return 404, {}, b""
 
     def _page(self, items, query):
-        start = int(query.get("next_token", ["0"])[0])
+        token = query.get("next_token", [""])[0]
+        start = next((at for at, item in enumerate(items) if item["ID"] == token), len(items)) if token else 0
         end = start + int(query.get("per_page", ["1000000"])[0])
-        more = {"X-Nomad-Nexttoken": str(end)} if end < len(items) else {}
+        more = {"X-Nomad-Nexttoken": items[end]["ID"]} if end < len(items) else {}
         return 200, {"X-Nomad-Index": str(self.index), **more}, json.dumps(items[start:end]).encode()
 
     def _self(self):

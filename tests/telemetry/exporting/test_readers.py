@@ -205,7 +205,7 @@ def test_a_long_list_is_read_page_by_page(make):
     """450 nodes are three pages, and all are counted."""
     world = make(FakeNomad("s1", leads=True))
     node = world.servers[0].lists["/v1/nodes"][0] | {"Status": "ready", "SchedulingEligibility": "eligible"}
-    world.servers[0].lists["/v1/nodes"] = [node] * 450
+    world.servers[0].lists["/v1/nodes"] = [node | {"ID": f"node-{number}"} for number in range(450)]
     world.poll()
 
     world.lists.step()

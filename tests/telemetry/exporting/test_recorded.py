@@ -155,5 +155,5 @@ def test_a_page_says_where_the_next_one_begins():
         rest = [each["ID"] for each in pages]
 
     assert ["failing", "nodeagent"] == first
-    assert 7 == len(rest)
+    assert 5 == len(rest)
     assert "next_token=default.once" in server.seen[1]
