@@ -18,10 +18,10 @@ from agent.cli.session import CREDENTIALS, taken_credentials
 from compose.api_access import named, with_access
 from compose.commands.shared import Duration
 from compose.settings.jobs import load_job_defaults
-from compose.settings.topology import load_regions
+from compose.settings.topology import load_consuls, load_regions
 from compose.settings.yaml_reader import SettingsError
 from telemetry.exporter import Exporter
-from telemetry.exporting.settings import ExporterSettings
+from telemetry.exporting.settings import ConsulSettings, ExporterSettings
 from telemetry.nomad_api import ApiSettings, with_overrides
 from telemetry.scrape.description import Region, Target
 
@@ -63,6 +63,19 @@ class _Choice:
             )
         return region.servers, api, access.is_https
 
+    def consul(self) -> ConsulSettings | None:
+        """Return the Consul that the file names for the chosen region. Raises SettingsError."""
+        if self.file is None:
+            return None
+        found = {
+            consul
+            for (cluster, region), consul in load_consuls(self.file).items()
+            if self.cluster in {"", cluster} and self.region in {"", region}
+        }
+        if len(found) > 1:
+            log.warning("Consul's checks are not watched: regions differ in their Consul; give -cluster and -region")
+        return found.pop() if len(found) == 1 else None
+
     def _region(self, regions: tuple[Region, ...]) -> Region:
         found = [
             region for region in regions if self.cluster in {"", region.cluster} and self.region in {"", region.name}
@@ -89,7 +102,7 @@ def _credentials(command: Callable[..., None]) -> Callable[..., None]:
     "-f",
     "--file",
     type=click.Path(path_type=Path),
-    help="Take the servers, TLS files and token from this outrider.yaml.",
+    help="Take the servers, TLS files, token and Consul from this outrider.yaml.",
 )
 @click.option("--cluster", default="", help="The cluster to watch, if the file has several.")
 @click.option("--region", default="", help="The region to watch, if the file has several.")
@@ -160,6 +173,7 @@ def exporter_command(
                 scheme="https" if is_https else "http",
                 api=api,
                 job_defaults=() if file is None else load_job_defaults(file),
+                consul=choice.consul(),
             )
         except (SettingsError, ValueError) as error:
             raise click.ClickException(str(error)) from None

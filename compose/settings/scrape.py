@@ -1,4 +1,4 @@
-"""The parts of outrider.yaml about scraping: `discovery` and a section for each of its words, `scrape`.
+"""The parts of outrider.yaml about scraping: `discovery` and a section for each of its words, `scrape`, `consul_checks`.
 
 discovery: consul
 consul: {server: "127.0.0.1:8500", token_file: /etc/prometheus/consul-token}
@@ -9,10 +9,13 @@ A section of a region or cluster replaces that of the whole file. Files are name
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
+from typing import Literal
 
 from compose.settings.yaml_reader import Section, SettingsError
+from telemetry.exporting.settings import ConsulSettings
 from telemetry.scrape.access import Access
+from telemetry.scrape.address import is_host_port, remedy
 from telemetry.scrape.description import AgentRole, Discovery
 from telemetry.scrape.duration import format_duration
 from telemetry.scrape.limits import Size, sample_limits
@@ -41,6 +44,17 @@ class Lookups:
 
     discovery: Discovery
     lookup: Lookup | None
+    checks: ConsulSettings | Literal[False] | None = None
+    """The nearest section `consul_checks`: False if it is not enabled, None if there is none."""
+
+    @property
+    def consul(self) -> ConsulSettings | None:
+        """The Consul whose checks the exporter reads: that of `consul_checks`, or else that of the discovery."""
+        if self.checks is None and isinstance(self.lookup, ConsulLookup):
+            return ConsulSettings(
+                server=self.lookup.server, datacenter=self.lookup.datacenter, access=self.lookup.access
+            )
+        return self.checks or None
 
     @property
     def finds_servers(self) -> bool:
@@ -59,6 +73,25 @@ class ScrapeSettings:
 
 def read_lookups(section: Section, outer: Lookups | None) -> Lookups:
     """Return what finds the targets of the whole file, or with *outer* given, of one cluster or region of it."""
+    found = _finding(section, outer)
+    own = section.section("consul_checks")
+    if own is None:
+        return replace(found, checks=outer.checks if outer else None)
+    return replace(found, checks=_consul_checks(own))
+
+
+def _consul_checks(section: Section) -> ConsulSettings | Literal[False]:
+    is_enabled = section.boolean("enabled", default=True)
+    server = section.optional_text("server") or ConsulSettings().server
+    if not is_host_port(server):
+        https = " and `scheme: https`" if server.startswith("https:") else ""
+        raise section.error("server", f"is {server!r}; {remedy(server, '127.0.0.1:8500')}{https}")
+    found = ConsulSettings(server=server, datacenter=section.optional_text("datacenter") or "", access=_access(section))
+    section.finish()
+    return found if is_enabled else False
+
+
+def _finding(section: Section, outer: Lookups | None) -> Lookups:
     discovery = outer.discovery if outer else section.choice("discovery", _DISCOVERIES, Discovery.STATIC)
     for name in _SECTIONS:
         if name != discovery.value and section.has(name):

@@ -6,6 +6,7 @@ from pathlib import Path
 
 from compose.settings.scrape import Lookups, read_access, read_lookups
 from compose.settings.yaml_reader import Section, SettingsError, read_sections
+from telemetry.exporting.settings import ConsulSettings
 from telemetry.scrape.access import Access
 from telemetry.scrape.address import remedy
 from telemetry.scrape.description import AgentRole, Region, Target
@@ -31,6 +32,20 @@ def load_regions(path: Path) -> tuple[tuple[Region, ...], Access]:
     top = read_sections(read_text(path), str(path))
     cluster, regions = read_clusters(top, read_lookups(top, None))
     return tuple(replace(region, cluster=region.cluster or cluster) for region in regions), read_access(top)
+
+
+def load_consuls(path: Path) -> dict[tuple[str, str], ConsulSettings | None]:
+    """Return the Consul of each cluster and region in outrider.yaml, which need not list servers. Raises SettingsError."""
+    top = read_sections(read_text(path), str(path))
+    of_file = read_lookups(top, None)
+    clusters = [(each.text("name"), each, read_lookups(each, of_file)) for each in top.sections("clusters")]
+    found = {}
+    for cluster, section, lookups in clusters or [(top.optional_text("cluster") or "", top, of_file)]:
+        for region in section.sections("regions"):
+            found[cluster, region.text("name")] = read_lookups(region, lookups).consul
+        if not section.has("regions"):
+            found[cluster, section.optional_text("region") or DEFAULT_REGION] = lookups.consul
+    return found
 
 
 def read_clusters(top: Section, lookups: Lookups) -> tuple[str, tuple[Region, ...]]:

@@ -5,6 +5,7 @@ from dataclasses import dataclass, field, replace
 from telemetry.exporting.owner import Default
 from telemetry.exporting.source import LIST_SECONDS
 from telemetry.nomad_api import ApiSettings
+from telemetry.scrape.access import Access
 from telemetry.scrape.description import Target
 
 LIST_TIMEOUT_SECONDS = 10.0
@@ -12,6 +13,16 @@ LIST_TIMEOUT_SECONDS = 10.0
 
 LEADERLESS_POLL_SECONDS = 1.0
 """While a server has no leader: rules page after 9 s without one, and must not be told of a fail-over that is over."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ConsulSettings:
+    """The Consul that runs the checks of a region's services. *datacenter* is empty for that of the agent asked."""
+
+    server: str = "127.0.0.1:8500"
+    datacenter: str = ""
+    access: Access = field(default_factory=Access)
+    timeout_seconds: float = LIST_TIMEOUT_SECONDS
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -29,6 +40,8 @@ class ExporterSettings:
     api: ApiSettings = field(default_factory=ApiSettings)
     job_defaults: tuple[Default, ...] = ()
     """What holds for the alerts of jobs whose own `meta` says nothing."""
+    consul: ConsulSettings | None = None
+    """Without one, the checks of services in Consul are not watched."""
 
     def __post_init__(self) -> None:
         if not self.servers:
