@@ -46,20 +46,20 @@ def _config(channel: OwnChannel) -> dict[str, Any]:
         case MsTeams():
             return {
                 "webhook_url_file": channel.webhook_url_file,
-                "title": _text("title"),
+                "title": _text("markdown.title"),
                 "summary": _text("title"),
                 "text": _text("markdown"),
             }
         case MsTeamsV2():
             return {
                 "webhook_url_file": channel.webhook_url_file,
-                "title": _text("title"),
+                "title": _text("markdown.title"),
                 "text": _text("markdown"),
             }
         case Discord():
             return {
                 "webhook_url_file": channel.webhook_url_file,
-                "title": _text("title"),
+                "title": _text("markdown.title"),
                 "message": _text("markdown"),
             }
         case Telegram():
@@ -106,9 +106,9 @@ def _slack(channel: Slack) -> dict[str, Any]:
         "api_url_file": channel.api_url_file,
         **_given(channel=channel.channel),
         "color": _text("slack.color"),
-        "title": _text("title"),
+        "title": _text("slack.title"),
         "title_link": _text("url"),
-        "fallback": _text("title"),
+        "fallback": _text("slack.title"),
         "text": _text("slack.text"),
         "mrkdwn_in": ["text"],
     }
@@ -148,6 +148,8 @@ def _opsgenie(channel: Opsgenie) -> dict[str, Any]:
         **_given(api_url=channel.api_url),
         "message": _text("title"),
         "description": _text("text"),
+        # Otherwise Opsgenie keeps the first text, and never names a group or a job that goes down later.
+        "update_alerts": True,
         "priority": _text("opsgenie.priority"),
         "source": '{{ printf "%.100s" .ExternalURL }}',
         "entity": _text("instance"),

@@ -1,6 +1,7 @@
 """Who gets which alert: the tree of routes, and the same answer for one alert at a time.
 
 A group is one alert of one region, so that a page never waits for the interval of a group that a warning opened.
+Alerts about a job are grouped by job. Jobs that went down together are one group, except for the receivers of teams.
 """
 
 from collections.abc import Iterator, Mapping
@@ -16,6 +17,15 @@ EQUAL_LABELS = ("cluster", "region")
 """What an alert and its cause have in common. A label that both lack would count as equal, and silence everywhere."""
 TEAM = "team"
 """The label by which receivers tell the teams apart."""
+JOB_LABELS = ("namespace", "exported_job")
+"""What names a job within its region."""
+
+# A change in an existing group waits for its interval. A page has 60 s, and reaches Alertmanager after 41 s at most.
+_JOB_INTERVAL_SECONDS = 10.0
+_LIST_INTERVAL_SECONDS = 15.0
+# The second of two Alertmanagers sends what it saw 15 s ago (--cluster.peer-timeout), unless that is what the first one
+# sent last. With a shorter interval the first may have sent "resolved" by then, and the second would page again.
+_PAIR_INTERVAL_SECONDS = 18.0
 
 # Alertmanager looks at a group each group_interval and repeats when repeat_interval has passed: the shorter repeat
 # makes every look a heartbeat.
@@ -100,9 +110,34 @@ def _routes(settings: RuleSettings, receiver: Receiver, prefix: str) -> Iterator
             continue
         matchers = [one_of("severity", (each.value for each in severities)), *_scope(settings, receiver)]
         route: dict[str, Any] = {"receiver": _target(receiver, prefix), "matchers": matchers, "continue": True}
+        about_jobs = list(_job_routes(settings, receiver))
         if mute:
-            route["mute_time_intervals"] = [prefix + name for name in mute]
-        yield route
+            for each in (route, *about_jobs):  # A route inherits its receiver, but no mute times.
+                each["mute_time_intervals"] = [prefix + name for name in mute]
+        yield route | {"routes": about_jobs}
+
+
+def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str, Any]]:
+    """Yield the routes that group the alerts about jobs for *receiver*; the first that matches takes an alert."""
+    region = ["alertname", *equal_labels(settings)]
+    if not receiver.teams:
+        # Without the incident, which differs between jobs. A new incident has new labels, so it is still notified.
+        yield {
+            "matchers": [equal("together", "yes")],
+            "group_by": region,
+            "group_interval": _interval(settings, _LIST_INTERVAL_SECONDS),
+        }
+    yield {
+        "matchers": ['exported_job!=""'],
+        "group_by": [*region, *JOB_LABELS, INCIDENT],
+        "group_interval": _interval(settings, _JOB_INTERVAL_SECONDS),
+    }
+
+
+def _interval(settings: RuleSettings, alone_seconds: float) -> str:
+    """Return the group_interval of a route about jobs; *alone_seconds* is for a single Alertmanager."""
+    longest = _PAIR_INTERVAL_SECONDS if settings.alertmanagers > 1 else alone_seconds
+    return format_duration(min(longest, settings.times.group_interval_seconds))
 
 
 def _target(receiver: Receiver, prefix: str) -> str:

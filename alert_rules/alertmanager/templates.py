@@ -1,4 +1,9 @@
-"""The one file of message templates, outrider.tmpl, written for the labels that an operator's alerts carry."""
+"""The one file of message templates, outrider.tmpl, written for the labels that an operator's alerts carry.
+
+A Go template takes one argument and returns no value, so it can neither share a variable nor escape what another one
+wrote. Words in capitals are therefore replaced here: those of `_VARIABLES` everywhere, and FORMAT, ROOM and LIMIT in
+jobs.tmpl, which is written once for each format.
+"""
 
 import re
 from importlib.resources import files
@@ -8,8 +13,31 @@ from alert_rules.settings import RuleSettings
 TEMPLATES_FILE = "outrider.tmpl"
 """Its name beside alertmanager.yml, which finds it there."""
 
-_LABEL = re.compile(r"Labels\.(cluster|region|instance)\b")
+_LABEL = re.compile(r"(?:Labels\.|%2C)(cluster|region|instance)\b")
 _LACKED = "outrider_lacks_"
+
+_LIMITS = {"plain": 12_000, "html": 12_000, "slack": 7_000, "markdown": 3_500, "telegram": 3_500}
+"""Bytes of a text about jobs, without its fixed words. Opsgenie takes 15,000 characters, Slack shows 8,000, and Discord
+and Telegram take 4,096."""
+_RESERVED = 500
+"""Bytes of the limit that the firing alerts leave for the line "Over"."""
+
+_VARIABLES = {
+    # $severity: the highest among the firing alerts, or among all if none fires.
+    "SEVERITY": """$severity := "" }}{{ range or .Alerts.Firing .Alerts }}
+{{- if or (eq .Labels.severity "critical") (not (match "critical|warning" $severity)) }}{{ $severity = .Labels.severity }}{{ end }}{{ end""",
+    # $isOneJob: false if alerts about several jobs fire.
+    "ONE_JOB": """$isOneJob := true }}{{ $one := (index (or .Alerts.Firing .Alerts) 0).Labels }}{{ range or .Alerts.Firing .Alerts }}
+{{- if or (ne .Labels.exported_job $one.exported_job) (and $one.exported_job (ne .Labels.namespace $one.namespace)) }}{{ $isOneJob = false }}{{ end }}{{ end""",
+    # $shown: the firing alerts, or all if none fires. $jobs has a dot for each of their jobs, and $groups for each group
+    # of the first job. $keys lists both in hexadecimal, which `match` takes literally.
+    "SHOWN": """$shown := or .Alerts.Firing .Alerts }}{{ $first := index $shown 0 }}{{ $keys := " " }}{{ $jobs := "" }}{{ $groups := "" }}
+{{- range $shown }}{{ $job := printf "%x-%x" .Labels.namespace .Labels.exported_job }}{{ $group := printf "%s-%x" $job .Labels.task_group }}
+  {{- if not (match (print " " $job " ") $keys) }}{{ $keys = print $keys $job " " }}{{ $jobs = print $jobs "." }}{{ end }}
+  {{- if and (eq (len $jobs) 1) (not (match (print " " $group " ") $keys)) }}{{ $keys = print $keys $group " " }}{{ $groups = print $groups "." }}{{ end }}
+{{- end""",
+}
+_VARIABLE = re.compile(rf"\b({'|'.join(_VARIABLES)})(?= }}}})")
 
 
 def message_templates(settings: RuleSettings) -> str:
@@ -19,5 +47,14 @@ def message_templates(settings: RuleSettings) -> str:
         ours = found[1]
         return found[0].replace(ours, settings.label_names.get(ours, ours) or _LACKED + ours)
 
-    text = files("alert_rules.alertmanager").joinpath(TEMPLATES_FILE).read_text(encoding="utf-8")
-    return _LABEL.sub(called, text)
+    text = "\n".join([_read(TEMPLATES_FILE), *(_about_jobs(name, limit) for name, limit in _LIMITS.items())])
+    return _LABEL.sub(called, _VARIABLE.sub(lambda found: _VARIABLES[found[1]], text))
+
+
+def _about_jobs(name: str, limit: int) -> str:
+    text = _read("jobs.tmpl").replace("FORMAT", name)
+    return text.replace("ROOM", str(limit - _RESERVED)).replace("LIMIT", str(limit))
+
+
+def _read(name: str) -> str:
+    return files("alert_rules.alertmanager").joinpath(name).read_text(encoding="utf-8")

@@ -341,8 +341,7 @@ INCIDENT_NUMBER = _recorded(
         "node_id",
         "scheduler",
         "namespace",
-        "exported_job",
-        "task_group",
+        "exported_job",  # Not its group: a job's groups share one number, and so one notification.
         "disk",
     ),
     present=Presence.AFTER_FIRST_EVENT,

@@ -223,7 +223,7 @@ def _pair_comment(settings: Settings) -> str:
         "Each of the Alertmanagers reads this same file. They gossip, so that only one of them notifies and a silence",
         "holds on all; each needs to be told of the others when it starts:",
         *(
-            f"  {address}: --cluster.listen-address=0.0.0.0:9094 "
+            f"  {address}: --cluster.listen-address=0.0.0.0:9094 --cluster.peer-timeout=5s "
             + " ".join(f"--cluster.peer={peer}:9094" for place, peer in enumerate(hosts) if place != number)
             for number, address in enumerate(addresses)
         ),

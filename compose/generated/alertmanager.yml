@@ -27,6 +27,24 @@ route:
     matchers:
     - severity=~"critical|warning"
     continue: true
+    routes:
+    - matchers:
+      - together="yes"
+      group_by:
+      - alertname
+      - cluster
+      - region
+      group_interval: 15s
+    - matchers:
+      - exported_job!=""
+      group_by:
+      - alertname
+      - cluster
+      - region
+      - namespace
+      - exported_job
+      - incident
+      group_interval: 10s
 receivers:
 - name: nobody
 - name: screen
@@ -196,7 +214,6 @@ inhibit_rules:
   - scheduler
   - namespace
   - exported_job
-  - task_group
   - disk
 - source_matchers:
   - alertname=~"(Nomad|Outrider).+"
@@ -213,7 +230,6 @@ inhibit_rules:
   - scheduler
   - namespace
   - exported_job
-  - task_group
   - disk
 - source_matchers:
   - alertname=~"(Nomad|Outrider).+"
@@ -230,5 +246,4 @@ inhibit_rules:
   - scheduler
   - namespace
   - exported_job
-  - task_group
   - disk

@@ -92,6 +92,9 @@ class _Service(BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(text.encode())
 
+    def do_PUT(self):
+        self.do_POST()
+
     def log_message(self, *_):
         """Say nothing."""
 

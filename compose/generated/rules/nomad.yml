@@ -413,15 +413,15 @@ groups:
       (
         floor(outrider:incident{cluster=~"demo|"})
         or
-        max by (alertname, cluster, region, instance, node_id, scheduler, namespace, exported_job, task_group, disk) (ALERTS{cluster=~"demo|", alertname=~"(Nomad|Outrider).+", alertstate="firing"})
+        max by (alertname, cluster, region, instance, node_id, scheduler, namespace, exported_job, disk) (ALERTS{cluster=~"demo|", alertname=~"(Nomad|Outrider).+", alertstate="firing"})
       ) + 0.5
       and
-      max by (alertname, cluster, region, instance, node_id, scheduler, namespace, exported_job, task_group, disk) (ALERTS{cluster=~"demo|", alertname=~"(Nomad|Outrider).+", alertstate="firing"})
+      max by (alertname, cluster, region, instance, node_id, scheduler, namespace, exported_job, disk) (ALERTS{cluster=~"demo|", alertname=~"(Nomad|Outrider).+", alertstate="firing"})
       or
       (
         outrider:incident{cluster=~"demo|"}
         and
-        max by (alertname, cluster, region, instance, node_id, scheduler, namespace, exported_job, task_group, disk) (last_over_time(ALERTS{cluster=~"demo|", alertname=~"(Nomad|Outrider).+"}[1m5s]))
+        max by (alertname, cluster, region, instance, node_id, scheduler, namespace, exported_job, disk) (last_over_time(ALERTS{cluster=~"demo|", alertname=~"(Nomad|Outrider).+"}[1m5s]))
       )
       or
       ceil(outrider:incident{cluster=~"demo|"}) > min_over_time(outrider:incident{cluster=~"demo|"}[4h])
@@ -1696,8 +1696,8 @@ groups:
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}critical{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadJobDown'', cluster=%q, region=%q, namespace=%q,
-        exported_job=%q, task_group=%q}) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }}{{ .Value }}{{ end }}'
+        exported_job=%q}) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}{{ .Value }}{{ end
+        }}'
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is down (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
@@ -1719,8 +1719,8 @@ groups:
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadJobCrashLooping'', cluster=%q, region=%q,
-        namespace=%q, exported_job=%q, task_group=%q}) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }}{{ .Value }}{{ end }}'
+        namespace=%q, exported_job=%q}) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}{{ .Value
+        }}{{ end }}'
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} keeps failing (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
@@ -1743,8 +1743,8 @@ groups:
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadJobOutOfMemory'', cluster=%q, region=%q,
-        namespace=%q, exported_job=%q, task_group=%q}) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }}{{ .Value }}{{ end }}'
+        namespace=%q, exported_job=%q}) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}{{ .Value
+        }}{{ end }}'
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} ran out of memory (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
@@ -1816,8 +1816,8 @@ groups:
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadAllocationNotStarting'', cluster=%q, region=%q,
-        namespace=%q, exported_job=%q, task_group=%q}) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }}{{ .Value }}{{ end }}'
+        namespace=%q, exported_job=%q}) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}{{ .Value
+        }}{{ end }}'
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} does not start (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
@@ -1844,8 +1844,8 @@ groups:
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadJobAllocationsMissing'', cluster=%q, region=%q,
-        namespace=%q, exported_job=%q, task_group=%q}) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }}{{ .Value }}{{ end }}'
+        namespace=%q, exported_job=%q}) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}{{ .Value
+        }}{{ end }}'
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} runs too few allocations (namespace
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
@@ -1870,8 +1870,8 @@ groups:
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadSystemJobMissing'', cluster=%q, region=%q,
-        namespace=%q, exported_job=%q, task_group=%q}) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }}{{ .Value }}{{ end }}'
+        namespace=%q, exported_job=%q}) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}{{ .Value
+        }}{{ end }}'
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is missing on clients (namespace {{
         $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
@@ -2042,8 +2042,8 @@ groups:
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadJobAtMaximum'', cluster=%q, region=%q, namespace=%q,
-        exported_job=%q, task_group=%q}) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }}{{ .Value }}{{ end }}'
+        exported_job=%q}) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}{{ .Value }}{{ end
+        }}'
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has reached its autoscaling maximum
         (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).

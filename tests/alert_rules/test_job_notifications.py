@@ -1,0 +1,203 @@
+"""Notifications about jobs: how they are grouped, and their texts as amtool fills them in."""
+
+import html
+import re
+from dataclasses import replace
+from urllib.parse import unquote
+
+import pytest
+
+from alert_rules.alertmanager import alertmanager_config
+from alert_rules.recording.series import INCIDENT_NUMBER
+from alert_rules.settings import Times
+from tests.alert_rules.receiver_set_ups import NONE, SET_UPS, hook
+from tests.alert_rules.test_alertmanager_texts import (  # noqa: F401
+    TELEGRAM_CHARACTERS_MAX,
+    alert,
+    amtool,
+    notification,
+    text,
+)
+
+# ruff: noqa: F811
+BODIES = ("text", "slack.text", "markdown", "telegram", "html", "firing")
+ODD = 'a "b" <c> & `d` e/f\\ *ü*'
+
+
+def job(name, group="web", status="firing", cause="Exit code 1.", **labels):
+    """Return NomadJobDown for one group."""
+    own = {"alertname": "NomadJobDown", "severity": "critical", "instance": "", "namespace": "prod"}
+    return alert(
+        status=status,
+        labels=own | {"exported_job": name, "task_group": group} | labels,
+        summary=f"Group {group} of Nomad job {name} is down.",
+        description=f"{cause} `nomad job status {name}` shows its allocations.",
+    )
+
+
+def job_routes(settings):
+    """Return the routes below that of the first receiver."""
+    return alertmanager_config(settings)["route"]["routes"][1]["routes"]
+
+
+def test_operators_get_a_list_and_teams_get_each_job():
+    """The list ignores the incident, which differs between jobs."""
+    listed = {
+        "matchers": ['together="yes"'],
+        "group_by": ["alertname", "cluster", "region"],
+        "group_interval": "15s",
+    }
+    single = {
+        "matchers": ['exported_job!=""'],
+        "group_by": ["alertname", "cluster", "region", "namespace", "exported_job", "incident"],
+        "group_interval": "10s",
+    }
+
+    assert [listed, single] == job_routes(replace(NONE, receivers=(hook("ops"),)))
+    assert [single] == job_routes(replace(NONE, receivers=(hook("shop", teams=("shop",)),)))
+
+
+def test_the_groups_of_a_job_share_their_incident():
+    """Otherwise they would be in two notifications, and one would say RESOLVED while the job is down."""
+    assert "task_group" not in INCIDENT_NUMBER.labels
+
+
+@pytest.mark.parametrize(
+    ("changes", "interval"), [({"times": Times(group_interval_seconds=2)}, "2s"), ({"alertmanagers": 2}, "18s")]
+)
+def test_the_interval_follows_the_settings(changes, interval):
+    """A shorter one is kept, and that of a pair is longer than the second Alertmanager waits."""
+    routes = job_routes(replace(NONE, receivers=(hook("ops"),), **changes))
+
+    assert [interval, interval] == [route["group_interval"] for route in routes]
+
+
+def test_mute_times_hold_for_jobs_too():
+    """Alertmanager does not pass them down to a route's children."""
+    routes = alertmanager_config(SET_UPS["mute"][0])["route"]["routes"][1:]
+
+    for route in routes:
+        assert 2 * [route.get("mute_time_intervals")] == [each.get("mute_time_intervals") for each in route["routes"]]
+
+
+@pytest.mark.parametrize(
+    ("alerts", "title"),
+    [
+        ([job("shop")], "CRITICAL: NomadJobDown prod/shop"),
+        ([job("shop"), job("shop", "db")], "CRITICAL: NomadJobDown prod/shop (2 groups)"),
+        ([job("shop"), job("shop", "db", "resolved")], "CRITICAL: NomadJobDown prod/shop"),
+        ([job("shop", status="resolved")], "RESOLVED: NomadJobDown prod/shop (group web)"),
+        ([job("a"), job("a", namespace="dev"), job("a", "db")], "CRITICAL: NomadJobDown 2 jobs"),
+        ([job("a", status="resolved"), job("b", severity="warning")], "WARNING: NomadJobDown prod/b"),
+    ],
+)
+def test_the_title_names_the_job_or_counts_the_jobs(text, alerts, title):
+    """Only the firing alerts count, as long as there are any."""
+    assert f"{title} in demo/global" == text("title", notification(*alerts))
+
+
+@pytest.mark.parametrize(
+    ("status", "words"), [("firing", ["danger", "critical", "P1"]), ("resolved", ["warning", "warning", "P3"])]
+)
+def test_the_highest_firing_severity_decides(text, status, words):
+    """It does so wherever it stands among the alerts."""
+    data = notification(job("a", severity="warning"), job("b", status=status), job("c", severity="warning"))
+
+    assert words == [text(name, data) for name in ("slack.color", "pagerduty.severity", "opsgenie.priority")]
+
+
+@pytest.mark.parametrize("name", BODIES)
+def test_every_group_is_named_with_its_cause(text, name):
+    """A group that is back is over; one that ended only because its severity changed is not."""
+    data = notification(
+        job("shop", "api", "resolved"),
+        job("shop", "db", "resolved", severity="warning"),
+        job("shop", "db", cause="Out of memory."),
+        job("shop"),
+    )
+
+    filled = text(name, data)
+
+    assert "Group db of Nomad job shop is down. Out of memory." in filled
+    assert "Group web of Nomad job shop is down. Exit code 1." in filled
+    assert ["group api"] == re.findall(r"Over\b.*?(group [^<\n]*)", filled)
+    assert 1 == filled.count("`nomad job status shop`")
+
+
+@pytest.mark.parametrize("name", BODIES)
+def test_a_list_names_each_job_once_and_offers_no_silence(text, name):
+    """A job is over only when none of its groups is down."""
+    data = notification(
+        job("a"), job("a", namespace="dev"), job("a", "db"), job("a", "api", "resolved"), job("b", status="resolved")
+    )
+
+    filled = text(name, data)
+
+    assert re.search(r"Jobs\b.*[ >]prod/a, dev/a(</p>)?\n", filled)
+    assert ["prod/b"] == re.findall(r"Over\b.*?(prod/[^<\n]*)", filled)
+    assert "ilence" not in filled
+
+
+@pytest.mark.parametrize("name", ["markdown", "telegram"])
+def test_a_long_list_fits_the_smallest_receivers(text, name):
+    """At least 50 names are given, and the others are counted."""
+    jobs = [job(f"a-job-with-quite-a-long-name-{number:03}") for number in range(200)]
+    back = [job(f"<{number}>", status="resolved") for number in range(200)]
+
+    filled = text(name, notification(*jobs, *back))
+
+    named = filled.count("prod/a-job")
+    assert named >= 50
+    assert f" and {200 - named} more\n" in filled
+    assert len(filled) < TELEGRAM_CHARACTERS_MAX
+
+
+def test_many_groups_fit_and_are_all_named(text):
+    """Those for whose cause there is no room are named without it."""
+    filled = text("telegram", notification(*(job("shop", f"g{number}x", cause="<&> " * 30) for number in range(40))))
+
+    assert 40 == len(set(re.findall(r"g\d+x", filled)))
+    assert len(filled) < TELEGRAM_CHARACTERS_MAX
+
+
+@pytest.mark.parametrize(
+    ("name", "written"),
+    [
+        ("title", ODD),
+        ("slack.title", 'a "b" &lt;c&gt; &amp; `d` e/f\\ *ü*'),
+        ("slack.text", 'a "b" &lt;c&gt; &amp; `d` e/f\\ *ü*'),
+        ("markdown.title", r'a "b" \<c\> \& \`d\` e/f\\ \*ü\*'),
+        ("markdown", r'a "b" \<c\> \& \`d\` e/f\\ \*ü\*'),
+        ("telegram", "a &#34;b&#34; &lt;c&gt; &amp; `d` e/f\\ *ü*"),
+        ("html", "a &#34;b&#34; &lt;c&gt; &amp; `d` e/f\\ *ü*"),
+    ],
+)
+def test_a_name_stays_text(text, name, written):
+    """Each format escapes its own signs, wherever the name stands."""
+    filled = text(name, notification(job(ODD)))
+
+    assert written in filled
+    assert "`d`" not in filled.replace(written, "")
+    assert "<c" not in filled.replace(written, "")
+
+
+@pytest.mark.parametrize("name", ["silence_url", "text", "slack.text", "markdown", "telegram", "html"])
+def test_the_silence_covers_the_whole_job_and_no_other(text, name):
+    """It names no group, severity or incident, and not the job that is over."""
+    data = notification(job("back", status="resolved"), job(ODD, incident="2", team="shop", together="yes"))
+
+    [url] = re.findall(r'http://am[^\s"|>)]*/silences/[^\s"|>)]*', text(name, data))
+
+    assert (
+        '{alertname="NomadJobDown",cluster="demo",region="global",namespace="prod",'
+        r'exported_job="a \"b\" <c> & `d` e/f\\ *ü*"}'
+    ) == unquote(html.unescape(url).partition("?filter=")[2])
+
+
+def test_the_silence_uses_the_operators_label_names(text):
+    """A label that the alerts lack is left out."""
+    settings = replace(NONE, label_names={"cluster": "nomad_cluster", "region": ""})
+
+    url = text("silence_url", notification(job("a", cluster="", region="", nomad_cluster="eu")), settings)
+
+    assert unquote(url).endswith('{alertname="NomadJobDown",nomad_cluster="eu",namespace="prod",exported_job="a"}')
