@@ -4,13 +4,40 @@ The exporter gives series of trouble the labels `team`, `severity` and `runbook`
 """
 
 from collections.abc import Mapping
+from dataclasses import dataclass
 
-from alert_rules.dialect import CLUSTER, REGION, Dialect
+from alert_rules.dialect import CLUSTER, INSTANCE, REGION, Dialect
 from telemetry.catalogue import exporter, workload
-from telemetry.catalogue.metric import Metric
+
+SEES_NO_JOB = "starting|denied|unreachable|no leader|unreadable"
+"""The reasons of `outrider_jobs_blind` with which an exporter has no current view of any job."""
+
+SEEING = f'outrider_jobs_left_out unless on (cluster, region, instance) outrider_jobs_blind{{reason=~"{SEES_NO_JOB}"}}'
+"""PromQL for the exporters that see jobs. One without `outrider_jobs_blind` drops the first series while it is blind."""
 
 REASON = "{{ reason }}"
 """Stands in a description for the task that failed last and why, a sentence of its own; for nothing where none did."""
+
+CAUSE = "{{ cause }}"
+"""Stands for what broke in a group that does not serve; for `REASON` where the exporter does not say."""
+
+UNSEEN = "{{ unseen }}"
+"""Stands for a note that no exporter sees the region's jobs; for nothing while one does."""
+
+UNPLACED = "{{ unplaced }}"
+"""Stands for Nomad's reason why it cannot place allocations of the job; for nothing where it can."""
+
+REVERTED = "{{ reverted }}"
+"""Stands for the version to which Nomad reverted the job; for nothing where it did not."""
+
+SIDECAR, SERVICE = "{{ sidecar }}", "{{ service }}"
+"""Stand for the sidecars that do not run, and for the services whose checks fail, a sentence each."""
+
+BLINDNESS, REGION_BLINDNESS = "{{ blindness }}", "{{ region blindness }}"
+"""Stand for why one exporter, or those of a region, cannot see, with the remedy."""
+
+DENIED = "{{ denied }}"
+"""Stands for the sources that an exporter's token may not read."""
 
 VOLUMES = "{{ volumes }}"
 """Stands for the volumes that a CSI plugin took with it, a sentence of its own; for nothing where there are none."""
@@ -18,27 +45,124 @@ VOLUMES = "{{ volumes }}"
 RUN = "{{ run }}"
 """Stands for the last failed run of a batch job and the command for its logs; a parent job has no logs."""
 
-_DETAILS: dict[str, tuple[Metric, tuple[str, ...], str]] = {
-    REASON: (
-        workload.FAILURES,
-        (CLUSTER, REGION, "namespace", "exported_job", "task_group"),
+_REGION = (CLUSTER, REGION)
+_EXPORTER = (*_REGION, INSTANCE)
+_JOB = (*_REGION, "namespace", "exported_job")
+_GROUP = (*_JOB, "task_group")
+
+_REMEDIES = {
+    "starting": "It has not finished reading the jobs. Its log says what it waits for.",
+    "denied": "Its token expired, was revoked or lacks rights. Give it a token with the exporter's policy.hcl.",
+    "unreachable": "No Nomad server answers it. Check the addresses, the firewall and the TLS settings.",
+    "no leader": "The servers that it asks have no leader.",
+    "unreadable": "It cannot understand Nomad's answers. Its log names the request.",
+    "too many jobs": "There are more jobs than it follows. Purge dead jobs with `nomad system gc`.",
+    "checks": "It cannot read the results of Nomad's checks. Check its token, and that the servers reach the clients.",
+    "consul": "It cannot read the checks in Consul. Check Consul's address and token in outrider.yaml.",
+}
+"""For each `reason` of `outrider_jobs_blind`."""
+_BLIND = "Reason: {{ .Labels.reason }}. " + "".join(
+    f'{{{{ if eq .Labels.reason "{reason}" }}}}{remedy} {{{{ end }}}}' for reason, remedy in _REMEDIES.items()
+)
+_BLIND_REASONS = (
+    f"max by (reason) ({workload.BLIND.name}{{@}} or label_replace("
+    f"{exporter.SOURCE_DENIED.name}{{@, source='workload'}} == 1, 'reason', 'denied', '', ''))"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class _Detail:
+    """Sentences that Prometheus looks up when it writes a description.
+
+    `@` in *query* stands for the matchers of the *shared* labels, with the alert's values. *said* is written for each
+    series found, and *otherwise* where there is none. ALERTS.md shows *shown* in their place.
+    """
+
+    query: str
+    shared: tuple[str, ...]
+    said: str
+    shown: str
+    otherwise: str = ""
+
+    def template(self, dialect: Dialect) -> str:
+        """Return the template that asks a Prometheus with the labels of *dialect*."""
+        names = dialect.grouping(self.shared)
+        query = self.query.replace("@", ", ".join(f"{name}=%q" for name in names)).replace("{, ", "{")
+        values = "".join(f" $labels.{name}" for name in names) * self.query.count("@")
+        otherwise = f"{{{{ else }}}}{self.otherwise}" if self.otherwise else ""
+        return f'{{{{ range query (printf "{query}"{values}) }}}}{self.said}{otherwise}{{{{ end }}}}'
+
+
+_DETAILS = {
+    CAUSE: _Detail(
+        f"topk(1, {workload.STATE_SECONDS.name}{{@}})",
+        _GROUP,
+        '{{ .Labels.cause }}{{ if eq .Labels.state "recovering" }} It serves again.{{ end }}',
+        "cause",
+        otherwise=REASON,
+    ),
+    REASON: _Detail(
+        f"topk(1, {workload.FAILURES.name}{{@}})",
+        _GROUP,
         "Task {{ .Labels.task }} failed last: {{ .Labels.reason }}.",
+        "last failure",
     ),
-    RUN: (
-        workload.RUNS_FAILED,
-        (CLUSTER, REGION, "namespace", "exported_job"),
-        (
-            "Last failure: {{ .Labels.reason }} in group {{ .Labels.task_group }}."
-            " `nomad alloc logs -stderr -namespace {{ .Labels.namespace }} -job {{ .Labels.run }}` shows its logs."
-        ),
+    UNSEEN: _Detail(
+        f"absent({workload.LEFT_OUT.name}{{@}} unless ignoring (reason) {workload.BLIND.name}{{@, reason=~'{SEES_NO_JOB}'}})",
+        _REGION,
+        "No exporter sees the jobs of this region now. The alert stays open until one sees the group serve again.",
+        "note if no exporter sees",
     ),
-    VOLUMES: (
-        exporter.CSI_VOLUMES_UNSCHEDULABLE,
-        (CLUSTER, REGION, "plugin"),
+    UNPLACED: _Detail(
+        f"topk(1, {workload.UNPLACED.name}{{@}})",
+        _JOB,
+        "Nomad cannot place group {{ .Labels.task_group }}: {{ .Labels.reason }}.",
+        "placement failure",
+    ),
+    REVERTED: _Detail(
+        f"topk(1, {workload.DEPLOYMENT_SECONDS.name}{{@, reverted_to!=''}})",
+        _JOB,
+        "Nomad automatically reverted the job to version {{ .Labels.reverted_to }}.",
+        "automatic revert",
+    ),
+    SIDECAR: _Detail(
+        f"max by (task) ({workload.SIDECARS_DOWN.name}{{@}})",
+        _GROUP,
+        "Sidecar {{ .Labels.task }} does not run. ",
+        "sidecars",
+    ),
+    SERVICE: _Detail(
+        f"max by (service) ({workload.SERVICE_FAILING.name}{{@}})",
+        _GROUP,
+        "The checks of service {{ .Labels.service }} pass on no allocation. ",
+        "services",
+    ),
+    BLINDNESS: _Detail(_BLIND_REASONS, _EXPORTER, _BLIND, "reason and remedy", otherwise="It is restarting."),
+    REGION_BLINDNESS: _Detail(
+        _BLIND_REASONS,
+        _REGION,
+        _BLIND,
+        "reason and remedy",
+        otherwise="The exporter is down, missing from the targets of Prometheus, or cannot reach Nomad.",
+    ),
+    DENIED: _Detail(
+        f"{exporter.SOURCE_DENIED.name}{{@}} == 1", _EXPORTER, "Denied: {{ .Labels.source }}. ", "denied sources"
+    ),
+    RUN: _Detail(
+        f"topk(1, {workload.RUNS_FAILED.name}{{@}})",
+        _JOB,
+        "Last failure: {{ .Labels.reason }} in group {{ .Labels.task_group }}."
+        " `nomad alloc logs -stderr -namespace {{ .Labels.namespace }} -job {{ .Labels.run }}` shows its logs.",
+        "last failed run",
+    ),
+    VOLUMES: _Detail(
+        f"topk(1, {exporter.CSI_VOLUMES_UNSCHEDULABLE.name}{{@}})",
+        (*_REGION, "plugin"),
         "Unusable volumes: {{ .Value }}, such as {{ .Labels.volume }} in namespace {{ .Labels.namespace }}.",
+        "unusable volumes",
     ),
 }
-"""What a sentence asks for: the series, the labels that it shares with the alert, and what is said of the first."""
+"""A detail that uses another one stands before it."""
 
 
 def chosen_labels(labels: Mapping[str, str]) -> dict[str, str]:
@@ -52,13 +176,16 @@ def chosen_runbook(address: str) -> str:
 
 
 def with_details(text: str, dialect: Dialect) -> str:
-    """Return *text* with `REASON`, `RUN` and `VOLUMES` as the templates that ask for them."""
-    for word, (metric, labels, said) in _DETAILS.items():
-        names = dialect.grouping(labels)
-        matchers = ", ".join(f"{name}=%q" for name in names)
-        values = "".join(f" $labels.{name}" for name in names)
-        query = f'printf "topk(1, {metric.name}{{{matchers}}})"{values}'
-        text = text.replace(word, f"{{{{ range query ({query}) }}}}{said}{{{{ end }}}}")
+    """Return *text* with `REASON` and the other details as the templates that ask for them."""
+    for word, detail in _DETAILS.items():
+        text = text.replace(word, detail.template(dialect))
+    return text
+
+
+def with_named_details(text: str) -> str:
+    """Return *text* with a few words in italics for each detail, as a manual shows it."""
+    for word, detail in _DETAILS.items():
+        text = text.replace(word, f"*({detail.shown})*")
     return text
 
 

@@ -149,6 +149,11 @@ def plain(expr: str) -> str:
     return "\n".join(line[indent:].rstrip() for line in lines).strip()
 
 
+def indented(expr: str) -> str:
+    """Return *expr* as it stands inside the brackets of a longer one."""
+    return "\n".join("  " + line for line in plain(expr).splitlines())
+
+
 def _resolved(name: str, expr: str) -> Query:
     try:
         return resolve(expr)

@@ -12,7 +12,7 @@ from dataclasses import dataclass, replace
 from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.dialect import INCIDENT
-from alert_rules.rule_types import AlertRule, RuleError, plain
+from alert_rules.rule_types import AlertRule, RuleError, indented
 from alert_rules.settings import Choice, RuleSettings, Severity, Times
 from alert_rules.views import CLUSTER, Also, On, View
 from telemetry.catalogue.metric import Unit
@@ -89,7 +89,8 @@ class AlertSpec:
     server and client at once.
     *oldest_nomad* is the oldest version whose own series let it fire, None where no Nomad says enough by itself;
     *works_with_exporter* says that with `outrider exporter` it fires on every version.
-    *is_owned* says that it is about a job, whose owner may choose severity, team and runbook.
+    *is_owned* says that it is about a job, whose owner may choose severity, team and runbook. The rules keep such an
+    alert open while no exporter sees, unless *outlasts_blindness* says that its expression does so itself.
 
     A notification leads to the first of *panels* on *dashboard*. The runbook names them all, in the order in which they
     are looked at; a title alone is on *dashboard*. Then it names those of *see_also*.
@@ -119,6 +120,7 @@ class AlertSpec:
     oldest_nomad: str | None = OLDEST_NOMAD
     works_with_exporter: bool = False
     is_owned: bool = False
+    outlasts_blindness: bool = False
     dashboard: View = CLUSTER
     panels: tuple[str | On, ...] = ()
     see_also: tuple[Also, ...] = ()
@@ -262,7 +264,7 @@ def yielding(rule: AlertRule, causes: tuple[str, ...], memory_seconds: float) ->
     unless on (cluster, region) {itself}
   )"""
     added = ", ".join(dict.fromkeys(("alertname", "alertstate", "severity", INCIDENT, *rule.labels)))
-    condition = _indented(rule.expr)
+    condition = indented(rule.expr)
     expr = f"""
 (
 {condition}
@@ -279,7 +281,3 @@ or
 )
 """
     return replace(rule, expr=expr, condition=rule.expr)
-
-
-def _indented(expr: str) -> str:
-    return "\n".join("  " + line for line in plain(expr).splitlines())

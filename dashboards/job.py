@@ -118,6 +118,20 @@ _GROUPS = Row(
     "Status",
     (
         Panel(
+            title="Groups that do not serve",
+            description=(
+                "Service groups that do not serve steadily, with their state, the cause and for how long. Fix the cause "
+                "of those that are down; only Outrider's exporter knows this."
+            ),
+            kind=PanelKind.TABLE,
+            columns=("task_group", "state", "cause"),
+            series=(Series(f"max by (task_group, state, cause) (outrider_job_state_seconds{{{_OF}}})", "for"),),
+            highest_first=("for",),
+            when_empty="none or no exporter",
+            width=9,
+            height=7,
+        ),
+        Panel(
             title="Task groups",
             description=(
                 "Allocations of each task group. Add capacity for queued ones, and read the logs of failed ones with "
@@ -138,7 +152,7 @@ _GROUPS = Row(
                 ),
             ),
             when_empty="no such job",
-            width=12,
+            width=8,
             height=7,
         ),
         Panel(
@@ -158,7 +172,7 @@ _GROUPS = Row(
             ),
             highest_first=("failures",),
             when_empty="none or no exporter",
-            width=12,
+            width=7,
             height=7,
         ),
     ),

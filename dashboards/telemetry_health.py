@@ -4,6 +4,7 @@ from collections.abc import Callable
 
 from alert_rules import views
 from alert_rules.alerts.agents import CERTIFICATE_ALMOST_EXPIRED, CERTIFICATE_EXPIRING, DESCRIPTORS, SCRAPE_SLOW
+from alert_rules.owners import SEES_NO_JOB
 from alert_rules.settings import RuleSettings
 from dashboards.panel import Choice, Color, Dashboard, Limit, Note, Panel, PanelKind, Row, Series
 from dashboards.selecting import CLUSTER, PICKED, SHOWN_MAX, Seen, foremost, highest, last, marked
@@ -317,9 +318,47 @@ _RULES = Row(
     ),
 )
 
+_EACH = "group by (region, instance)"
+_SIGHT = (
+    f'0 * {_EACH} (outrider_jobs_blind{{{_WHERE}, reason=~"{SEES_NO_JOB}"}})'
+    f" or {_EACH} (outrider_jobs_blind{{{_WHERE}}} or outrider_jobs_partial{{{_WHERE}}})"
+    f" or 2 * {_EACH} (outrider_jobs_left_out{{{_WHERE}}})"
+    f' or 0 * {_EACH} (up{{role="exporter", {_WHERE}}})'
+)
+
 _OURS = Row(
     "Reachability",
     (
+        Panel(
+            title="Jobs seen by the exporter",
+            description=(
+                "Whether each exporter sees the jobs of its region. While it is blind or down, a job that goes down "
+                "pages nobody: look up the reason in the next panel."
+            ),
+            unit=Unit.NONE,
+            kind=PanelKind.STATE_TIMELINE,
+            series=(Series(_SIGHT, "{{instance}} {{region}}"),),
+            words=((0, "none", Color.BAD), (1, "some", Color.CAUTION), (2, "all", Color.GOOD)),
+            when_empty="no exporter",
+            width=12,
+            height=8,
+        ),
+        Panel(
+            title="Reasons for blindness",
+            description=(
+                "Why an exporter cannot see, and the sources that its token may not read. `outrider runbook "
+                "OutriderJobsUnwatched` has the remedy for each reason."
+            ),
+            kind=PanelKind.STATE_TIMELINE,
+            series=(
+                Series(f"outrider_jobs_blind{{{_WHERE}}}", "{{instance}}: {{reason}}"),
+                Series(f"outrider_exporter_source_denied{{{_WHERE}}} == 1", "{{instance}}: {{source}} denied"),
+            ),
+            words=((1, "blind", Color.BAD),),
+            when_empty="none",
+            width=12,
+            height=8,
+        ),
         Panel(
             title="Servers reached by the exporter",
             description=(

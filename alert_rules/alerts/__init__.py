@@ -4,6 +4,7 @@ from collections.abc import Iterable, Mapping
 
 from alert_rules.alerts import (
     agents,
+    blindness,
     capacity,
     clients,
     gossip,
@@ -26,6 +27,7 @@ SPECS: tuple[AlertSpec, ...] = (
     *gossip.ALERTS,
     *regions.ALERTS,
     *agents.ALERTS,
+    *blindness.ALERTS,
     *jobs.ALERTS,
     *job_runs.ALERTS,
     *capacity.ALERTS,

@@ -1,6 +1,7 @@
 """Alerts about the agents and their metrics: without these, the other alerts are blind."""
 
 from alert_rules import budget
+from alert_rules.alerts.blindness import EXPORTER_DOWN as EXPORTER_DOWN  # noqa: PLC0414, a released name
 from alert_rules.recording.rules import own
 from alert_rules.rule_types import plain
 from alert_rules.settings import Severity
@@ -276,27 +277,6 @@ VERSION_SKEW = AlertSpec(
     no_fault="Needs two versions of the agent.",
 )
 
-EXPORTER_DOWN = AlertSpec(
-    alert="OutriderExporterDown",
-    expr='up{role="exporter"} == 0',
-    onset=budget.GONE,
-    hold_seconds=60.0,
-    hold_why="Longer than a restart.",
-    unit=UP.unit,
-    severity=Severity.WARNING,
-    summary="The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is down.",
-    description="""
-    Prometheus cannot scrape it (up is {{ $value }}). The cluster is not affected. Alerts use Nomad's own metrics
-    again: a lost leader is reported some 10 s later, and stuck drains not at all.
-    """,
-    dashboard=TELEMETRY,
-    panels=(
-        "Target availability",
-        "Servers reached by the exporter",
-    ),
-    fault="exporter-dead",
-)
-
 ALERTS = (
     MISSING,
     SCRAPE_SLOW,
@@ -305,6 +285,5 @@ ALERTS = (
     CERTIFICATE_EXPIRING,
     DESCRIPTORS,
     VERSION_SKEW,
-    EXPORTER_DOWN,
 )
 """Causes before their consequences."""

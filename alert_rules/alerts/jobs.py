@@ -8,7 +8,9 @@ silences the others. So a crash loop that makes a deployment fail is not told tw
 """
 
 from alert_rules.budget import Onset
+from alert_rules.owners import CAUSE, REVERTED, UNPLACED, UNSEEN
 from alert_rules.settings import Severity
+from alert_rules.sight import MEMORY_SECONDS
 from alert_rules.spec import AlertSpec, Number
 from alert_rules.views import JOB, JOBS, Also
 from telemetry.catalogue.metric import Unit
@@ -68,17 +70,42 @@ def _alone(alert: str, expr: str) -> str:
 
 DOWN = AlertSpec(
     alert="NomadJobDown",
-    expr=f"max by ({OF_A_GROUP}) (outrider_job_down) > 0",
+    # The page is open while the newest view of the namespace has the outage. The latest page decides `together`:
+    # max_over_time, because a restarted exporter says 0. The last line is for an exporter that has none of these series,
+    # and for two whose clocks differ.
+    expr=f"""
+    topk by ({OF_A_GROUP}) (
+      1, max by ({OF_A_GROUP}, together) (max_over_time(outrider_job_paged_seconds[$memory]))
+    )
+    and on ({OF_A_GROUP}) (
+      last_over_time(outrider_job_outage_seen_seconds[$memory])
+      >= on (cluster, region, namespace) group_left ()
+      max by (cluster, region, namespace) (last_over_time(outrider_namespace_seen_seconds[$memory]))
+    )
+    or on ({OF_A_GROUP})
+    max by ({OF_A_GROUP}, together) (outrider_job_down) > 0
+    """,
     onset=Onset(scrapes=1, seconds=EVENT_SECONDS + DOWN_AFTER_SECONDS),
     hold_why="The exporter waits 30 s, or `outrider_down_after` of the job, so that one restart is no outage.",
+    numbers=(
+        Number(
+            name="memory",
+            default=MEMORY_SECONDS,
+            unit=Unit.SECONDS,
+            least=600.0,
+            is_window=True,
+            why="How long the page stays open while no exporter sees the job. OutriderBlind pages long before.",
+        ),
+    ),
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.CRITICAL,
     summary=group_summary("is down"),
-    description=f"It ran, and nothing of it runs any more; allocations wanted: {{{{ $value }}}}. {{{{ reason }}}} {LOOK}",
+    description=f"The group stopped serving. {CAUSE} {UNSEEN} {UNPLACED} {REVERTED} {LOOK}",
     is_owned=True,
+    outlasts_blindness=True,
     dashboard=JOB,
-    panels=("Running allocations", "Task groups", "Last failures"),
+    panels=("Running allocations", "Groups that do not serve", "Task groups", "Last failures"),
     see_also=(Also(JOBS, ("Jobs below their count", "Missing allocations by job"), "whether other jobs are hit, too"),),
     fault="job-down",
 )

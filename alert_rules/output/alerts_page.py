@@ -4,6 +4,7 @@ import math
 from collections.abc import Iterator
 
 from alert_rules.alerts import BY_NAME, SPECS
+from alert_rules.owners import with_named_details
 from alert_rules.rule_set import rule_set
 from alert_rules.rule_types import AlertRule
 from alert_rules.settings import SHIPPED, RuleSettings, Times
@@ -74,7 +75,7 @@ def document(settings: RuleSettings) -> str:
     rules = rule_set(settings)
     parts = [_HEAD, *_overview(rules.alerts, settings.times), *_by_version()]
     for spec in SPECS:
-        parts += _section(spec, rules.alert(spec.alert), settings.times)
+        parts += _section(spec, spec.rule(settings, rules.alert(spec.alert).hold_seconds), settings.times)
     return "\n".join(parts).rstrip() + "\n"
 
 
@@ -131,7 +132,7 @@ def _section(spec: AlertSpec, rule: AlertRule, times: Times) -> Iterator[str]:
 
 def _words(template: str) -> str:
     """Return a summary or description without what Prometheus fills in."""
-    text = " ".join(template.split())
+    text = " ".join(with_named_details(template).split())
     for name in ("cluster", "region", "instance", "scheduler", "node_id"):
         text = text.replace(f"{{{{ $labels.{name} }}}}", f"*{name}*")
     while "{{" in text:

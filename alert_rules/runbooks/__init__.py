@@ -19,7 +19,8 @@ found is bad: a table is good until one row is bad. Further lines of a command a
 `#` is a command on a host, as root: it has one line `- look for:` instead, and no test runs it. A silence that takes
 more than a name is a command of the same form.
 
-Commands know four variables, all of them URLs; the words `nomad` and `outrider` are interchangeable.
+A query that names `$CLUSTER` and `$REGION` stands in double quotes. Commands know the `VARIABLES`; the words
+`nomad` and `outrider` are interchangeable.
 """
 
 import re
@@ -38,8 +39,10 @@ VARIABLES: Mapping[str, str] = {
     "INSTANCE": "what the alert's label `instance` names: an agent, a Prometheus, an Alertmanager",
     "PROMETHEUS": "the Prometheus that watches",
     "ALERTMANAGER": "the Alertmanager that notifies",
+    "CLUSTER": "the alert's label `cluster`",
+    "REGION": "the alert's label `region`",
 }
-"""What the variables in commands are the URL of."""
+"""What the variables in commands stand for; all but the last two are URLs."""
 
 LINE_LETTERS_MAX = 110
 """The longest line of a page."""

@@ -33,7 +33,7 @@ SEVERITIES: Mapping[Severity, str] = {
 PANELS_LINE_LETTERS_MAX = 105
 """The longest line about panels."""
 
-_QUERY = re.compile(r"(promtool query instant \$PROMETHEUS )'([^']+)'")
+_QUERY = re.compile(r"""(promtool query instant \$PROMETHEUS (?:\\\n +)?(['"]))(.+?)\2""", re.DOTALL)
 """What Prometheus is asked on a page, after how."""
 _NUMBER = re.compile(r"\$(?:(\w+)\.)?([a-z][a-z_]*)")
 _SHIPPED_REGION = "region=REGION"
@@ -54,7 +54,7 @@ def runbook_pages(settings: RuleSettings = SHIPPED) -> dict[str, str]:
     written = {}
     for alert in sorted(pages):
         text = pages[alert].read_text(encoding="utf-8")
-        text = _QUERY.sub(lambda query: f"{query[1]}'{_filled(query[2], queries, alert)}'", text)  # noqa: B023, used at once
+        text = _QUERY.sub(lambda query: f"{query[1]}{_filled(query[3], queries, alert)}{query[2]}", text)  # noqa: B023, used at once
         text = _filled(text, prose, alert)
         if alert in BY_NAME and BY_NAME[alert].panels:
             text = text.replace("## First look\n", f"## First look\n{panels_text(BY_NAME[alert])}\n\n", 1)
@@ -112,10 +112,15 @@ def _filled(text: str, values: Mapping[str, str], page: str) -> str:
     return _NUMBER.sub(value, text)
 
 
+def _quoted(start: str, query: str, quote: str) -> str:
+    """Return a command's *query* up to its closing *quote*; selectors of the settings may bring double quotes."""
+    return start + (query.replace('"', "'") if quote == '"' else query) + quote
+
+
 def _in_dialect(text: str, dialect: Dialect) -> str:
     """Return *text* with its queries and silences for the labels and selectors that *dialect* names."""
     # Which cluster is meant, the reader knows; a page for one cluster is a page for all.
     free = replace(dialect, clusters=())
-    text = _QUERY.sub(lambda query: f"{query[1]}'{free.expression(query[2])}'", text)
+    text = _QUERY.sub(lambda query: _quoted(query[1], free.expression(query[3]), query[2]), text)
     region = f"{free.label(REGION)}=REGION" if free.label(REGION) else ""
     return text if region == _SHIPPED_REGION else text.replace(f" {_SHIPPED_REGION}", f" {region}".rstrip())

@@ -1,6 +1,7 @@
 """Faults of clients and of work, and of what watches: scrapes, Prometheus, Alertmanager and their configuration."""
 
 from agent.leader.heartbeats import HeartbeatSettings
+from alert_rules.alerts.blindness import BLIND
 from compose.drill.actions import (
     ALERTMANAGER,
     EXPORTER,
@@ -23,6 +24,7 @@ from compose.drill.actions import (
     SpoilConfiguration,
     Terminate,
 )
+from compose.drill.exporter_actions import MisdirectExporter, RemoveExporterTarget
 from compose.drill.fault import ALL_SERVERS, FOLLOWER, LEADER, MAJORITY, SIZES, Clients, Fault, Setup, on, one
 from compose.drill.faults_of_servers import AT_RISK, AWAY_SECONDS, CLIENTS_DOWN, LOST
 
@@ -201,6 +203,29 @@ WATCHING_FAULTS = (
         what="The exporter beside the servers is killed.",
         action=Process(EXPORTER),
         arrives=on(_SMALL, one("OutriderExporterDown")),
+        setup=Setup.EXPORTER,
+        lasts_seconds=_PATIENCE_SECONDS,
+    ),
+    Fault(
+        name="exporter-dead-for-long",
+        what="The exporter is killed, and nobody starts it for a quarter of an hour.",
+        action=Process(EXPORTER),
+        arrives=on(_SMALL, one("OutriderExporterDown"), one("OutriderBlind", needs_seconds=BLIND.hold_seconds)),
+        setup=Setup.EXPORTER,
+    ),
+    Fault(
+        name="exporter-target-removed",
+        what="The exporter is taken out of Prometheus' targets.",
+        action=RemoveExporterTarget(),
+        arrives=on(_SMALL, one("OutriderExporterDown")),
+        setup=Setup.EXPORTER,
+        lasts_seconds=_PATIENCE_SECONDS,
+    ),
+    Fault(
+        name="exporter-misdirected",
+        what="The exporter is restarted with addresses at which no server listens.",
+        action=MisdirectExporter(),
+        arrives=on(_SMALL, one("OutriderJobsUnwatched")),
         setup=Setup.EXPORTER,
         lasts_seconds=_PATIENCE_SECONDS,
     ),

@@ -1,6 +1,6 @@
 """A new alert is complete: one failure names everything that is still missing."""
 
-from alert_rules.alerts import BY_NAME, SPECS
+from alert_rules.alerts import BY_NAME, SPECS, blindness
 from alert_rules.runbooks import runbook_pages
 from alert_rules.settings import Choice
 from compose.drill.matrix import FAULTS
@@ -37,7 +37,7 @@ def missing(spec):
         yield "the numbers for which its cases are written: add them to `NUMBERS` in the same module"
     if not spec.panels or spec.own_panels[0].dashboard is not spec.dashboard:
         yield f"a panel to look at first: a title in `panels` of one on {spec.dashboard.title!r}"
-    elif (spec.dashboard, spec.own_panels[0].title) in NEEDS_OUTRIDER and name != "OutriderExporterDown":
+    elif (spec.dashboard, spec.own_panels[0].title) in NEEDS_OUTRIDER and spec not in blindness.ALERTS:
         yield "a first panel that shows something on every Nomad, without Outrider's agent or exporter"
     for panel in spec.all_panels:
         if (panel.dashboard, panel.title) not in PANELS:

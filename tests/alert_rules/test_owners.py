@@ -31,7 +31,8 @@ def test_the_reason_is_asked_for_by_the_labels_there_are():
 
     assert "outrider_job_failures{env=%q, namespace=%q, exported_job=%q, task_group=%q}" in text
     assert '" $labels.env $labels.namespace $labels.exported_job $labels.task_group) }}' in text
-    assert "region" not in text
+    assert "region=" not in text
+    assert "$labels.region" not in text
 
 
 def test_of_the_warnings_about_a_job_each_yields_to_all_others():

@@ -18,6 +18,8 @@ from telemetry.catalogue.metric import Unit
 SHIPPED = RuleSettings(cluster="demo", regions=(ExpectedRegion(name="global", expected_servers=3),))
 ALERTS = rule_set(SHIPPED).alerts
 BY_NAME = {rule.alert: rule for rule in ALERTS}
+WITHOUT_A_VALUE = {"NomadJobDown", "OutriderJobsUnwatched", "OutriderBlind"}
+"""Their value says nothing; their description looks up the cause."""
 
 
 def alert(**changes):
@@ -69,7 +71,7 @@ def test_every_alert_says_what_an_operator_needs(rule):
 
     annotations = document["annotations"]
     assert "$labels.instance" in annotations["summary"] or "$labels.cluster" in annotations["summary"]
-    assert "$value" in annotations["description"]
+    assert "$value" in annotations["description"] or rule.alert in WITHOUT_A_VALUE
     assert f"https://runbooks.example/{rule.alert}.md" == said(rule, annotations["runbook_url"])
     assert "https://grafana.example/d/x" == annotations["dashboard"]
     assert rule.severity.value == said(rule, document["labels"]["severity"])

@@ -192,10 +192,10 @@ def test_the_two_answers_of_a_command_differ(alert, look):
 @each_look
 def test_a_query_resolves(alert, look):
     """Every PromQL of a page names series and labels that exist, with units that fit."""
-    queries = re.findall(r"promtool query instant \$PROMETHEUS '([^']+)'", look.command)
+    queries = re.findall(r"""promtool query instant \$PROMETHEUS (?:\\\n)?(['"])(.+?)\1""", look.command, re.DOTALL)
 
     assert look.command.count("promtool") == len(queries)
-    for query in queries:
+    for _, query in queries:
         assert resolve(query).metrics
 
 

@@ -169,6 +169,8 @@ class Bench:
             "NOMAD_ADDR": self.agent_url("server-1"),
             "PROMETHEUS": f"http://127.0.0.1:{self.settings.prometheus_port}",
             "ALERTMANAGER": f"http://127.0.0.1:{self.settings.alertmanager_port}",
+            "CLUSTER": self.settings.cluster,
+            "REGION": self.settings.server_agents[0].region,
         }
         self.instances: dict[str, str] = {}
         self._path = self._programs(directory / "bin")

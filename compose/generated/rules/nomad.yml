@@ -1674,7 +1674,10 @@ groups:
       __dashboardUid__: outrider-fleet
       __panelId__: '242714'
   - alert: OutriderExporterDown
-    expr: up{cluster="demo", role="exporter"} == 0
+    expr: |-
+      up{cluster="demo", role="exporter"} == 0
+      or
+      (0 * present_over_time(up{cluster="demo", role="exporter"}[1d]) unless on (cluster, region) up{cluster="demo", role="exporter"})
     for: 1m
     labels:
       severity: warning
@@ -1683,16 +1686,128 @@ groups:
         }}{{ end }}'
     annotations:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is down.
-      description: 'Prometheus cannot scrape it (up is {{ $value }}). The cluster is not affected. Alerts use Nomad''s own
-        metrics again: a lost leader is reported some 10 s later, and stuck drains not at all.'
+      description: 'Prometheus cannot scrape it, or has lost its target (up is {{ $value }}). Unless a second exporter runs,
+        the jobs of region {{ $labels.region }} are not watched: a job that goes down now pages nobody. Open alerts about
+        jobs stay open. Start the exporter.'
       runbook_url: http://127.0.0.1:9095/runbooks/OutriderExporterDown.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=256574
       __dashboardUid__: outrider-telemetry
       __panelId__: '256574'
+  - alert: OutriderJobsUnwatched
+    expr: |-
+      group by (cluster, region, instance) (
+        (outrider_jobs_blind{cluster="demo"} and on (cluster, region, instance) present_over_time(outrider_jobs_blind{cluster="demo", reason!="no leader"}[37s500ms]))
+        or outrider_exporter_source_denied{cluster="demo", source="workload"} == 1
+        or (up{cluster="demo", role="exporter"} == 0 and max_over_time(up{cluster="demo", role="exporter"}[1m]) == 1)
+      )
+      unless on (cluster, region) max by (cluster, region) (up{cluster="demo", role="server"}) == 0
+    for: 1m
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(outrider:incident{alertname=''OutriderJobsUnwatched'', cluster=%q, region=%q,
+        instance=%q}) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} cannot watch the jobs of region
+        {{ $labels.region }}.
+      description: '{{ range query (printf "max by (reason) (outrider_jobs_blind{cluster=%q, region=%q, instance=%q} or label_replace(outrider_exporter_source_denied{cluster=%q,
+        region=%q, instance=%q, source=''workload''} == 1, ''reason'', ''denied'', '''', ''''))" $labels.cluster $labels.region
+        $labels.instance $labels.cluster $labels.region $labels.instance) }}Reason: {{ .Labels.reason }}. {{ if eq .Labels.reason
+        "starting" }}It has not finished reading the jobs. Its log says what it waits for. {{ end }}{{ if eq .Labels.reason
+        "denied" }}Its token expired, was revoked or lacks rights. Give it a token with the exporter''s policy.hcl. {{ end
+        }}{{ if eq .Labels.reason "unreachable" }}No Nomad server answers it. Check the addresses, the firewall and the TLS
+        settings. {{ end }}{{ if eq .Labels.reason "no leader" }}The servers that it asks have no leader. {{ end }}{{ if eq
+        .Labels.reason "unreadable" }}It cannot understand Nomad''s answers. Its log names the request. {{ end }}{{ if eq
+        .Labels.reason "too many jobs" }}There are more jobs than it follows. Purge dead jobs with `nomad system gc`. {{ end
+        }}{{ if eq .Labels.reason "checks" }}It cannot read the results of Nomad''s checks. Check its token, and that the
+        servers reach the clients. {{ end }}{{ if eq .Labels.reason "consul" }}It cannot read the checks in Consul. Check
+        Consul''s address and token in outrider.yaml. {{ end }}{{ else }}It is restarting.{{ end }} A job that goes down now
+        may page nobody. Open alerts about jobs stay open.'
+      runbook_url: http://127.0.0.1:9095/runbooks/OutriderJobsUnwatched.md
+      dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
+        | urlquery }}&viewPanel=628172
+      __dashboardUid__: outrider-telemetry
+      __panelId__: '628172'
+  - alert: OutriderBlind
+    expr: |-
+      group by (cluster, region) (present_over_time(up{cluster="demo", role="exporter"}[1d]))
+      unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
+      unless on (cluster, region) (
+        outrider_jobs_blind{cluster="demo", reason="no leader"} and outrider_jobs_blind{cluster="demo", reason="no leader"} offset 37s500ms
+      )
+    for: 15m
+    labels:
+      severity: critical
+    annotations:
+      summary: The jobs of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }} are not watched.
+      description: 'No exporter has seen them for 15m. {{ range query (printf "max by (reason) (outrider_jobs_blind{cluster=%q,
+        region=%q} or label_replace(outrider_exporter_source_denied{cluster=%q, region=%q, source=''workload''} == 1, ''reason'',
+        ''denied'', '''', ''''))" $labels.cluster $labels.region $labels.cluster $labels.region) }}Reason: {{ .Labels.reason
+        }}. {{ if eq .Labels.reason "starting" }}It has not finished reading the jobs. Its log says what it waits for. {{
+        end }}{{ if eq .Labels.reason "denied" }}Its token expired, was revoked or lacks rights. Give it a token with the
+        exporter''s policy.hcl. {{ end }}{{ if eq .Labels.reason "unreachable" }}No Nomad server answers it. Check the addresses,
+        the firewall and the TLS settings. {{ end }}{{ if eq .Labels.reason "no leader" }}The servers that it asks have no
+        leader. {{ end }}{{ if eq .Labels.reason "unreadable" }}It cannot understand Nomad''s answers. Its log names the request.
+        {{ end }}{{ if eq .Labels.reason "too many jobs" }}There are more jobs than it follows. Purge dead jobs with `nomad
+        system gc`. {{ end }}{{ if eq .Labels.reason "checks" }}It cannot read the results of Nomad''s checks. Check its token,
+        and that the servers reach the clients. {{ end }}{{ if eq .Labels.reason "consul" }}It cannot read the checks in Consul.
+        Check Consul''s address and token in outrider.yaml. {{ end }}{{ else }}The exporter is down, missing from the targets
+        of Prometheus, or cannot reach Nomad.{{ end }} Jobs may be down without a page. Open alerts about jobs stay open.'
+      runbook_url: http://127.0.0.1:9095/runbooks/OutriderBlind.md
+      dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=628172
+      __dashboardUid__: outrider-telemetry
+      __panelId__: '628172'
+  - alert: OutriderNamespacesUnwatched
+    expr: max by (cluster, region, instance) (outrider_jobs_partial{cluster="demo"})
+    for: 1m
+    keep_firing_for: 1m
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(outrider:incident{alertname=''OutriderNamespacesUnwatched'', cluster=%q, region=%q,
+        instance=%q}) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} watches only some namespaces.
+      description: Its token allows {{ $value }} of them. Jobs in other namespaces of region {{ $labels.region }} page nobody.
+        Give it a token with the exporter's policy.hcl. If this is intended, set `rules.OutriderNamespacesUnwatched.enabled`
+        to `false` in outrider.yaml.
+      runbook_url: http://127.0.0.1:9095/runbooks/OutriderNamespacesUnwatched.md
+      dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
+        | urlquery }}&viewPanel=628172
+      __dashboardUid__: outrider-telemetry
+      __panelId__: '628172'
+  - alert: OutriderExporterDenied
+    expr: |-
+      count by (cluster, region, instance) (outrider_exporter_source_denied{cluster="demo"} == 1)
+      unless on (cluster, region, instance) (
+        outrider_jobs_blind{cluster="demo", reason="denied"} or outrider_exporter_source_denied{cluster="demo", source="workload"} == 1
+      )
+    for: 1m
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(outrider:incident{alertname=''OutriderExporterDenied'', cluster=%q, region=%q,
+        instance=%q}) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: The token of the exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} lacks rights.
+      description: 'Nomad refuses {{ $value }} of the sources that it reads. {{ range query (printf "outrider_exporter_source_denied{cluster=%q,
+        region=%q, instance=%q} == 1" $labels.cluster $labels.region $labels.instance) }}Denied: {{ .Labels.source }}. {{
+        end }} Alerts that need them are late or cannot fire. Give it a token with the exporter''s policy.hcl.'
+      runbook_url: http://127.0.0.1:9095/runbooks/OutriderExporterDenied.md
+      dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
+        | urlquery }}&viewPanel=994930
+      __dashboardUid__: outrider-telemetry
+      __panelId__: '994930'
   - alert: NomadJobDown
-    expr: max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_down{cluster="demo"})
-      > 0
+    expr: |-
+      topk by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (
+        1, max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook, together) (max_over_time(outrider_job_paged_seconds{cluster="demo"}[1d]))
+      )
+      and on (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (
+        last_over_time(outrider_job_outage_seen_seconds{cluster="demo"}[1d])
+        >= on (cluster, region, namespace) group_left ()
+        max by (cluster, region, namespace) (last_over_time(outrider_namespace_seen_seconds{cluster="demo"}[1d]))
+      )
+      or on (cluster, region, namespace, exported_job, task_group, team, severity, runbook)
+      max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook, together) (outrider_job_down{cluster="demo"}) > 0
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}critical{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadJobDown'', cluster=%q, region=%q, namespace=%q,
@@ -1701,11 +1816,21 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is down (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: 'It ran, and nothing of it runs any more; allocations wanted: {{ $value }}. {{ range query (printf "topk(1,
-        outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region
-        $labels.namespace $labels.exported_job $labels.task_group) }}Task {{ .Labels.task }} failed last: {{ .Labels.reason
-        }}.{{ end }} `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job }}` shows its
-        logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` its allocations.'
+      description: 'The group stopped serving. {{ range query (printf "topk(1, outrider_job_state_seconds{cluster=%q, region=%q,
+        namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
+        $labels.task_group) }}{{ .Labels.cause }}{{ if eq .Labels.state "recovering" }} It serves again.{{ end }}{{ else }}{{
+        range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Task {{ .Labels.task }}
+        failed last: {{ .Labels.reason }}.{{ end }}{{ end }} {{ range query (printf "absent(outrider_jobs_left_out{cluster=%q,
+        region=%q} unless ignoring (reason) outrider_jobs_blind{cluster=%q, region=%q, reason=~''starting|denied|unreachable|no
+        leader|unreadable''})" $labels.cluster $labels.region $labels.cluster $labels.region) }}No exporter sees the jobs
+        of this region now. The alert stays open until one sees the group serve again.{{ end }} {{ range query (printf "topk(1,
+        outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace
+        $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group }}: {{ .Labels.reason }}.{{ end }} {{ range
+        query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q, region=%q, namespace=%q, exported_job=%q, reverted_to!=''''})"
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad automatically reverted the job to version
+        {{ .Labels.reverted_to }}.{{ end }} `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job
+        }}` shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` its allocations.'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobDown.md{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
@@ -1713,9 +1838,16 @@ groups:
       __panelId__: '377622'
   - alert: NomadJobCrashLooping
     expr: |-
-      max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_failures{cluster="demo"}) >= 3
-      unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
-      unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
+      (
+        max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_failures{cluster="demo"}) >= 3
+        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
+        unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
+      )
+      or on (cluster, region, namespace, exported_job, task_group) (
+        -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadJobCrashLooping", alertstate="firing"})
+        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
+        unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
+      )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadJobCrashLooping'', cluster=%q, region=%q,
@@ -1724,11 +1856,13 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} keeps failing (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: 'An allocation failed {{ $value }} times in a row; restarts and replacements count together. {{ range query
-        (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster
-        $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Task {{ .Labels.task }} failed last: {{
-        .Labels.reason }}.{{ end }} `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job
-        }}` shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` its allocations.'
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
+        true. The alert stays open until an exporter sees the job again.{{ else }}An allocation failed {{ $value }} times
+        in a row; restarts and replacements count together. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
+        $labels.task_group) }}Task {{ .Labels.task }} failed last: {{ .Labels.reason }}.{{ end }} `nomad alloc logs -stderr
+        -namespace {{ $labels.namespace }} -job {{ $labels.exported_job }}` shows its logs, and `nomad job status -namespace
+        {{ $labels.namespace }} {{ $labels.exported_job }}` its allocations.{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobCrashLooping.md{{ end
         }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1737,9 +1871,16 @@ groups:
       __panelId__: '594281'
   - alert: NomadJobOutOfMemory
     expr: |-
-      (max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_oom_kills{cluster="demo"}) > 0 or outrider:group_oom_kills{cluster="demo"})
-      unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
-      unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
+      (
+        (max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_oom_kills{cluster="demo"}) > 0 or outrider:group_oom_kills{cluster="demo"})
+        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
+        unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
+      )
+      or on (cluster, region, namespace, exported_job, task_group) (
+        -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadJobOutOfMemory", alertstate="firing"})
+        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
+        unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
+      )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadJobOutOfMemory'', cluster=%q, region=%q,
@@ -1748,10 +1889,12 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} ran out of memory (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: The kernel killed at least {{ $value }} of its tasks within the last hour, because they reached the `memory`
-        of their `resources`. Give them more, or find the leak. `nomad alloc logs -stderr -namespace {{ $labels.namespace
-        }} -job {{ $labels.exported_job }}` shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job
-        }}` its allocations.
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
+        true. The alert stays open until an exporter sees the job again.{{ else }}The kernel killed at least {{ $value }}
+        of its tasks within the last hour, because they reached the `memory` of their `resources`. Give them more, or find
+        the leak. `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job }}` shows its
+        logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` its allocations.{{ end
+        }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobOutOfMemory.md{{ end
         }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1760,9 +1903,16 @@ groups:
       __panelId__: '170570'
   - alert: NomadDeploymentFailed
     expr: |-
-      max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_deployment_seconds{cluster="demo", status="failed"})
-      unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
-      unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
+      (
+        max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_deployment_seconds{cluster="demo", status="failed"})
+        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
+        unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
+      )
+      or on (cluster, region, namespace, exported_job) (
+        -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadDeploymentFailed", alertstate="firing"})
+        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
+        unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
+      )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadDeploymentFailed'', cluster=%q, region=%q,
@@ -1771,10 +1921,12 @@ groups:
     annotations:
       summary: The last deployment of Nomad job {{ $labels.exported_job }} failed (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: 'Nomad gave it up {{ $value | humanizeDuration }} ago: the new version did not become healthy. Without
-        `auto_revert`, old and new allocations run side by side until the next deployment. `nomad alloc logs -stderr -namespace
-        {{ $labels.namespace }} -job {{ $labels.exported_job }}` shows its logs, and `nomad job status -namespace {{ $labels.namespace
-        }} {{ $labels.exported_job }}` its allocations.'
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
+        true. The alert stays open until an exporter sees the job again.{{ else }}Nomad gave it up {{ $value | humanizeDuration
+        }} ago: the new version did not become healthy. Without `auto_revert`, old and new allocations run side by side until
+        the next deployment. `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job }}`
+        shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` its allocations.{{
+        end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadDeploymentFailed.md{{ end
         }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1784,12 +1936,19 @@ groups:
   - alert: NomadDeploymentStuck
     expr: |-
       (
-        max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_deployment_seconds{cluster="demo", status!~"failed|promotion"}) > 900
-        or
-        max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_deployment_seconds{cluster="demo", status="promotion"}) > 3600
+        (
+          max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_deployment_seconds{cluster="demo", status!~"failed|promotion"}) > 900
+          or
+          max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_deployment_seconds{cluster="demo", status="promotion"}) > 3600
+        )
+        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
+        unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
       )
-      unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
-      unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
+      or on (cluster, region, namespace, exported_job) (
+        -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadDeploymentStuck", alertstate="firing"})
+        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
+        unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
+      )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadDeploymentStuck'', cluster=%q, region=%q,
@@ -1798,10 +1957,11 @@ groups:
     annotations:
       summary: The deployment of Nomad job {{ $labels.exported_job }} is stuck (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: 'It has made no progress for {{ $value | humanizeDuration }}: nothing finds a place, it is paused, or healthy
-        canaries wait for `nomad deployment promote`. `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{
-        $labels.exported_job }}` shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job
-        }}` its allocations.'
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
+        true. The alert stays open until an exporter sees the job again.{{ else }}It has made no progress for {{ $value |
+        humanizeDuration }}: nothing finds a place, it is paused, or healthy canaries wait for `nomad deployment promote`.
+        `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job }}` shows its logs, and
+        `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` its allocations.{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadDeploymentStuck.md{{ end
         }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1810,9 +1970,16 @@ groups:
       __panelId__: '510759'
   - alert: NomadAllocationNotStarting
     expr: |-
-      max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_pending_seconds{cluster="demo"}) > 240
-      unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
-      unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
+      (
+        max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_pending_seconds{cluster="demo"}) > 240
+        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
+        unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
+      )
+      or on (cluster, region, namespace, exported_job, task_group) (
+        -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadAllocationNotStarting", alertstate="firing"})
+        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
+        unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
+      )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadAllocationNotStarting'', cluster=%q, region=%q,
@@ -1821,9 +1988,11 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} does not start (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: 'An allocation was placed {{ $value | humanizeDuration }} ago and has not started: an image, artifact,
-        template, secret or volume is missing. `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job
-        }}` names it, and `nomad alloc status ID` says what it waits for. There are no logs yet.'
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
+        true. The alert stays open until an exporter sees the job again.{{ else }}An allocation was placed {{ $value | humanizeDuration
+        }} ago and has not started: an image, artifact, template, secret or volume is missing. `nomad job status -namespace
+        {{ $labels.namespace }} {{ $labels.exported_job }}` names it, and `nomad alloc status ID` says what it waits for.
+        There are no logs yet.{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadAllocationNotStarting.md{{
         end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1832,14 +2001,21 @@ groups:
       __panelId__: '520670'
   - alert: NomadJobAllocationsMissing
     expr: |-
-      max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (
-        outrider_job_missing{cluster="demo", type="service", cause=""}
-        or
-        outrider_job_missing{cluster="demo", type="service"}
-        unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadClientDown|NomadManyClientsDown|NomadZoneDown", alertstate="firing"}
-      ) > 0
-      unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
-      unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadSystemJobMissing", alertstate="firing"}
+      (
+        max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (
+          outrider_job_missing{cluster="demo", type="service", cause=""}
+          or
+          outrider_job_missing{cluster="demo", type="service"}
+          unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadClientDown|NomadManyClientsDown|NomadZoneDown", alertstate="firing"}
+        ) > 0
+        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
+        unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadSystemJobMissing", alertstate="firing"}
+      )
+      or on (cluster, region, namespace, exported_job, task_group) (
+        -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadJobAllocationsMissing", alertstate="firing"})
+        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
+        unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
+      )
     for: 2m
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
@@ -1849,12 +2025,14 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} runs too few allocations (namespace
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ $value }} of those that the job asks for do not run, and nothing is under way to replace them: no client
-        has the room or meets the constraints, or Nomad waits before it tries again. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
-        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }}Task {{ .Labels.task }} failed last: {{ .Labels.reason }}.{{ end }} `nomad alloc logs -stderr
-        -namespace {{ $labels.namespace }} -job {{ $labels.exported_job }}` shows its logs, and `nomad job status -namespace
-        {{ $labels.namespace }} {{ $labels.exported_job }}` its allocations.'
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
+        true. The alert stays open until an exporter sees the job again.{{ else }}{{ $value }} of those that the job asks
+        for do not run, and nothing is under way to replace them: no client has the room or meets the constraints, or Nomad
+        waits before it tries again. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
+        }}Task {{ .Labels.task }} failed last: {{ .Labels.reason }}.{{ end }} `nomad alloc logs -stderr -namespace {{ $labels.namespace
+        }} -job {{ $labels.exported_job }}` shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job
+        }}` its allocations.{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobAllocationsMissing.md{{
         end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1863,9 +2041,16 @@ groups:
       __panelId__: '520670'
   - alert: NomadSystemJobMissing
     expr: |-
-      max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_missing{cluster="demo", type="system"}) > 0
-      unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
-      unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing", alertstate="firing"}
+      (
+        max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_missing{cluster="demo", type="system"}) > 0
+        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
+        unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing", alertstate="firing"}
+      )
+      or on (cluster, region, namespace, exported_job, task_group) (
+        -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadSystemJobMissing", alertstate="firing"})
+        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
+        unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
+      )
     for: 1m
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
@@ -1875,12 +2060,14 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is missing on clients (namespace {{
         $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: 'It should run on every client, and does not on {{ $value }}: they lack the room, or its allocation failed
-        there, which Nomad does not replace by itself. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q,
-        namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }}Task {{ .Labels.task }} failed last: {{ .Labels.reason }}.{{ end }} `nomad alloc logs -stderr
-        -namespace {{ $labels.namespace }} -job {{ $labels.exported_job }}` shows its logs, and `nomad job status -namespace
-        {{ $labels.namespace }} {{ $labels.exported_job }}` its allocations.'
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
+        true. The alert stays open until an exporter sees the job again.{{ else }}It should run on every client, and does
+        not on {{ $value }}: they lack the room, or its allocation failed there, which Nomad does not replace by itself. {{
+        range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Task {{ .Labels.task }}
+        failed last: {{ .Labels.reason }}.{{ end }} `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job
+        }}` shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` its allocations.{{
+        end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadSystemJobMissing.md{{ end
         }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1888,8 +2075,15 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '520670'
   - alert: NomadBatchJobFailed
-    expr: max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_runs_failed{cluster="demo"})
-      > 0
+    expr: |-
+      (
+        max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_runs_failed{cluster="demo"}) > 0
+      )
+      or on (cluster, region, namespace, exported_job) (
+        -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadBatchJobFailed", alertstate="firing"})
+        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
+        unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
+      )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadBatchJobFailed'', cluster=%q, region=%q,
@@ -1898,10 +2092,12 @@ groups:
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} failed (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster
         }}, region {{ $labels.region }}).
-      description: 'Recent runs that failed: {{ $value }}. Nomad does not try them again. {{ range query (printf "topk(1,
-        outrider_job_runs_failed{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace
-        $labels.exported_job) }}Last failure: {{ .Labels.reason }} in group {{ .Labels.task_group }}. `nomad alloc logs -stderr
-        -namespace {{ .Labels.namespace }} -job {{ .Labels.run }}` shows its logs.{{ end }}'
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
+        true. The alert stays open until an exporter sees the job again.{{ else }}Recent runs that failed: {{ $value }}. Nomad
+        does not try them again. {{ range query (printf "topk(1, outrider_job_runs_failed{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Last failure: {{ .Labels.reason
+        }} in group {{ .Labels.task_group }}. `nomad alloc logs -stderr -namespace {{ .Labels.namespace }} -job {{ .Labels.run
+        }}` shows its logs.{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadBatchJobFailed.md{{ end
         }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1909,8 +2105,15 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '196478'
   - alert: NomadPeriodicJobMissed
-    expr: max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_late_seconds{cluster="demo"})
-      > 120
+    expr: |-
+      (
+        max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_late_seconds{cluster="demo"}) > 120
+      )
+      or on (cluster, region, namespace, exported_job) (
+        -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadPeriodicJobMissed", alertstate="firing"})
+        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
+        unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
+      )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadPeriodicJobMissed'', cluster=%q, region=%q,
@@ -1919,9 +2122,11 @@ groups:
     annotations:
       summary: Nomad job {{ $labels.exported_job }} did not start when it was due (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: It should have started {{ $value | humanizeDuration }} ago. An earlier run may still wait for a client.
-        `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` lists its runs, and `nomad alloc
-        logs -namespace {{ $labels.namespace }} -job RUN` shows the logs of one.
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
+        true. The alert stays open until an exporter sees the job again.{{ else }}It should have started {{ $value | humanizeDuration
+        }} ago. An earlier run may still wait for a client. `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job
+        }}` lists its runs, and `nomad alloc logs -namespace {{ $labels.namespace }} -job RUN` shows the logs of one.{{ end
+        }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadPeriodicJobMissed.md{{
         end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1930,9 +2135,16 @@ groups:
       __panelId__: '196478'
   - alert: NomadBatchJobSlow
     expr: |-
-      (max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_run_seconds{cluster="demo"}) > 600)
-      > on (cluster, region, namespace, exported_job) group_left ()
-        3 * max by (cluster, region, namespace, exported_job) (outrider_job_run_usual_seconds{cluster="demo"})
+      (
+        (max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_run_seconds{cluster="demo"}) > 600)
+        > on (cluster, region, namespace, exported_job) group_left ()
+          3 * max by (cluster, region, namespace, exported_job) (outrider_job_run_usual_seconds{cluster="demo"})
+      )
+      or on (cluster, region, namespace, exported_job) (
+        -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadBatchJobSlow", alertstate="firing"})
+        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
+        unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
+      )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadBatchJobSlow'', cluster=%q, region=%q, namespace=%q,
@@ -1941,9 +2153,11 @@ groups:
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} takes far longer than usual (namespace {{ $labels.namespace }},
         cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: It has been running for {{ $value | humanizeDuration }}, more than 3 times as long as the longest of its
-        last ten good runs. `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` lists its runs,
-        and `nomad alloc logs -namespace {{ $labels.namespace }} -job RUN` shows the logs of one.
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
+        true. The alert stays open until an exporter sees the job again.{{ else }}It has been running for {{ $value | humanizeDuration
+        }}, more than 3 times as long as the longest of its last ten good runs. `nomad job status -namespace {{ $labels.namespace
+        }} {{ $labels.exported_job }}` lists its runs, and `nomad alloc logs -namespace {{ $labels.namespace }} -job RUN`
+        shows the logs of one.{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadBatchJobSlow.md{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
@@ -2037,8 +2251,15 @@ groups:
       __dashboardUid__: outrider-clients
       __panelId__: '206879'
   - alert: NomadJobAtMaximum
-    expr: max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_at_maximum_seconds{cluster="demo"})
-      > 3600
+    expr: |-
+      (
+        max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_at_maximum_seconds{cluster="demo"}) > 3600
+      )
+      or on (cluster, region, namespace, exported_job, task_group) (
+        -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadJobAtMaximum", alertstate="firing"})
+        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
+        unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
+      )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadJobAtMaximum'', cluster=%q, region=%q, namespace=%q,
@@ -2047,10 +2268,11 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has reached its autoscaling maximum
         (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: For {{ $value | humanizeDuration }} its autoscaler could not have added an allocation. Raise `max` in its
-        `scaling` block if there is room. `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}`
-        shows its allocations, and `nomad alloc logs -namespace {{ $labels.namespace }} -job {{ $labels.exported_job }}` the
-        logs.
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
+        true. The alert stays open until an exporter sees the job again.{{ else }}For {{ $value | humanizeDuration }} its
+        autoscaler could not have added an allocation. Raise `max` in its `scaling` block if there is room. `nomad job status
+        -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` shows its allocations, and `nomad alloc logs -namespace
+        {{ $labels.namespace }} -job {{ $labels.exported_job }}` the logs.{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobAtMaximum.md{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}

@@ -1,0 +1,167 @@
+"""Alerts about an exporter that cannot see the jobs. Without these, silence about jobs would mean nothing."""
+
+from alert_rules import budget
+from alert_rules.budget import Onset
+from alert_rules.owners import BLINDNESS, DENIED, REGION_BLINDNESS, SEEING
+from alert_rules.settings import Severity
+from alert_rules.sight import MEMORY_SECONDS
+from alert_rules.spec import AlertSpec, Number
+from alert_rules.views import TELEMETRY
+from telemetry.catalogue.external import UP
+from telemetry.catalogue.metric import Unit
+from telemetry.exporting.source import LIST_SECONDS
+
+NOTICE_SECONDS = 10.0
+"""How long an exporter takes at most to notice that it cannot see."""
+
+RESTART_SECONDS = 60.0
+"""An exporter that sees again within this time is no event."""
+
+_NOTICED = Onset(scrapes=1, seconds=NOTICE_SECONDS)
+_EXPORTER = "cluster, region, instance"
+_NAMED = "{{ $labels.instance }} of Nomad cluster {{ $labels.cluster }}"
+_SIGHT = "Jobs seen by the exporter"
+_NEEDS_ACLS = "Needs ACLs, which the drill's cluster with an exporter does not have."
+
+_MEMORY = Number(
+    name="memory",
+    default=MEMORY_SECONDS,
+    unit=Unit.SECONDS,
+    least=3_600.0,
+    is_window=True,
+    why="How long a region that had an exporter is expected to have one. Service discovery drops a dead target.",
+)
+
+EXPORTER_DOWN = AlertSpec(
+    alert="OutriderExporterDown",
+    # An exporter that is replaced by one of another name is not missed.
+    expr="""
+    up{role="exporter"} == 0
+    or
+    (0 * present_over_time(up{role="exporter"}[$memory]) unless on (cluster, region) up{role="exporter"})
+    """,
+    onset=budget.GONE,
+    hold_seconds=RESTART_SECONDS,
+    hold_why="Longer than a restart.",
+    unit=UP.unit,
+    numbers=(_MEMORY,),
+    severity=Severity.WARNING,
+    summary=f"The exporter {_NAMED} is down.",
+    description="""
+    Prometheus cannot scrape it, or has lost its target (up is {{ $value }}). Unless a second exporter runs, the jobs
+    of region {{ $labels.region }} are not watched: a job that goes down now pages nobody. Open alerts about jobs stay
+    open. Start the exporter.
+    """,
+    dashboard=TELEMETRY,
+    panels=("Target availability", _SIGHT, "Servers reached by the exporter"),
+    fault="exporter-dead",
+)
+
+JOBS_UNWATCHED = AlertSpec(
+    alert="OutriderJobsUnwatched",
+    # Neither an election nor a restart of the exporter starts the hold again. The second line is for an exporter that
+    # has no `outrider_jobs_blind`.
+    expr=f"""
+    group by ({_EXPORTER}) (
+      (outrider_jobs_blind and on ({_EXPORTER}) present_over_time(outrider_jobs_blind{{reason!="no leader"}}[$restart]))
+      or outrider_exporter_source_denied{{source="workload"}} == 1
+      or (up{{role="exporter"}} == 0 and max_over_time(up{{role="exporter"}}[$gap]) == 1)
+    )
+    unless on (cluster, region) max by (cluster, region) (up{{role="server"}}) == 0
+    """,
+    onset=_NOTICED,
+    hold_seconds=RESTART_SECONDS,
+    hold_why="Longer than the exporter needs to start and read the jobs.",
+    unit=Unit.BOOLEAN,
+    numbers=(
+        Number(
+            name="gap",
+            default=RESTART_SECONDS,
+            unit=Unit.SECONDS,
+            least=1.0,
+            is_window=True,
+            why="How long a dead exporter counts as blind. Keep it at or below `for`, or a dead exporter warns twice.",
+        ),
+    ),
+    severity=Severity.WARNING,
+    summary=f"The exporter {_NAMED} cannot watch the jobs of region {{{{ $labels.region }}}}.",
+    description=f"{BLINDNESS} A job that goes down now may page nobody. Open alerts about jobs stay open.",
+    dashboard=TELEMETRY,
+    panels=(_SIGHT, "Reasons for blindness", "Servers reached by the exporter"),
+    fault="exporter-misdirected",
+)
+
+BLIND = AlertSpec(
+    alert="OutriderBlind",
+    # A region that stays without a leader has a page of its own. An election does not start the hold again.
+    expr=f"""
+    group by (cluster, region) (present_over_time(up{{role="exporter"}}[$memory]))
+    unless on (cluster, region) ({SEEING})
+    unless on (cluster, region) (
+      outrider_jobs_blind{{reason="no leader"}} and outrider_jobs_blind{{reason="no leader"}} offset $restart
+    )
+    """,
+    onset=_NOTICED,
+    hold_seconds=900.0,
+    hold_is_stated=True,
+    hold_why="A warning has come long before, and nobody has acted on it.",
+    unit=Unit.BOOLEAN,
+    numbers=(_MEMORY,),
+    severity=Severity.CRITICAL,
+    summary="The jobs of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }} are not watched.",
+    description=f"""
+    No exporter has seen them for $hold. {REGION_BLINDNESS} Jobs may be down without a page. Open alerts about jobs stay
+    open.
+    """,
+    dashboard=TELEMETRY,
+    panels=(_SIGHT, "Reasons for blindness", "Target availability"),
+    fault="exporter-dead-for-long",
+)
+
+NAMESPACES_UNWATCHED = AlertSpec(
+    alert="OutriderNamespacesUnwatched",
+    expr=f"max by ({_EXPORTER}) (outrider_jobs_partial)",
+    onset=_NOTICED,
+    hold_seconds=RESTART_SECONDS,
+    hold_why="Somebody may be changing the policy.",
+    keep_firing_seconds=RESTART_SECONDS,
+    oldest_nomad=None,
+    works_with_exporter=True,
+    severity=Severity.WARNING,
+    summary=f"The exporter {_NAMED} watches only some namespaces.",
+    description="""
+    Its token allows {{ $value }} of them. Jobs in other namespaces of region {{ $labels.region }} page nobody. Give it
+    a token with the exporter's policy.hcl. If this is intended, set `rules.OutriderNamespacesUnwatched.enabled` to
+    `false` in outrider.yaml.
+    """,
+    dashboard=TELEMETRY,
+    panels=(_SIGHT,),
+    no_fault=_NEEDS_ACLS,
+)
+
+EXPORTER_DENIED = AlertSpec(
+    alert="OutriderExporterDenied",
+    # OutriderJobsUnwatched reports a token that may not read the jobs either.
+    expr=f"""
+    count by ({_EXPORTER}) (outrider_exporter_source_denied == 1)
+    unless on ({_EXPORTER}) (
+      outrider_jobs_blind{{reason="denied"}} or outrider_exporter_source_denied{{source="workload"}} == 1
+    )
+    """,
+    onset=Onset(scrapes=1, seconds=LIST_SECONDS),
+    hold_seconds=RESTART_SECONDS,
+    hold_why="After a new token, the exporter needs one round of its lists to read every source again.",
+    oldest_nomad=None,
+    works_with_exporter=True,
+    severity=Severity.WARNING,
+    summary=f"The token of the exporter {_NAMED} lacks rights.",
+    description=f"""
+    Nomad refuses {{{{ $value }}}} of the sources that it reads. {DENIED} Alerts that need them are late or cannot
+    fire. Give it a token with the exporter's policy.hcl.
+    """,
+    dashboard=TELEMETRY,
+    panels=("Reasons for blindness",),
+    no_fault=_NEEDS_ACLS,
+)
+
+ALERTS = (EXPORTER_DOWN, JOBS_UNWATCHED, BLIND, NAMESPACES_UNWATCHED, EXPORTER_DENIED)

@@ -1,0 +1,206 @@
+"""Cases of the alerts about an exporter that cannot see."""
+
+from tests.alert_rules.case import Case, fires
+
+_SERVERS = {'up{role="server",instance="s1"}': "1x300", 'up{role="server",instance="s2"}': "0x300"}
+
+
+def _up(values: str, instance: str = "e1") -> dict[str, str]:
+    return {f'up{{role="exporter",instance="{instance}"}}': values}
+
+
+def _runs(values: str = "1x300", instance: str = "e1") -> dict[str, str]:
+    """Return an exporter that answers throughout, and has read the jobs where *values* has a sample."""
+    return _up("1x300", instance) | {f'outrider_jobs_left_out{{instance="{instance}"}}': values}
+
+
+def _blind(reason: str, first: int, last: int = 300, instance: str = "e1") -> dict[str, str]:
+    """Return that an exporter is blind from sample *first* to sample *last*."""
+    return {f'outrider_jobs_blind{{instance="{instance}",reason="{reason}"}}': f"_x{first} 1x{last - first} stale"}
+
+
+def _denied(source: str, values: str = "0x11 1x288", instance: str = "e1") -> dict[str, str]:
+    return {f'outrider_exporter_source_denied{{instance="{instance}",source="{source}"}}': values}
+
+
+_DOWN = (
+    Case(
+        alert="OutriderExporterDown",
+        name="one of two exporters does not answer",
+        series=_up("1x60") | _up("1x11 0x48", "e2"),
+        fires=(fires(130.0, instance="e2", value=0),),
+        silent=(55.0, 110.0),
+    ),
+    Case(
+        alert="OutriderExporterDown",
+        name="a restart, and a server that is down",
+        series=_up("1x11 0x8 1x39") | {'up{role="server",instance="s1"}': "1x11 0x48"},
+        silent=(90.0, 130.0, 240.0),
+    ),
+    Case(
+        alert="OutriderExporterDown",
+        name="its target vanishes, and is forgotten after the memory",
+        series=_up("1x11 stale") | {'up{role="server",instance="s1"}': "1x800"},
+        fires=(fires(130.0, instance="e1", value=0), fires(3_600.0, instance="e1")),
+        silent=(55.0, 110.0, 3_700.0),
+    ),
+    Case(
+        alert="OutriderExporterDown",
+        name="an exporter of another name replaces it",
+        series=_up("1x11 stale") | _up("_x15 1x60", "e2"),
+        silent=(130.0, 300.0),
+    ),
+)
+
+_UNWATCHED = (
+    Case(
+        alert="OutriderJobsUnwatched",
+        name="the reason changes, with an election in between, beside an exporter that sees",
+        series=_SERVERS
+        | _runs()
+        | _runs(instance="e2")
+        | _denied("workload", "0x300", "e2")
+        | _blind("no leader", 12, 60, "e2")
+        | _blind("unreachable", 12, 14)
+        | _blind("no leader", 15, 20)
+        | _blind("denied", 21, 60),
+        fires=(fires(125.0, instance="e1", value=1), fires(295.0, instance="e1")),
+        silent=(55.0, 115.0, 310.0),
+    ),
+    Case(
+        alert="OutriderJobsUnwatched",
+        name="dead for 50 s, and then denied",
+        series=_SERVERS | _up("1x11 0x9 1x100") | _blind("denied", 22),
+        fires=(fires(125.0, instance="e1"),),
+        silent=(115.0,),
+    ),
+    Case(
+        alert="OutriderJobsUnwatched",
+        name="an older exporter is denied",
+        series=_SERVERS | _up("1x300") | _denied("workload"),
+        fires=(fires(125.0, instance="e1", value=1),),
+        silent=(115.0,),
+    ),
+    Case(
+        alert="OutriderJobsUnwatched",
+        name="Prometheus has no server among its targets",
+        series=_runs() | _blind("consul", 12) | {'up{role="client",instance="c1"}': "0x300"},
+        fires=(fires(125.0, instance="e1"),),
+    ),
+    Case(
+        alert="OutriderJobsUnwatched",
+        name="the quorum is lost",
+        series=_SERVERS | _runs() | _blind("unreachable", 12, 13) | _blind("no leader", 14) | _denied("nodes"),
+        silent=(125.0, 295.0),
+    ),
+    Case(
+        alert="OutriderJobsUnwatched",
+        name="no server answers Prometheus either",
+        series={'up{role="server",instance="s1"}': "1x11 0x288"} | _runs() | _blind("unreachable", 12),
+        silent=(125.0, 295.0),
+    ),
+    Case(
+        alert="OutriderJobsUnwatched",
+        name="one exporter restarts, and one is dead",
+        series=_SERVERS | _up("1x11 0x3 1x100") | _blind("starting", 16, 21) | _up("1x11 0x100", "e2"),
+        silent=(115.0, 120.0, 125.0, 295.0),
+    ),
+)
+
+_BLIND = (
+    Case(
+        alert="OutriderBlind",
+        name="dead, then blind for every reason, with an election in between",
+        severity="critical",
+        series=_up("1x11 0x29 1x258")
+        | {'outrider_jobs_left_out{instance="e1"}': "0x11 stale _x29 0x258"}
+        | _blind("starting", 42, 60)
+        | _blind("unreachable", 61, 90)
+        | _blind("no leader", 91, 95)
+        | _blind("unreadable", 96, 120)
+        | _blind("denied", 121, 220),
+        fires=(fires(965.0, value=1), fires(1_095.0)),
+        silent=(955.0, 1_110.0),
+    ),
+    Case(
+        alert="OutriderBlind",
+        name="its target vanishes, and is forgotten after the memory",
+        severity="critical",
+        series=_up("1x11 stale") | {'outrider_jobs_left_out{instance="e1"}': "0x11 stale"},
+        fires=(fires(965.0), fires(3_600.0)),
+        silent=(955.0, 3_700.0),
+    ),
+    Case(
+        alert="OutriderBlind",
+        name="an older exporter is denied",
+        severity="critical",
+        series=_runs("0x11 stale") | _denied("workload"),
+        fires=(fires(965.0),),
+    ),
+    Case(
+        alert="OutriderBlind",
+        name="a second exporter sees the jobs, though not Consul",
+        severity="critical",
+        series=_runs() | _blind("denied", 12) | _runs(instance="e2") | _blind("consul", 1, instance="e2"),
+        silent=(965.0, 1_095.0),
+    ),
+    Case(
+        alert="OutriderBlind",
+        name="the region has no leader",
+        severity="critical",
+        series=_runs() | _blind("no leader", 12),
+        silent=(965.0, 1_095.0),
+    ),
+    Case(
+        alert="OutriderBlind",
+        name="the region never had an exporter",
+        severity="critical",
+        series=_SERVERS,
+        silent=(965.0, 1_095.0),
+    ),
+)
+
+CASES = (
+    *_DOWN,
+    *_UNWATCHED,
+    *_BLIND,
+    Case(
+        alert="OutriderNamespacesUnwatched",
+        name="the token allows two namespaces, across a restart",
+        series={'outrider_jobs_partial{instance="e1"}': "_x12 2x27 stale _x5 2x20 stale"},
+        fires=(fires(125.0, instance="e1", value=2), fires(215.0), fires(245.0), fires(385.0)),
+        silent=(115.0, 405.0),
+    ),
+    Case(
+        alert="OutriderNamespacesUnwatched",
+        name="the policy is corrected at once",
+        series={'outrider_jobs_partial{instance="e1"}': "_x12 2x8 stale"},
+        silent=(95.0, 125.0),
+    ),
+    Case(
+        alert="OutriderExporterDenied",
+        name="two sources are denied, and a second exporter is denied everything",
+        series=_denied("nodes")
+        | _denied("self")
+        | _denied("autopilot", "0x300")
+        | _denied("workload", "0x300")
+        | _blind("consul", 1)
+        | _denied("nodes", instance="e2")
+        | _blind("denied", 12, instance="e2"),
+        fires=(fires(125.0, instance="e1", value=2),),
+        silent=(115.0,),
+    ),
+    Case(
+        alert="OutriderExporterDenied",
+        name="the jobs are denied, too",
+        series=_denied("nodes") | _denied("workload"),
+        silent=(125.0, 295.0),
+    ),
+)
+
+NUMBERS = {
+    "OutriderExporterDown": {"memory": 3_600.0},
+    "OutriderJobsUnwatched": {"gap": 60.0},
+    "OutriderBlind": {"memory": 3_600.0},
+}
+"""The numbers of the alerts for which these cases are written, so that they hold at any default."""
