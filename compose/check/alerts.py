@@ -6,8 +6,10 @@ from dataclasses import dataclass
 from alert_rules.dialect import CLIENT_ROLE, EXPORTER_ROLE, ONLY_CLIENT_ROLE
 from alert_rules.reach import Reach
 from alert_rules.rule_set import rule_set
+from alert_rules.rule_types import AlertRule
 from alert_rules.settings import RuleSettings
 from compose.check.check import some
+from compose.check.exporters import exporters_of
 from compose.check.facts import AgentFacts, Facts, PrometheusFacts
 from compose.check.received import lost_series
 from compose.check.silent import has_exporter, silent_alerts
@@ -17,19 +19,23 @@ from telemetry.catalogue.comparison import is_made_by, required
 
 _RULED_OUT = "its condition cannot hold with the numbers in outrider.yaml"
 _NOT_RECEIVED, _NOT_EXPORTED = "the rules do not receive ", "nothing exports "
+_EXPORTER = "the exporter "
 
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """Whether one alert can fire: *reasons* say why not, none where it works."""
+    """Whether one alert can fire: *reasons* say why not, none where it works. *limits* say what it misses."""
 
     alert: str
     reasons: tuple[str, ...] = ()
+    limits: tuple[str, ...] = ()
 
     @property
     def text(self) -> str:
         """As a line of the table."""
-        return f"{self.alert:<32} {'cannot fire: ' + '; '.join(self.reasons) if self.reasons else 'works'}"
+        if self.reasons:
+            return f"{self.alert:<32} cannot fire: {'; '.join(self.reasons)}"
+        return f"{self.alert:<32} {'limited: ' + '; '.join(self.limits) if self.limits else 'works'}"
 
 
 def verdicts(facts: Facts, settings: RuleSettings) -> Iterator[Verdict]:
@@ -37,11 +43,13 @@ def verdicts(facts: Facts, settings: RuleSettings) -> Iterator[Verdict]:
     asked = answering(facts)
     needs = {alert: f"needs {each.needs}" for each in silent_alerts(facts) for alert in each.alerts}
     rules = rule_set(settings)
-    reaches = [
-        Reach(rules, _Lacks(prometheus, region, facts).reason)
+    lacks = [
+        _Lacks(prometheus, region, facts)
         for prometheus in asked
         for region in [each.name for each in facts.regions] or [""]
     ]
+    reaches = [Reach(rules, each.reason) for each in lacks]
+    strict = [Reach(rules, each.reason_or_limit) for each in lacks if each.has_gaps]
     for rule in rules.alerts:
         reasons: dict[str, None] = {}
         for prometheus in asked:
@@ -51,7 +59,14 @@ def verdicts(facts: Facts, settings: RuleSettings) -> Iterator[Verdict]:
             if not can_fire:
                 known = needs.get(rule.alert)
                 reasons |= dict.fromkeys([known] if known else lacking or [_RULED_OUT])
-        yield Verdict(rule.alert, tuple(_together(reasons)) if asked else ("no Prometheus was asked",))
+        limits = () if reasons else _limits(rule, strict)
+        yield Verdict(rule.alert, tuple(_together(reasons)) if asked else ("no Prometheus was asked",), limits)
+
+
+def _limits(rule: AlertRule, strict: Iterable[Reach]) -> tuple[str, ...]:
+    """Return the gaps of exporters in the series without which *rule* cannot fire."""
+    reasons = (reason for reach in strict for reason in reach.can_fire(rule)[1])
+    return tuple(dict.fromkeys(reason for reason in reasons if reason.startswith(_EXPORTER)))
 
 
 def _together(reasons: Iterable[str]) -> Iterator[str]:
@@ -82,6 +97,18 @@ class _Lacks:
         self._agents = [agent for agent in facts.agents if not region or agent.region == region]
         self._lost = lost_series(prometheus, facts)
         self._has_exporter = any(has_exporter(each, facts) for each in facts.regions if each.name == region)
+        self._gaps = [each.gaps() for each in exporters_of(prometheus, facts, region) if each.target.health == "up"]
+        """Of each exporter of the region that runs."""
+
+    @property
+    def has_gaps(self) -> bool:
+        """Whether an exporter misses anything."""
+        return any(self._gaps)
+
+    def reason_or_limit(self, name: str, role: str) -> str:
+        """Return the same as `reason`, but take a series that is incomplete as missing."""
+        entry = CATALOGUE.find(name)
+        return self.reason(name, role) or (self._unseen(entry.metric, name, in_part=True) if entry else "")
 
     def reason(self, name: str, role: str) -> str:
         """Return why the series *name* of targets with *role* is lacking; "" where it is there, or may come."""
@@ -92,7 +119,20 @@ class _Lacks:
             return ""
         if name in self._lost:
             return f"{_NOT_RECEIVED}{name}"
+        if unseen := self._unseen(entry.metric, name, in_part=False):
+            return unseen
         return "" if self._is_exported(entry.metric, name) else f"{_NOT_EXPORTED}{name}"
+
+    def _unseen(self, metric: Metric, name: str, *, in_part: bool) -> str:
+        """Return why no exporter sees *metric*; "" if one does, or if an agent exports it too."""
+        if not self._gaps or not metric.exporter & Role.EXPORTER or self._is_of_an_agent(metric, name):
+            return ""
+        if self._prometheus.exporter_views_error:
+            return "Prometheus does not say what the exporter sees"
+        texts = [
+            [gap.text for gap in gaps if metric in gap.metrics and (in_part or gap.is_total)] for gaps in self._gaps
+        ]
+        return _EXPORTER + ", and ".join(texts[0]) if all(texts) else ""
 
     def _no_target(self, role: str) -> str:
         if role == EXPORTER_ROLE:
@@ -105,6 +145,9 @@ class _Lacks:
         """Say whether an agent or exporter exports *metric*, or will after an event."""
         if self._has_exporter and metric.exporter & Role.EXPORTER:
             return True
+        return self._is_of_an_agent(metric, name)
+
+    def _is_of_an_agent(self, metric: Metric, name: str) -> bool:
         return any(_may_export(agent, metric, name) for agent in self._agents if agent.roles & metric.exporter)
 
 

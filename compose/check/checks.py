@@ -6,6 +6,7 @@ from pathlib import Path
 from compose.check.agents import AGENT_CHECKS
 from compose.check.architecture import ARCHITECTURE_CHECKS
 from compose.check.check import Check
+from compose.check.exporters import EXPORTER_CHECKS
 from compose.check.jobs import JOB_CHECKS
 from compose.check.notifications import NOTIFICATION_CHECKS
 from compose.check.prometheus import PROMETHEUS_CHECKS
@@ -18,7 +19,7 @@ SUBJECTS: tuple[tuple[str, tuple[Check, ...]], ...] = (
     ("The servers together", REGION_CHECKS),
     ("Prometheus", (*PROMETHEUS_CHECKS, *TARGET_CHECKS, *RECEIVED_CHECKS)),
     ("Notifications", NOTIFICATION_CHECKS),
-    ("Jobs", JOB_CHECKS),
+    ("Jobs", (*EXPORTER_CHECKS, *JOB_CHECKS)),
 )
 CHECKS: tuple[Check, ...] = tuple(check for _, checks in SUBJECTS for check in checks)
 
@@ -44,10 +45,11 @@ and 2 when nothing could be looked at. Where ACLs are on, the token needs `agent
 Agents are asked with the TLS files and the token that `scrape` in outrider.yaml names; `--token`, `--ca-cert`,
 `--client-cert` and `--client-key`, or Nomad's variables, come first.
 
-Prometheus is asked for its targets, rules and configuration, and with two queries for the series that the rules need:
+Prometheus is asked for its targets, rules and configuration, and with a few queries for the series that the rules need:
 as many for a thousand agents as for one. What an alert needs is read from its expression, through the recording rules.
 A series that comes only with an event, such as a missed heartbeat, or that this version of Nomad lacks is no finding;
-`--alerts` says what cannot fire for want of it.
+`--alerts` says what cannot fire for want of it. An alert is `limited` if it can fire but an exporter sees only part of
+what it is about, such as some namespaces.
 """
 
 

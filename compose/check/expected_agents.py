@@ -96,3 +96,8 @@ def _certified(role: Role) -> str:
 def _line_of(address: str, text: Sequence[str]) -> int:
     lines = enumerate(text, start=1)
     return next((number for number, line in lines if address in line and not line.startswith("#")), 1)
+
+
+def regions_with_exporter(description: ClusterDescription) -> tuple[str, ...]:
+    """Return the regions for which *description* lists an exporter, as CLUSTER/REGION."""
+    return tuple(f"{each.cluster or description.cluster}/{each.name}" for each in description.regions if each.exporters)

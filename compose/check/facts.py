@@ -16,6 +16,7 @@ from alert_rules.settings import RuleSettings
 from compose.alertmanager.notified import Routing
 from telemetry.catalogue.comparison import AgentState
 from telemetry.catalogue.metric import Role
+from telemetry.prometheus_api import Result
 from telemetry.scrape.duration import parse_duration
 from telemetry.scraped import Scrape
 
@@ -239,6 +240,9 @@ class PrometheusFacts:
     """How many it sends alerts to, None when it did not say."""
     job_problems: tuple[tuple[str, str, str], ...] = ()
     """Settings for alerts that cannot be understood: namespace, job, and what is wrong."""
+    exporter_views: tuple[Result, ...] = ()
+    """What exporters say about their own view; empty if the query failed, with the reason in *exporter_views_error*."""
+    exporter_views_error: str = ""
 
     @cached_property
     def agents(self) -> Mapping[str, Sequence[ScrapeTarget]]:
@@ -295,6 +299,8 @@ class Facts:
     """The names of our rules: those that the settings give, or all that are shipped."""
     settings: RuleSettings | None = None
     """What the rules are built from; None where no file says it."""
+    regions_with_exporter: tuple[str, ...] = ()
+    """The regions for which the settings list an exporter, as CLUSTER/REGION."""
     has_http_discovery: bool = False
     """Whether the settings let Prometheus ask `outrider discovery serve` for its targets."""
     alertmanagers: tuple[AlertmanagerFacts, ...] = ()

@@ -12,6 +12,7 @@ import yaml
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from compose.alertmanager.notified import read_routing
 from compose.api_access import named
+from compose.check.exporters import VIEW_QUERY
 from compose.check.facts import AgentFacts, AlertmanagerFacts, LoadedRule, PrometheusFacts, RegionFacts, ScrapeTarget
 from compose.check.needed import SeriesQueries
 from telemetry.catalogue.metric import Role
@@ -133,9 +134,8 @@ def ask_prometheus(url: str, clock: Clock | None = None, series: SeriesQueries |
     try:
         clock = clock or SystemClock()
         facts = _prometheus(client.shown, client.read, clock)
-        if series is None:
-            return facts
-        return replace(facts, **_series(client, series, clock.wall() + (facts.clock_seconds or 0.0)))
+        now = clock.wall() + (facts.clock_seconds or 0.0)
+        return replace(facts, **_exporter_views(client, now), **(_series(client, series, now) if series else {}))
     except PrometheusFailure as error:
         return PrometheusFacts(url=client.shown, error=str(error))
     except (ValueError, KeyError, TypeError) as error:
@@ -170,6 +170,13 @@ def _series(client: Prometheus, queries: SeriesQueries, now: float) -> dict[str,
         "received": {each.labels["__name__"]: int(each.last) for each in received},
         "strays": {each.labels["__name__"]: each.labels for each in strays},
     }
+
+
+def _exporter_views(client: Prometheus, now: float) -> dict[str, Any]:
+    try:
+        return {"exporter_views": tuple(client.query(VIEW_QUERY, now))}
+    except PrometheusFailure as error:
+        return {"exporter_views_error": str(error)}
 
 
 def _job_problems(client: Prometheus, now: float) -> tuple[tuple[str, str, str], ...]:

@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 from alert_rules.dialect import (
     CLIENT_ROLE,
     CLUSTER,
+    EXPORTER_ROLE,
     INSTANCE,
     REGION,
     SERVER_ROLE,
@@ -74,10 +75,11 @@ def agents_among(
     prometheus: PrometheusFacts, clusters: Collection[str], dialect: Dialect | None = None
 ) -> list[ScrapeTarget]:
     """Return the targets that are agents, but for those that say they belong to a cluster that is not ours."""
-    return _of_clusters(chain.from_iterable(prometheus.agents.values()), clusters, dialect or Dialect())
+    return of_clusters(chain.from_iterable(prometheus.agents.values()), clusters, dialect or Dialect())
 
 
-def _of_clusters(targets: Iterable[ScrapeTarget], clusters: Collection[str], dialect: Dialect) -> list[ScrapeTarget]:
+def of_clusters(targets: Iterable[ScrapeTarget], clusters: Collection[str], dialect: Dialect) -> list[ScrapeTarget]:
+    """Return the *targets* without those that say they belong to a cluster that is not among *clusters*."""
     label, ours = dialect.label(CLUSTER), {"", *clusters}
     return [target for target in targets if not clusters or target.labels.get(label, "") in ours]
 
@@ -96,7 +98,7 @@ def target_of(agent: AgentFacts, prometheus: PrometheusFacts, facts: Facts) -> S
     if where in prometheus.agents:
         by_address = prometheus.agents[where]
         # Another job may scrape the same agent for somebody else.
-        ours = _of_clusters(by_address, facts.clusters, facts.dialect) or by_address
+        ours = of_clusters(by_address, facts.clusters, facts.dialect) or by_address
         return next((target for target in ours if roles_of(target, facts.dialect)), ours[0])
     instance, names = facts.dialect.label(INSTANCE), {agent.name, where}
     by_name = agents_among(prometheus, facts.clusters, facts.dialect)
@@ -335,11 +337,11 @@ def _role(target: ScrapeTarget, agent: AgentFacts, place: str, facts: Facts, sai
 
 
 def _not_asked(prometheus: PrometheusFacts, facts: Facts, asked: Sequence[ScrapeTarget]) -> Iterator[Seen]:
-    """Yield what is down among the targets that were not asked directly: agents, exporters, Prometheus, Alertmanager."""
+    """Yield what is down among the targets that were not asked directly: agents, Prometheus, Alertmanager."""
     agents = _agents(prometheus, facts)
-    for target in _of_clusters(prometheus.targets, facts.clusters, facts.dialect):
+    for target in of_clusters(prometheus.targets, facts.clusters, facts.dialect):
         is_watched = target.health == "down" and (target in agents or target.labels.get("job") in _WATCHERS)
-        if is_watched and target not in asked:
+        if is_watched and target not in asked and not takes(facts.dialect, EXPORTER_ROLE, target):
             yield Seen(
                 Weight.ERROR,
                 f"{prometheus.url}, target {target.url}",

@@ -17,7 +17,7 @@ from compose.check.alerts import verdicts
 from compose.check.architecture import ARCHITECTURE_CHECKS, unmeasured
 from compose.check.check import looked_at
 from compose.check.checks import CHECKS
-from compose.check.expected_agents import agents_of, expected_of
+from compose.check.expected_agents import agents_of, expected_of, regions_with_exporter
 from compose.check.facts import AgentFacts, AlertmanagerFacts, Configured, Facts, PrometheusFacts, RegionFacts
 from compose.check.gather import Wanted, ask_agent, ask_agents, ask_alertmanager, ask_prometheus, ask_region, with_disks
 from compose.check.needed import needed_series, pages_of, rule_names, series_queries, shortest_window_seconds
@@ -167,6 +167,7 @@ def gathered(
         needed=needed_series(rules),
         rules=rule_names(rules),
         settings=settings.rules if settings is not None else None,
+        regions_with_exporter=() if settings is None else regions_with_exporter(settings.description),
         has_http_discovery=settings is not None and settings.description.discovery is Discovery.HTTP,
         alertmanagers=_asked_alertmanagers(settings, file),
         pages=pages_of(rules) if settings is not None else (),

@@ -199,11 +199,12 @@ def test_an_agent_that_speaks_tls_is_no_agent_that_is_down(world, tmp_path):
 
 
 def test_an_exporter_in_the_settings_is_no_agent(world):
-    """It has no API of an agent and is not asked."""
+    """It has no API of an agent and is not asked. That Prometheus does not scrape it is an error."""
     done = world(more=["exporters:", '  - {name: exporter, address: "127.0.0.1:1"}']).check()
 
-    assert 0 == done.exit_code, done.output
-    assert done.stdout.endswith(" things on 5 agents: nothing to say\n")
+    assert 1 == done.exit_code, done.output
+    assert "names an exporter for demo/global" in done.stdout
+    assert done.stdout.endswith(" things on 5 agents: 1 error\n")
 
 
 def test_two_things_set_wrong_are_two_findings_with_their_places(world):

@@ -1,0 +1,244 @@
+"""Checks of `outrider exporter`: whether it runs, and what it cannot see. Both come from Prometheus."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+from alert_rules.dialect import CLUSTER, EXPORTER_ROLE, INSTANCE, REGION
+from compose.check.check import Check, Seen, some
+from compose.check.facts import Facts, PrometheusFacts, ScrapeTarget
+from compose.check.targets import answering, of_clusters, takes
+from telemetry.catalogue import exporter, outrider, workload
+from telemetry.catalogue.catalogue import metrics_of
+from telemetry.catalogue.metric import Metric
+from telemetry.exporting.source import Source
+from telemetry.finding import Weight
+from telemetry.prometheus_api import Result
+
+ROUND_SECONDS_MAX = 10.0
+"""What the 60 s of a page leave for reading checks, after 30 s of outage, scrape, evaluation and group_wait."""
+_NAMES_SHOWN = 10
+
+_OF_ITS_VIEW = (
+    workload.BLIND,
+    workload.PARTIAL,
+    workload.NAMESPACE_SEEN,
+    workload.SERVICES_UNWATCHED,
+    workload.SERVICE_UNWATCHED,
+    workload.CHECKS_ROUND_SECONDS,
+)
+VIEW_QUERY = f'{{__name__=~"{"|".join(metric.name for metric in (*_OF_ITS_VIEW, exporter.SOURCE_DENIED))}"}}'
+"""Selects what exporters say about their own view."""
+
+_OF_JOBS = tuple(metric for metric in metrics_of("workload").values() if metric not in _OF_ITS_VIEW)
+_OF_CHECKS = (workload.DOWN, workload.PAGED, workload.OUTAGE_SEEN, workload.SERVICE_FAILING)
+_READ_FROM: dict[Source, tuple[Metric, ...]] = {
+    Source.SELF: (
+        outrider.SERVER_IS_LEADER,
+        outrider.RAFT_TERM,
+        outrider.RAFT_LAST_CONTACT_SECONDS,
+        outrider.RAFT_LAST_INDEX,
+        outrider.RAFT_COMMIT_INDEX,
+        outrider.RAFT_APPLIED_INDEX,
+        outrider.RAFT_LOG_ENTRIES,
+        outrider.RAFT_VOTERS,
+        outrider.RAFT_VOTERS_HEALTHY,
+        exporter.MEMBERS,
+        exporter.BOOTSTRAP_EXPECT,
+        exporter.SERVER_INFO,
+    ),
+    Source.AUTOPILOT: (exporter.AUTOPILOT_HEALTHY, exporter.AUTOPILOT_FAILURE_TOLERANCE),
+    Source.NODES: (outrider.NODES, outrider.NODES_DRAINING),
+    Source.JOBS: (exporter.JOBS,),
+    Source.DEPLOYMENTS: (exporter.DEPLOYMENTS,),
+    Source.EVALUATIONS: (exporter.EVALUATIONS,),
+    Source.PLUGINS: (exporter.CSI_MISSING,),
+    Source.VOLUMES: (exporter.CSI_VOLUMES_UNSCHEDULABLE,),
+    Source.WORKLOAD: _OF_JOBS,
+}
+
+_LOG = "read the exporter's log"
+_CONSUL = "correct the address and token under `consul_checks` in outrider.yaml, then send the exporter SIGHUP"
+_TOKEN = "give the exporter a valid token with compose/exporter/policy.hcl, then send it SIGHUP"  # noqa: S105
+_BLIND_REMEDIES = {
+    "starting": f"check again in a minute; if nothing changes, {_LOG}",
+    "denied": _TOKEN,
+    "unreachable": "start the servers, or correct their addresses and the TLS files in outrider.yaml",
+    "no leader": "read the runbook: `outrider runbook NomadNoLeader`",
+    "unreadable": f"{_LOG}, which names the answer that it cannot read",
+    "too many jobs": "purge the jobs that you no longer need",
+    "checks": f"make sure that the servers reach the clients, and {_LOG}",
+    "consul": _CONSUL,
+}
+_BLIND_TO_CHECKS = {"checks": "Nomad's checks", "consul": "Consul's checks"}
+_UNWATCHED = {
+    "no consul": (
+        "outrider.yaml names no Consul",
+        "add `consul_checks` to outrider.yaml, then send the exporter SIGHUP",
+    ),
+    "unreadable": ("their results cannot be read", f"{_LOG}; for services in Consul, {_CONSUL}"),
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Gap:
+    """Something that an exporter does not see. Its *metrics* are missing if *is_total*, and incomplete otherwise."""
+
+    weight: Weight
+    text: str
+    remedy: str
+    metrics: tuple[Metric, ...]
+    is_total: bool = False
+    why: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Watched:
+    """One exporter as one Prometheus has it. *samples* are those of `VIEW_QUERY`."""
+
+    place: str
+    target: ScrapeTarget
+    samples: tuple[Result, ...]
+
+    def of(self, metric: Metric) -> list[Result]:
+        """Return the series of *metric* that are not 0."""
+        return [each for each in self.samples if each.labels.get("__name__") == metric.name and each.last]
+
+    def gaps(self) -> list[Gap]:
+        """Return everything that it does not see."""
+        return [*_blindness(self), *_namespaces(self), *_services(self), *_round(self)]
+
+
+def exporters_of(prometheus: PrometheusFacts, facts: Facts, region: str = "") -> list[Watched]:
+    """Return the exporters among the targets, of *region* or of all. One without a region's label may be its own."""
+    cluster, _, name = region.rpartition("/")
+    wanted = {facts.dialect.label(label): value for label, value in ((CLUSTER, cluster), (REGION, name)) if value}
+    identity = facts.dialect.grouping((CLUSTER, REGION, INSTANCE))
+    return [
+        Watched(
+            f"exporter {target.labels.get(facts.dialect.label(INSTANCE), '')} ({target.url})",
+            target,
+            tuple(
+                each
+                for each in prometheus.exporter_views
+                if all(each.labels.get(label) == target.labels.get(label) for label in identity)
+            ),
+        )
+        for target in of_clusters(prometheus.targets, facts.clusters, facts.dialect)
+        if takes(facts.dialect, EXPORTER_ROLE, target)
+        and all(target.labels.get(label, value) == value for label, value in wanted.items())
+    ]
+
+
+def _label(series: Result, name: str) -> str:
+    """Return the exporter's own label *name*. Prometheus renames it if the target has one too."""
+    return series.labels.get(f"exported_{name}") or series.labels.get(name, "")
+
+
+def _blindness(watched: Watched) -> Iterator[Gap]:
+    denied = {_label(each, "source") for each in watched.of(exporter.SOURCE_DENIED)}
+    sources = [source for source in Source if source.value in denied]
+    if denied:
+        rules = ", ".join(dict.fromkeys(source.policy for source in sources))
+        metrics = tuple(metric for source in sources for metric in _READ_FROM.get(source, ()))
+        text = f"may not read {', '.join(sorted(denied))}"
+        yield Gap(Weight.ERROR, text, f"{_TOKEN}; it needs {rules}", metrics, is_total=True)
+    for reason in sorted(_label(each, "reason") for each in watched.of(workload.BLIND)):
+        remedy = _BLIND_REMEDIES.get(reason, _LOG)
+        if reason in _BLIND_TO_CHECKS:
+            yield Gap(Weight.ERROR, f"cannot read {_BLIND_TO_CHECKS[reason]}", remedy, _OF_CHECKS)
+        elif reason != "denied" or Source.WORKLOAD not in sources:
+            # With current namespaces, it is blind only to some jobs.
+            is_total = not watched.of(workload.NAMESPACE_SEEN)
+            text = f"cannot see {'the' if is_total else 'all'} jobs ({reason})"
+            yield Gap(Weight.ERROR, text, remedy, _OF_JOBS, is_total=is_total)
+
+
+def _namespaces(watched: Watched) -> Iterator[Gap]:
+    if watched.of(workload.PARTIAL):
+        names = sorted(_label(each, "namespace") for each in watched.of(workload.NAMESPACE_SEEN))
+        yield Gap(
+            Weight.WARNING,
+            f"watches only some namespaces: {some(names, _NAMES_SHOWN) or 'none at the moment'}",
+            f"add {Source.WORKLOAD.policy} to the policy of the exporter's token",
+            _OF_JOBS,
+            why="No alert fires about jobs in other namespaces.",
+        )
+
+
+def _services(watched: Watched) -> Iterator[Gap]:
+    for counted in watched.of(workload.SERVICES_UNWATCHED):
+        reason = _label(counted, "reason")
+        cause, remedy = _UNWATCHED.get(reason, (reason, _LOG))
+        names = sorted(
+            f"{_label(each, 'service')} (job {_label(each, 'job')}, group {_label(each, 'task_group')}, "
+            f"namespace {_label(each, 'namespace')})"
+            for each in watched.of(workload.SERVICE_UNWATCHED)
+            if _label(each, "reason") == reason
+        )[:_NAMES_SHOWN]
+        count = int(counted.last)
+        more = f" and {count - len(names)} more (see {workload.SERVICE_UNWATCHED.name})" * (count > len(names))
+        yield Gap(
+            Weight.WARNING,
+            f"does not watch the checks of {count} service{'s' * (count != 1)}, because {cause}: {', '.join(names)}{more}",
+            remedy,
+            _OF_CHECKS,
+            why="These services page when their tasks stop, but not when only their checks fail.",
+        )
+
+
+def _round(watched: Watched) -> Iterator[Gap]:
+    for each in watched.of(workload.CHECKS_ROUND_SECONDS):
+        if each.last > ROUND_SECONDS_MAX:
+            yield Gap(
+                Weight.WARNING,
+                f"reads the checks of each group only every {round(each.last, 1):g} s",
+                f"raise the exporter's option -checks-per-second by a factor of {each.last / ROUND_SECONDS_MAX + 0.05:.1f}",
+                _OF_CHECKS,
+                why=f"Above {ROUND_SECONDS_MAX:g} s, the page about failing checks can take longer than 60 s.",
+            )
+
+
+def _runs(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
+    for region in facts.regions_with_exporter:
+        if not exporters_of(prometheus, facts, region):
+            yield Seen(
+                Weight.ERROR,
+                prometheus.url,
+                f'outrider.yaml names an exporter for {region}, and no target there has role="{EXPORTER_ROLE}"',
+                remedy="run `outrider build`, add the exporter's job from generated/fragments/scrape_configs.yml to "
+                "Prometheus, and reload it",
+            )
+    for each in exporters_of(prometheus, facts):
+        if each.target.health == "down":
+            yield Seen(Weight.ERROR, f"{prometheus.url}, {each.place}", f"it is down: {each.target.error}")
+
+
+def _sees(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
+    exporters = exporters_of(prometheus, facts)
+    if exporters and prometheus.exporter_views_error:
+        seen = f"it does not say what the exporters see: {prometheus.exporter_views_error}"
+        yield Seen(Weight.ERROR, prometheus.url, seen, remedy="allow queries to /api/v1/query, and check again")
+    for each in exporters:
+        for gap in each.gaps():
+            yield Seen(gap.weight, f"{prometheus.url}, {each.place}", f"it {gap.text}", gap.why, gap.remedy)
+
+
+EXPORTER_CHECKS = (
+    Check(
+        name="exporter",
+        what="Each exporter runs and is scraped.",
+        why="Without it, no alert about jobs fires.",
+        remedy="Start `outrider exporter`, or correct its address under `exporters` in outrider.yaml.",
+        subjects=answering,
+        look=_runs,
+    ),
+    Check(
+        name="exporter-sees",
+        what="Each exporter may read everything, watches all namespaces and all checks of services, and reads each "
+        f"group's checks at least every {ROUND_SECONDS_MAX:g} s.",
+        why="Alerts cannot fire about what the exporter does not see.",
+        remedy="The finding names what to change: the token, `consul_checks` or `-checks-per-second`.",
+        subjects=answering,
+        look=_sees,
+    ),
+)

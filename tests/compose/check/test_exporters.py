@@ -1,0 +1,110 @@
+"""An exporter that is dead or cannot see is a finding, and the alerts that need it are not said to work."""
+
+from dataclasses import replace
+
+import pytest
+
+from compose.check.alerts import verdicts
+from compose.check.check import looked_at
+from compose.check.checks import CHECKS
+from telemetry.catalogue import workload
+from telemetry.catalogue.exporter import SOURCE_DENIED
+from telemetry.finding import Weight
+from telemetry.prometheus_api import Result
+from tests.compose.check.world import healthy, target, with_prometheus
+
+EXPORTER = replace(target("s1", "exporter"), url="http://x1:4650/metrics")
+SECOND = replace(target("s2", "exporter"), url="http://x2:4650/metrics")
+
+
+def series(metric, value=1.0, of=EXPORTER, **labels):
+    return Result({"__name__": metric.name, **of.labels, **labels}, ((0.0, value),))
+
+
+def world(*samples, exporters=(EXPORTER,), **changes):
+    facts = replace(healthy(), regions_with_exporter=("demo/global",))
+    return with_prometheus(facts, targets=(*facts.prometheus[0].targets, *exporters), exporter_views=samples, **changes)
+
+
+def said(facts):
+    """Return the line of each alert, without its name."""
+    return {each.alert: each.text.split(maxsplit=1)[1] for each in verdicts(facts, facts.settings)}
+
+
+SEEN = series(workload.NAMESPACE_SEEN, 1.7e9, namespace="shop")
+DENIED = series(SOURCE_DENIED, source="workload")
+UNWATCHED = {"namespace": "shop", "exported_job": "pay", "task_group": "g", "service": "api", "reason": "no consul"}
+GAPS = {
+    "released exporter": ([DENIED], Weight.ERROR, "may not read workload", 'namespace "*"', "cannot fire"),
+    "denied": ([DENIED, series(workload.BLIND, reason="denied")], Weight.ERROR, "may not read", "token", "cannot fire"),
+    "no leader": ([series(workload.BLIND, reason="no leader")], Weight.ERROR, "no leader", "NomadNoLeader", "cannot fire"),
+    "a new reason": ([series(workload.BLIND, reason="new")], Weight.ERROR, "jobs (new)", "log", "cannot fire"),
+    "consul": ([SEEN, series(workload.BLIND, reason="consul")], Weight.ERROR, "Consul's checks", "consul_checks", "limited"),
+    "partial": ([SEEN, series(workload.PARTIAL)], Weight.WARNING, "some namespaces: shop", 'namespace "*"', "limited"),
+    "services": (
+        [SEEN, series(workload.SERVICES_UNWATCHED, 3, reason="no consul"), series(workload.SERVICE_UNWATCHED, **UNWATCHED)],
+        Weight.WARNING, "no Consul: api (job pay, group g, namespace shop) and 2 more", "consul_checks", "limited",
+    ),
+    "slow": ([SEEN, series(workload.CHECKS_ROUND_SECONDS, 10.5)], Weight.WARNING, "10.5 s", "-checks-per-second", "limited"),
+}  # fmt: skip
+
+
+def test_an_exporter_that_sees_everything():
+    """Series that exist only in trouble are not missed."""
+    facts = world(SEEN, series(SOURCE_DENIED, 0, source="nodes"), series(workload.CHECKS_ROUND_SECONDS, 10))
+
+    assert [] == looked_at(CHECKS, facts)[0]
+    assert {"works"} == {text for alert, text in said(facts).items() if alert.startswith("NomadJob")}
+
+
+@pytest.mark.parametrize("case", GAPS)
+def test_what_it_cannot_see(case):
+    """One finding names the exporter, the gap and the remedy. The page about jobs has it too, that about quorum not."""
+    samples, weight, seen, remedy, verdict = GAPS[case]
+    facts = world(*samples)
+
+    [finding], lines = looked_at(CHECKS, facts)[0], said(facts)
+
+    assert (weight, f"http://prometheus:9090, exporter s1 ({EXPORTER.url})") == (finding.weight, finding.place)
+    assert seen in finding.seen
+    assert remedy in finding.remedy
+    assert lines["NomadJobDown"].startswith(f"{verdict}: the exporter ")
+    assert seen in lines["NomadJobDown"]
+    assert "works" == lines["NomadQuorumLost"]
+
+
+def test_a_denied_source_silences_only_its_alerts():
+    """Without the right to read nodes, drains are not watched, and jobs still are."""
+    lines = said(world(SEEN, series(SOURCE_DENIED, source="nodes")))
+
+    assert "cannot fire: the exporter may not read nodes" == lines["NomadDrainStuck"]
+    assert "works" == lines["NomadJobDown"]
+
+
+def test_one_exporter_that_sees_is_enough_for_alerts():
+    """The blind one of a pair is still a finding. An exporter of another region does not help."""
+    pair = world(DENIED, exporters=(EXPORTER, SECOND))
+    apart = world(DENIED, exporters=(EXPORTER, replace(SECOND, labels={**SECOND.labels, "region": "us"})))
+
+    assert [EXPORTER.url in each.place for each in looked_at(CHECKS, pair)[0]] == [True]
+    assert "works" == said(pair)["NomadJobDown"]
+    assert said(apart)["NomadJobDown"].startswith("cannot fire")
+
+
+@pytest.mark.parametrize(
+    ("changes", "seen"),
+    [
+        ({"exporters": [replace(EXPORTER, health="down", error="refused")]}, "it is down: refused"),
+        ({"exporters": []}, "names an exporter for demo/global"),
+        ({"exporter_views_error": "403"}, "does not say what the exporters see: 403"),
+    ],
+)
+def test_an_exporter_that_says_nothing(changes, seen):
+    """It is down, it is not scraped, or Prometheus refuses the query: each is one error."""
+    facts = world(**changes)
+
+    [finding] = looked_at(CHECKS, facts)[0]
+
+    assert Weight.ERROR is finding.weight
+    assert seen in finding.seen
+    assert said(facts)["NomadJobDown"].startswith("cannot fire")
