@@ -97,7 +97,7 @@ _DETAILS = {
     CAUSE: _Detail(
         f"topk(1, {workload.STATE_SECONDS.name}{{@}})",
         _GROUP,
-        '{{ .Labels.cause }}{{ if eq .Labels.state "recovering" }} It serves again.{{ end }}',
+        "{{ .Labels.cause }}",
         "cause",
         otherwise=REASON,
     ),
@@ -173,6 +173,11 @@ def chosen_labels(labels: Mapping[str, str]) -> dict[str, str]:
 def chosen_runbook(address: str) -> str:
     """Return the address of the owner's page, or else *address*."""
     return _owned("runbook", address)
+
+
+def shell_word(value: str) -> str:
+    """Return the template that writes *value* as one word of a shell command; a job's name may hold `;`, `$` or quotes."""
+    return f'{{{{ {value} | reReplaceAll "[^\\\\w./-]" "\\\\$0" }}}}'
 
 
 def with_details(text: str, dialect: Dialect) -> str:

@@ -221,6 +221,31 @@ _TIME = Row(
     ),
 )
 
+_DETAILS = Row(
+    "Causes",
+    (
+        Panel(
+            title="Sidecars, checks and placement",
+            description=(
+                "Allocations with a dead sidecar, with checks that never passed, on disconnected clients, or without a "
+                "client. Look at them with `nomad job status`; only Outrider's exporter knows this."
+            ),
+            series=tuple(
+                Series(f"max by (task_group{by}) (outrider_job_{name}{{{_OF}}})", f"{{{{task_group}}}}: {legend}")
+                for name, by, legend in (
+                    ("sidecars_down", ", task", "sidecar {{task}} down"),
+                    ("service_failing", ", service", "service {{service}} failing"),
+                    ("unknown", "", "unknown"),
+                    ("unplaced", ", reason", "not placed, {{reason}}"),
+                )
+            ),
+            when_empty="none or no exporter",
+            width=24,
+            height=6,
+        ),
+    ),
+)
+
 _ALLOCATIONS = Row(
     "Resources",
     (
@@ -299,5 +324,5 @@ JOB = Dashboard(
             Color.PLAIN,
         ),
     ),
-    rows=(_SUMS, _GROUPS, _TIME, _ALLOCATIONS),
+    rows=(_SUMS, _GROUPS, _TIME, _ALLOCATIONS, _DETAILS),
 )

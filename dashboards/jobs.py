@@ -179,6 +179,29 @@ _TIME = Row(
     ),
 )
 
+_CAUSES = Row(
+    "Causes",
+    (
+        Panel(
+            title="Groups that do not serve",
+            description=(
+                "Service groups that do not serve steadily, with their state, the cause and for how long. Look for a "
+                "cause that they share; only Outrider's exporter knows this."
+            ),
+            kind=PanelKind.TABLE,
+            columns=(*_JOB, "task_group", "state", "cause"),
+            series=(
+                Series(f"max by ({_BY_JOB}, task_group, state, cause) (outrider_job_state_seconds{{{_ALL}}})", "for"),
+            ),
+            highest_first=("for",),
+            leads=(TO_JOB,),
+            when_empty="none or no exporter",
+            width=24,
+            height=8,
+        ),
+    ),
+)
+
 JOBS = Dashboard(
     view=views.JOBS,
     description="Every job of one region: allocations, restarts, deployments, CPU and memory.",
@@ -188,5 +211,5 @@ JOBS = Dashboard(
         Choice("namespace", "Namespace", f"nomad_nomad_job_summary_running{{{SERVERS}}}", "namespace", has_all=True),
     ),
     notes=NOTES,
-    rows=(_SUMS, _TABLE, _TIME),
+    rows=(_SUMS, _TABLE, _TIME, _CAUSES),
 )

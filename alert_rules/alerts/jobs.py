@@ -7,8 +7,10 @@ One job is one notification: while nothing of it runs, that is all that is told,
 silences the others. So a crash loop that makes a deployment fail is not told twice.
 """
 
+from dataclasses import replace
+
 from alert_rules.budget import Onset
-from alert_rules.owners import CAUSE, REVERTED, UNPLACED, UNSEEN
+from alert_rules.owners import CAUSE, REASON, REVERTED, SERVICE, SIDECAR, UNPLACED, UNSEEN, shell_word
 from alert_rules.settings import Severity
 from alert_rules.sight import MEMORY_SECONDS
 from alert_rules.spec import AlertSpec, Number
@@ -36,10 +38,12 @@ WARNINGS = (
 )
 """Those of which a job has one at a time."""
 
-LOOK = """
-    `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job }}` shows its logs, and
-    `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` its allocations.
-    """
+_PRECISE = ("NomadJobSidecarDown", "NomadJobServiceFailing", "NomadJobAllocationsUnknown")
+"""Warnings that name a cause. `WARNINGS` do not begin beside them; they themselves yield to the exporter's series alone."""
+
+_JOB = f"-namespace {{{{ $labels.namespace }}}} {shell_word('$labels.exported_job')}"
+_JOB_BY_FLAG = f"-namespace {{{{ $labels.namespace }}}} -job {shell_word('$labels.exported_job')}"
+LOOK = f"`nomad alloc logs -stderr {_JOB_BY_FLAG}` shows its logs, and `nomad job status {_JOB}` its allocations."
 
 
 def group_summary(title: str) -> str:
@@ -59,12 +63,17 @@ def job_summary(title: str) -> str:
 
 
 def _alone(alert: str, expr: str) -> str:
-    """Return *expr* for the jobs of which nothing else is told."""
+    """Return *expr* for the jobs that have no other alert. A precise warning that comes later does not end it."""
     others = "|".join(name for name in WARNINGS if name != alert)
+    precise = "|".join(_PRECISE)
     return f"""
     {expr.strip()}
     {_SAME_JOB} outrider_job_down
     {_SAME_JOB} ALERTS{{alertname=~"{others}", alertstate="firing"}}
+    {_SAME_JOB} (
+      ALERTS{{alertname=~"{precise}", alertstate="firing"}}
+      {_SAME_JOB} ALERTS{{alertname="{alert}", alertstate="firing"}}
+    )
     """
 
 
@@ -101,12 +110,18 @@ DOWN = AlertSpec(
     works_with_exporter=True,
     severity=Severity.CRITICAL,
     summary=group_summary("is down"),
-    description=f"The group stopped serving. {CAUSE} {UNSEEN} {UNPLACED} {REVERTED} {LOOK}",
+    description=f"The group stopped serving. {CAUSE} {UNSEEN} {REVERTED} {LOOK}",
     is_owned=True,
     outlasts_blindness=True,
     dashboard=JOB,
     panels=("Running allocations", "Groups that do not serve", "Task groups", "Last failures"),
-    see_also=(Also(JOBS, ("Jobs below their count", "Missing allocations by job"), "whether other jobs are hit, too"),),
+    see_also=(
+        Also(
+            JOBS,
+            ("Groups that do not serve", "Jobs below their count", "Missing allocations by job"),
+            "whether other jobs are hit, too",
+        ),
+    ),
     fault="job-down",
 )
 
@@ -129,7 +144,8 @@ CRASH_LOOPING = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("keeps failing"),
     description=f"""
-    An allocation failed {{{{ $value }}}} times in a row; restarts and replacements count together. {{{{ reason }}}} {LOOK}
+    An allocation failed {{{{ $value }}}} times in a row; restarts and replacements count together. {REASON}
+    {REVERTED} {LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -169,8 +185,8 @@ DEPLOYMENT_FAILED = AlertSpec(
     severity=Severity.WARNING,
     summary=job_summary("The last deployment of {job} failed"),
     description=f"""
-    Nomad gave it up {{{{ $value | humanizeDuration }}}} ago: the new version did not become healthy. Without `auto_revert`, old and new allocations run side by side
-    until the next deployment. {LOOK}
+    Nomad gave it up {{{{ $value | humanizeDuration }}}} ago: the new version did not become healthy. {REVERTED}
+    {UNPLACED} Without `auto_revert`, old and new allocations run side by side until the next deployment. {LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -214,7 +230,7 @@ DEPLOYMENT_STUCK = AlertSpec(
     summary=job_summary("The deployment of {job} is stuck"),
     description=f"""
     It has made no progress for {{{{ $value | humanizeDuration }}}}: nothing finds a place, it is paused, or healthy
-    canaries wait for `nomad deployment promote`. {LOOK}
+    canaries wait for `nomad deployment promote`. {UNPLACED} {LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -241,10 +257,10 @@ NOT_STARTING = AlertSpec(
     works_with_exporter=True,
     severity=Severity.WARNING,
     summary=group_summary("does not start"),
-    description="""
-    An allocation was placed {{ $value | humanizeDuration }} ago and has not started: an image, artifact, template,
-    secret or volume is missing. `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` names
-    it, and `nomad alloc status ID` says what it waits for. There are no logs yet.
+    description=f"""
+    An allocation was placed {{{{ $value | humanizeDuration }}}} ago, and a main task has not started. A prestart task
+    hangs, or an image, artifact, template, secret or volume is missing. `nomad job status {_JOB}` names the allocation,
+    and `nomad alloc status ID` says what it waits for.
     """,
     is_owned=True,
     dashboard=JOB,
@@ -256,7 +272,8 @@ _PLACED_AGAIN = "Nomad places a failed allocation again after 30 s, then after a
 
 ALLOCATIONS_MISSING = AlertSpec(
     alert="NomadJobAllocationsMissing",
-    # Of what was lost with a client, the alert about the client tells while it fires.
+    # Of what was lost with a client, the alert about the client tells while it fires. A deployment that can place
+    # nothing is under way, so that only `outrider_job_unplaced` counts its allocations.
     expr=_alone(
         "NomadJobAllocationsMissing",
         f"""max by ({OF_A_GROUP}) (
@@ -264,6 +281,8 @@ ALLOCATIONS_MISSING = AlertSpec(
       or
       outrider_job_missing{{type="service"}}
       unless on (cluster, region) ALERTS{{alertname=~"NomadClientDown|NomadManyClientsDown|NomadZoneDown", alertstate="firing"}}
+      or
+      outrider_job_unplaced and on (cluster, region, namespace, exported_job) outrider_job_deployment_seconds
     ) > 0""",
     ),
     onset=_TOLD,
@@ -274,12 +293,12 @@ ALLOCATIONS_MISSING = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("runs too few allocations"),
     description=f"""
-    {{{{ $value }}}} of those that the job asks for do not run, and nothing is under way to replace them: no client has
-    the room or meets the constraints, or Nomad waits before it tries again. {{{{ reason }}}} {LOOK}
+    Allocations that the job asks for and that do not run: {{{{ $value }}}}. {UNPLACED} {REASON} Nomad finds no client for
+    them, or waits before it tries again. {LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
-    panels=("Task groups", "Running and wanted allocations"),
+    panels=("Task groups", "Running and wanted allocations", "Sidecars, checks and placement"),
     see_also=(Also(JOBS, ("Blocked placements",), "whether other jobs find no room, too"),),
     fault="job-too-large",
 )
@@ -296,12 +315,89 @@ SYSTEM_MISSING = AlertSpec(
     summary=group_summary("is missing on clients"),
     description=f"""
     It should run on every client, and does not on {{{{ $value }}}}: they lack the room, or its allocation failed there,
-    which Nomad does not replace by itself. {{{{ reason }}}} {LOOK}
+    which Nomad does not replace by itself. {UNPLACED} {REASON} {LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
     panels=("Task groups", "Allocations"),
     fault="system-job-missing",
+)
+
+SIDECAR_DOWN = AlertSpec(
+    alert="NomadJobSidecarDown",
+    expr=f"""
+    max by ({OF_A_GROUP}) (outrider_job_sidecars_down) > 0
+    {_SAME_JOB} outrider_job_down
+    {_SAME_JOB} outrider_job_failures >= $failures
+    """,
+    onset=_TOLD,
+    hold_seconds=60.0,
+    hold_why="Longer than one restart, for which Nomad waits 15 s by default.",
+    numbers=(
+        replace(
+            CRASH_LOOPING.number("failures"),
+            why="After this many failures NomadJobCrashLooping reports the job instead. Keep both numbers the same.",
+        ),
+    ),
+    oldest_nomad=None,
+    works_with_exporter=True,
+    severity=Severity.WARNING,
+    summary=group_summary("runs without a sidecar"),
+    description=f"""
+    {SIDECAR} The main tasks still run. Allocations affected: {{{{ $value }}}}. {REASON}
+    `nomad alloc logs -stderr {_JOB_BY_FLAG} TASK` shows the logs of a task.
+    """,
+    is_owned=True,
+    dashboard=JOB,
+    panels=("Last failures", "Sidecars, checks and placement"),
+    fault="sidecar-dead",
+)
+
+SERVICE_FAILING = AlertSpec(
+    alert="NomadJobServiceFailing",
+    expr=f"""
+    max by ({OF_A_GROUP}) (outrider_job_service_failing) > 0
+    {_SAME_JOB} outrider_job_down
+    """,
+    onset=_TOLD,
+    hold_seconds=300.0,
+    hold_is_stated=True,
+    hold_why="A slow start may take this long: it is the default `healthy_deadline` of Nomad.",
+    oldest_nomad=None,
+    works_with_exporter=True,
+    severity=Severity.WARNING,
+    summary=group_summary("fails its checks"),
+    description=f"""
+    {SERVICE} They have failed for $hold, and are not known to have ever passed. Allocations affected:
+    {{{{ $value }}}}. Check the port and path of the check. {LOOK}
+    """,
+    is_owned=True,
+    dashboard=JOB,
+    panels=("Groups that do not serve", "Sidecars, checks and placement"),
+    fault="check-never-passes",
+)
+
+ALLOCATIONS_UNKNOWN = AlertSpec(
+    alert="NomadJobAllocationsUnknown",
+    expr=f"""
+    max by ({OF_A_GROUP}) (outrider_job_unknown) > 0
+    {_SAME_JOB} outrider_job_down
+    """,
+    onset=_TOLD,
+    hold_seconds=60.0,
+    hold_why="The job's `disconnect` block expects short losses of the connection.",
+    oldest_nomad=None,
+    works_with_exporter=True,
+    severity=Severity.WARNING,
+    summary=group_summary("has unknown allocations"),
+    description=f"""
+    Allocations on disconnected clients: {{{{ $value }}}}. They may still run, but Nomad cannot tell, and NomadJobDown
+    does not fire for them. `nomad job status {_JOB}` names their clients.
+    """,
+    is_owned=True,
+    dashboard=JOB,
+    panels=("Groups that do not serve", "Sidecars, checks and placement"),
+    fault="client-disconnected",
 )
 
 ALERTS = (
@@ -313,4 +409,7 @@ ALERTS = (
     NOT_STARTING,
     ALLOCATIONS_MISSING,
     SYSTEM_MISSING,
+    SIDECAR_DOWN,
+    SERVICE_FAILING,
+    ALLOCATIONS_UNKNOWN,
 )

@@ -1,9 +1,10 @@
 """Faults of the jobs themselves. An exporter stands beside the servers, for only it knows what runs."""
 
+from alert_rules.alerts.jobs import SERVICE_FAILING
 from compose.drill.actions import Kill
 from compose.drill.fault import Clients, Fault, Setup, on, one
-from compose.drill.faults_of_others import CLIENT_DOWN
-from compose.drill.job_actions import RUN_SECONDS, BreakWork, Deploy, HangBatch, Register
+from compose.drill.faults_of_others import CLIENT_DOWN, HEARTBEAT_SECONDS
+from compose.drill.job_actions import RUN_SECONDS, BreakWork, Deploy, HangBatch, PauseClientOf, Register
 from compose.drill.jobs import (
     FAIL,
     NOT_DEPLOYED,
@@ -92,6 +93,33 @@ def unjudged_job(_clients: tuple[str, ...]) -> Body:
     """Return the body of a service whose deployment waits for a person to call its allocation healthy."""
     update = {"HealthCheck": "manual", "HealthyDeadline": 3_600 * SECOND, "ProgressDeadline": 0}
     return with_job(job("unjudged"), Update=update)
+
+
+def dead_sidecar_job(_clients: tuple[str, ...]) -> Body:
+    """Return the body of a service whose sidecar fails once, and then waits ten minutes for its restart."""
+    body = with_job(job("proxied"), Update=NOT_DEPLOYED)
+    (main,) = body["Job"]["TaskGroups"][0]["Tasks"]
+    sidecar = {
+        "Name": "proxy",
+        "Config": {"command": "/bin/sh", "args": ["-c", "sleep 5; exit 1"]},
+        "Lifecycle": {"Hook": "poststart", "Sidecar": True},
+        "RestartPolicy": {"Attempts": 2, "Delay": 600 * SECOND, "Interval": 3_600 * SECOND, "Mode": "delay"},
+    }
+    return with_group(body, Tasks=[main, main | sidecar])
+
+
+def deaf_job(_clients: tuple[str, ...]) -> Body:
+    """Return the body of a service with a check of a port on which its task never listens."""
+    check = {"Name": "listens", "Type": "tcp", "Interval": 2 * SECOND, "Timeout": SECOND}
+    return with_group(
+        with_job(job("deaf"), Update=NOT_DEPLOYED),
+        Networks=[{"DynamicPorts": [{"Label": "http"}]}],
+        Services=[{"Name": "deaf", "Provider": "nomad", "PortLabel": "http", "Checks": [check]}],
+    )
+
+
+_EDGE = with_group(job("edge"), Disconnect={"LostAfter": 3_600 * SECOND, "Replace": False})
+"""A service whose allocation is unknown, and is not replaced, while its client is disconnected."""
 
 
 def _deployed(command: tuple[str, ...]) -> Body:
@@ -207,6 +235,43 @@ JOB_FAULTS = (
         arrives=on(_SMALL, one("NomadJobAllocationsMissing")),
         setup=Setup.EXPORTER,
         lasts_seconds=_PATIENCE_SECONDS,
+    ),
+    Fault(
+        name="deployment-unplaceable",
+        what="The deployment of a new service can place nothing.",
+        action=Register(oversized_job),
+        arrives=on(_SMALL, one("NomadJobAllocationsMissing")),
+        setup=Setup.EXPORTER,
+        lasts_seconds=_PATIENCE_SECONDS,
+    ),
+    Fault(
+        name="sidecar-dead",
+        what="A sidecar fails and waits for its restart, while the main task runs.",
+        action=Register(dead_sidecar_job),
+        arrives=on(_SMALL, one("NomadJobSidecarDown", needs_seconds=15.0)),
+        setup=Setup.EXPORTER,
+        lasts_seconds=_PATIENCE_SECONDS,
+    ),
+    Fault(
+        name="check-never-passes",
+        what="A service's task runs, but nothing listens on the port of its check.",
+        action=Register(deaf_job),
+        arrives=on(_SMALL, one("NomadJobServiceFailing", needs_seconds=SERVICE_FAILING.hold_seconds + 30.0)),
+        setup=Setup.EXPORTER,
+        nomad_since="1.4.0",
+    ),
+    Fault(
+        name="client-disconnected",
+        what="The client of a job with a `disconnect` block stops in its tracks.",
+        action=PauseClientOf(_EDGE),
+        arrives=on(
+            _SMALL,
+            one("NomadClientDown", needs_seconds=_DEPLOYMENT_SECONDS),
+            one("NomadJobAllocationsUnknown", needs_seconds=_DEPLOYMENT_SECONDS + HEARTBEAT_SECONDS),
+        ),
+        setup=Setup.EXPORTER,
+        nomad_since="1.8.0",
+        lacks="the `disconnect` block",
     ),
     Fault(
         name="kill-client-exported",

@@ -40,15 +40,37 @@ class Deploy(Action):
 
     def inject(self, stage: Stage) -> None:
         """Register the good version, and the bad one once that is deployed."""
-        here, name = local(stage), self.good["Job"]["ID"]
-        here.jobs.register(self.good)
-        if not here.until(lambda: here.jobs.is_deployed(name), _DEPLOYED_SECONDS):
-            raise LocalError(f"{name} is not deployed after {_DEPLOYED_SECONDS:.0f} s: see {here.directory}/logs")
-        here.jobs.register(self.bad)
+        _deploy(stage, self.good)
+        local(stage).jobs.register(self.bad)
 
     def heal(self, stage: Stage) -> None:
         """Stop the job."""
         local(stage).jobs.stop(self.good["Job"]["ID"])
+
+
+@dataclass(frozen=True, slots=True)
+class PauseClientOf(Action):
+    """The client that runs a job stops in its tracks; the job's tasks run on."""
+
+    body: Body
+
+    def inject(self, stage: Stage) -> None:
+        """Deploy the job, and pause its client."""
+        _deploy(stage, self.body)
+        stage.pause(*local(stage).jobs.clients_of(self.body["Job"]["ID"]))
+
+    def heal(self, stage: Stage) -> None:
+        """Let the client go on, and stop the job."""
+        stage.resume()
+        local(stage).jobs.stop(self.body["Job"]["ID"])
+
+
+def _deploy(stage: Stage, body: Body) -> None:
+    """Register a job, and wait until it is deployed; raise LocalError when that takes too long."""
+    here, name = local(stage), body["Job"]["ID"]
+    here.jobs.register(body)
+    if not here.until(lambda: here.jobs.is_deployed(name), _DEPLOYED_SECONDS):
+        raise LocalError(f"{name} is not deployed after {_DEPLOYED_SECONDS:.0f} s: see {here.directory}/logs")
 
 
 class BreakWork(Action):

@@ -55,6 +55,34 @@ TEXTS = {
         {FAILURES: "4x10 stale", 'outrider_jobs_left_out{instance="e"}': "0x10 stale"},
         UNSEEN,
     ),
+    "a sidecar": (
+        "NomadJobSidecarDown",
+        {f'outrider_job_sidecars_down{{{GROUP},task="proxy"}}': ALWAYS},
+        "Sidecar proxy does not run. The main tasks still run.",
+    ),
+    "a service": (
+        "NomadJobServiceFailing",
+        {f'outrider_job_service_failing{{{GROUP},service="api"}}': ALWAYS},
+        "The checks of service api pass on no allocation. They have failed for 5m,",
+    ),
+    "no client": (
+        "NomadJobAllocationsMissing",
+        {
+            f'outrider_job_unplaced{{{GROUP},reason="memory exhausted on 3 nodes"}}': ALWAYS,
+            f'outrider_job_deployment_seconds{{{JOB},status="running"}}': ALWAYS,
+        },
+        "Allocations that the job asks for and that do not run: 1. Nomad cannot place group g: memory exhausted on 3 nodes.",
+    ),
+    "an automatic revert": (
+        "NomadDeploymentFailed",
+        {f'outrider_job_deployment_seconds{{{JOB},status="failed",reverted_to="0"}}': "60x20"},
+        "Nomad gave it up 1m 0s ago: the new version did not become healthy. Nomad automatically reverted the job to version 0.",
+    ),
+    "an odd name in a command": (
+        "NomadJobDown",
+        SEES | {f"outrider_job_down{{{GROUP.replace('web', 'a;b$(c)/d-1')}}}": ALWAYS},
+        r"The group stopped serving. `nomad alloc logs -stderr -namespace default -job a\;b\$\(c\)/d-1` shows",
+    ),
     "a denied token": ("OutriderJobsUnwatched", UP | DENIED, "Reason: denied. Its token expired"),
     "a denied token of an older exporter": (
         "OutriderJobsUnwatched",

@@ -194,8 +194,14 @@ def test_a_pair_of_alertmanagers_is_told_how_to_find_each_other(tmp_path):
     [static] = prometheus["alerting"]["alertmanagers"]
     assert ["10.0.0.5:9093", "10.0.0.6:9093"] == static["static_configs"][0]["targets"]
     head = (tmp_path / "alertmanager.yml").read_text()
-    assert "#   10.0.0.5:9093: --cluster.listen-address=0.0.0.0:9094 --cluster.peer-timeout=5s --cluster.peer=10.0.0.6:9094\n" in head
-    assert "#   10.0.0.6:9093: --cluster.listen-address=0.0.0.0:9094 --cluster.peer-timeout=5s --cluster.peer=10.0.0.5:9094\n" in head
+    assert (
+        "#   10.0.0.5:9093: --cluster.listen-address=0.0.0.0:9094 --cluster.peer-timeout=5s --cluster.peer=10.0.0.6:9094\n"
+        in head
+    )
+    assert (
+        "#   10.0.0.6:9093: --cluster.listen-address=0.0.0.0:9094 --cluster.peer-timeout=5s --cluster.peer=10.0.0.5:9094\n"
+        in head
+    )
 
 
 def test_a_severity_that_nobody_hears_is_said(file, tmp_path):

@@ -1818,19 +1818,17 @@ groups:
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: 'The group stopped serving. {{ range query (printf "topk(1, outrider_job_state_seconds{cluster=%q, region=%q,
         namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }}{{ .Labels.cause }}{{ if eq .Labels.state "recovering" }} It serves again.{{ end }}{{ else }}{{
-        range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
-        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Task {{ .Labels.task }}
-        failed last: {{ .Labels.reason }}.{{ end }}{{ end }} {{ range query (printf "absent(outrider_jobs_left_out{cluster=%q,
-        region=%q} unless ignoring (reason) outrider_jobs_blind{cluster=%q, region=%q, reason=~''starting|denied|unreachable|no
-        leader|unreadable''})" $labels.cluster $labels.region $labels.cluster $labels.region) }}No exporter sees the jobs
-        of this region now. The alert stays open until one sees the group serve again.{{ end }} {{ range query (printf "topk(1,
-        outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace
-        $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group }}: {{ .Labels.reason }}.{{ end }} {{ range
-        query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q, region=%q, namespace=%q, exported_job=%q, reverted_to!=''''})"
-        $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad automatically reverted the job to version
-        {{ .Labels.reverted_to }}.{{ end }} `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job
-        }}` shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` its allocations.'
+        $labels.task_group) }}{{ .Labels.cause }}{{ else }}{{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
+        $labels.task_group) }}Task {{ .Labels.task }} failed last: {{ .Labels.reason }}.{{ end }}{{ end }} {{ range query
+        (printf "absent(outrider_jobs_left_out{cluster=%q, region=%q} unless ignoring (reason) outrider_jobs_blind{cluster=%q,
+        region=%q, reason=~''starting|denied|unreachable|no leader|unreadable''})" $labels.cluster $labels.region $labels.cluster
+        $labels.region) }}No exporter sees the jobs of this region now. The alert stays open until one sees the group serve
+        again.{{ end }} {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad
+        automatically reverted the job to version {{ .Labels.reverted_to }}.{{ end }} `nomad alloc logs -stderr -namespace
+        {{ $labels.namespace }} -job {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` shows its logs, and `nomad
+        job status -namespace {{ $labels.namespace }} {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` its allocations.'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobDown.md{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
@@ -1842,6 +1840,10 @@ groups:
         max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_failures{cluster="demo"}) >= 3
         unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
         unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
+        unless on (cluster, region, namespace, exported_job) (
+          ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+          unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadJobCrashLooping", alertstate="firing"}
+        )
       )
       or on (cluster, region, namespace, exported_job, task_group) (
         -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadJobCrashLooping", alertstate="firing"})
@@ -1860,9 +1862,12 @@ groups:
         true. The alert stays open until an exporter sees the job again.{{ else }}An allocation failed {{ $value }} times
         in a row; restarts and replacements count together. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
         region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }}Task {{ .Labels.task }} failed last: {{ .Labels.reason }}.{{ end }} `nomad alloc logs -stderr
-        -namespace {{ $labels.namespace }} -job {{ $labels.exported_job }}` shows its logs, and `nomad job status -namespace
-        {{ $labels.namespace }} {{ $labels.exported_job }}` its allocations.{{ end }}'
+        $labels.task_group) }}Task {{ .Labels.task }} failed last: {{ .Labels.reason }}.{{ end }} {{ range query (printf "topk(1,
+        outrider_job_deployment_seconds{cluster=%q, region=%q, namespace=%q, exported_job=%q, reverted_to!=''''})" $labels.cluster
+        $labels.region $labels.namespace $labels.exported_job) }}Nomad automatically reverted the job to version {{ .Labels.reverted_to
+        }}.{{ end }} `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job | reReplaceAll
+        "[^\\w./-]" "\\$0" }}` shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job
+        | reReplaceAll "[^\\w./-]" "\\$0" }}` its allocations.{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobCrashLooping.md{{ end
         }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1875,6 +1880,10 @@ groups:
         (max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_oom_kills{cluster="demo"}) > 0 or outrider:group_oom_kills{cluster="demo"})
         unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
         unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
+        unless on (cluster, region, namespace, exported_job) (
+          ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+          unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadJobOutOfMemory", alertstate="firing"}
+        )
       )
       or on (cluster, region, namespace, exported_job, task_group) (
         -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadJobOutOfMemory", alertstate="firing"})
@@ -1892,9 +1901,9 @@ groups:
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
         true. The alert stays open until an exporter sees the job again.{{ else }}The kernel killed at least {{ $value }}
         of its tasks within the last hour, because they reached the `memory` of their `resources`. Give them more, or find
-        the leak. `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job }}` shows its
-        logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` its allocations.{{ end
-        }}'
+        the leak. `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job | reReplaceAll
+        "[^\\w./-]" "\\$0" }}` shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job
+        | reReplaceAll "[^\\w./-]" "\\$0" }}` its allocations.{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobOutOfMemory.md{{ end
         }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1907,6 +1916,10 @@ groups:
         max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_deployment_seconds{cluster="demo", status="failed"})
         unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
         unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
+        unless on (cluster, region, namespace, exported_job) (
+          ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+          unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadDeploymentFailed", alertstate="firing"}
+        )
       )
       or on (cluster, region, namespace, exported_job) (
         -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadDeploymentFailed", alertstate="firing"})
@@ -1923,9 +1936,14 @@ groups:
         {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
         true. The alert stays open until an exporter sees the job again.{{ else }}Nomad gave it up {{ $value | humanizeDuration
-        }} ago: the new version did not become healthy. Without `auto_revert`, old and new allocations run side by side until
-        the next deployment. `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job }}`
-        shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` its allocations.{{
+        }} ago: the new version did not become healthy. {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
+        }}Nomad automatically reverted the job to version {{ .Labels.reverted_to }}.{{ end }} {{ range query (printf "topk(1,
+        outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace
+        $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group }}: {{ .Labels.reason }}.{{ end }} Without
+        `auto_revert`, old and new allocations run side by side until the next deployment. `nomad alloc logs -stderr -namespace
+        {{ $labels.namespace }} -job {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` shows its logs, and `nomad
+        job status -namespace {{ $labels.namespace }} {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` its allocations.{{
         end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadDeploymentFailed.md{{ end
         }}'
@@ -1943,6 +1961,10 @@ groups:
         )
         unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
         unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
+        unless on (cluster, region, namespace, exported_job) (
+          ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+          unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadDeploymentStuck", alertstate="firing"}
+        )
       )
       or on (cluster, region, namespace, exported_job) (
         -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadDeploymentStuck", alertstate="firing"})
@@ -1960,8 +1982,11 @@ groups:
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
         true. The alert stays open until an exporter sees the job again.{{ else }}It has made no progress for {{ $value |
         humanizeDuration }}: nothing finds a place, it is paused, or healthy canaries wait for `nomad deployment promote`.
-        `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job }}` shows its logs, and
-        `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` its allocations.{{ end }}'
+        {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster
+        $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group }}: {{ .Labels.reason
+        }}.{{ end }} `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job | reReplaceAll
+        "[^\\w./-]" "\\$0" }}` shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job
+        | reReplaceAll "[^\\w./-]" "\\$0" }}` its allocations.{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadDeploymentStuck.md{{ end
         }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1974,6 +1999,10 @@ groups:
         max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_pending_seconds{cluster="demo"}) > 240
         unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
         unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
+        unless on (cluster, region, namespace, exported_job) (
+          ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+          unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadAllocationNotStarting", alertstate="firing"}
+        )
       )
       or on (cluster, region, namespace, exported_job, task_group) (
         -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadAllocationNotStarting", alertstate="firing"})
@@ -1990,9 +2019,9 @@ groups:
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
         true. The alert stays open until an exporter sees the job again.{{ else }}An allocation was placed {{ $value | humanizeDuration
-        }} ago and has not started: an image, artifact, template, secret or volume is missing. `nomad job status -namespace
-        {{ $labels.namespace }} {{ $labels.exported_job }}` names it, and `nomad alloc status ID` says what it waits for.
-        There are no logs yet.{{ end }}'
+        }} ago, and a main task has not started. A prestart task hangs, or an image, artifact, template, secret or volume
+        is missing. `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job | reReplaceAll "[^\\w./-]"
+        "\\$0" }}` names the allocation, and `nomad alloc status ID` says what it waits for.{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadAllocationNotStarting.md{{
         end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2007,9 +2036,15 @@ groups:
           or
           outrider_job_missing{cluster="demo", type="service"}
           unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadClientDown|NomadManyClientsDown|NomadZoneDown", alertstate="firing"}
+          or
+          outrider_job_unplaced{cluster="demo"} and on (cluster, region, namespace, exported_job) outrider_job_deployment_seconds{cluster="demo"}
         ) > 0
         unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
         unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadSystemJobMissing", alertstate="firing"}
+        unless on (cluster, region, namespace, exported_job) (
+          ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+          unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadJobAllocationsMissing", alertstate="firing"}
+        )
       )
       or on (cluster, region, namespace, exported_job, task_group) (
         -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadJobAllocationsMissing", alertstate="firing"})
@@ -2026,13 +2061,15 @@ groups:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} runs too few allocations (namespace
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
-        true. The alert stays open until an exporter sees the job again.{{ else }}{{ $value }} of those that the job asks
-        for do not run, and nothing is under way to replace them: no client has the room or meets the constraints, or Nomad
-        waits before it tries again. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
-        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }}Task {{ .Labels.task }} failed last: {{ .Labels.reason }}.{{ end }} `nomad alloc logs -stderr -namespace {{ $labels.namespace
-        }} -job {{ $labels.exported_job }}` shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job
-        }}` its allocations.{{ end }}'
+        true. The alert stays open until an exporter sees the job again.{{ else }}Allocations that the job asks for and that
+        do not run: {{ $value }}. {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group
+        {{ .Labels.task_group }}: {{ .Labels.reason }}.{{ end }} {{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
+        $labels.task_group) }}Task {{ .Labels.task }} failed last: {{ .Labels.reason }}.{{ end }} Nomad finds no client for
+        them, or waits before it tries again. `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job
+        | reReplaceAll "[^\\w./-]" "\\$0" }}` shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{
+        $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` its allocations.{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobAllocationsMissing.md{{
         end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2045,6 +2082,10 @@ groups:
         max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_missing{cluster="demo", type="system"}) > 0
         unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
         unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing", alertstate="firing"}
+        unless on (cluster, region, namespace, exported_job) (
+          ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+          unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadSystemJobMissing", alertstate="firing"}
+        )
       )
       or on (cluster, region, namespace, exported_job, task_group) (
         -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadSystemJobMissing", alertstate="firing"})
@@ -2063,17 +2104,118 @@ groups:
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
         true. The alert stays open until an exporter sees the job again.{{ else }}It should run on every client, and does
         not on {{ $value }}: they lack the room, or its allocation failed there, which Nomad does not replace by itself. {{
-        range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
-        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Task {{ .Labels.task }}
-        failed last: {{ .Labels.reason }}.{{ end }} `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job
-        }}` shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` its allocations.{{
-        end }}'
+        range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster
+        $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group }}: {{ .Labels.reason
+        }}.{{ end }} {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q,
+        task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Task
+        {{ .Labels.task }} failed last: {{ .Labels.reason }}.{{ end }} `nomad alloc logs -stderr -namespace {{ $labels.namespace
+        }} -job {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` shows its logs, and `nomad job status -namespace
+        {{ $labels.namespace }} {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` its allocations.{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadSystemJobMissing.md{{ end
         }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
       __panelId__: '520670'
+  - alert: NomadJobSidecarDown
+    expr: |-
+      (
+        max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_sidecars_down{cluster="demo"}) > 0
+        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
+        unless on (cluster, region, namespace, exported_job) outrider_job_failures{cluster="demo"} >= 3
+      )
+      or on (cluster, region, namespace, exported_job, task_group) (
+        -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadJobSidecarDown", alertstate="firing"})
+        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
+        unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
+      )
+    for: 1m
+    labels:
+      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
+      incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadJobSidecarDown'', cluster=%q, region=%q,
+        namespace=%q, exported_job=%q}) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}{{ .Value
+        }}{{ end }}'
+    annotations:
+      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} runs without a sidecar (namespace {{
+        $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
+        true. The alert stays open until an exporter sees the job again.{{ else }}{{ range query (printf "max by (task) (outrider_job_sidecars_down{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
+        $labels.task_group) }}Sidecar {{ .Labels.task }} does not run. {{ end }} The main tasks still run. Allocations affected:
+        {{ $value }}. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q,
+        task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Task
+        {{ .Labels.task }} failed last: {{ .Labels.reason }}.{{ end }} `nomad alloc logs -stderr -namespace {{ $labels.namespace
+        }} -job {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }} TASK` shows the logs of a task.{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobSidecarDown.md{{ end
+        }}'
+      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
+      __dashboardUid__: outrider-job
+      __panelId__: '594281'
+  - alert: NomadJobServiceFailing
+    expr: |-
+      (
+        max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_service_failing{cluster="demo"}) > 0
+        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
+      )
+      or on (cluster, region, namespace, exported_job, task_group) (
+        -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadJobServiceFailing", alertstate="firing"})
+        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
+        unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
+      )
+    for: 5m
+    labels:
+      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
+      incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadJobServiceFailing'', cluster=%q, region=%q,
+        namespace=%q, exported_job=%q}) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}{{ .Value
+        }}{{ end }}'
+    annotations:
+      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} fails its checks (namespace {{ $labels.namespace
+        }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
+        true. The alert stays open until an exporter sees the job again.{{ else }}{{ range query (printf "max by (service)
+        (outrider_job_service_failing{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster
+        $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}The checks of service {{ .Labels.service
+        }} pass on no allocation. {{ end }} They have failed for 5m, and are not known to have ever passed. Allocations affected:
+        {{ $value }}. Check the port and path of the check. `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job
+        {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` shows its logs, and `nomad job status -namespace {{
+        $labels.namespace }} {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` its allocations.{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobServiceFailing.md{{
+        end }}'
+      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
+      __dashboardUid__: outrider-job
+      __panelId__: '184241'
+  - alert: NomadJobAllocationsUnknown
+    expr: |-
+      (
+        max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_unknown{cluster="demo"}) > 0
+        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
+      )
+      or on (cluster, region, namespace, exported_job, task_group) (
+        -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadJobAllocationsUnknown", alertstate="firing"})
+        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
+        unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
+      )
+    for: 1m
+    labels:
+      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
+      incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadJobAllocationsUnknown'', cluster=%q, region=%q,
+        namespace=%q, exported_job=%q}) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}{{ .Value
+        }}{{ end }}'
+    annotations:
+      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has unknown allocations (namespace {{
+        $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
+        true. The alert stays open until an exporter sees the job again.{{ else }}Allocations on disconnected clients: {{
+        $value }}. They may still run, but Nomad cannot tell, and NomadJobDown does not fire for them. `nomad job status -namespace
+        {{ $labels.namespace }} {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` names their clients.{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobAllocationsUnknown.md{{
+        end }}'
+      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
+      __dashboardUid__: outrider-job
+      __panelId__: '184241'
   - alert: NomadBatchJobFailed
     expr: |-
       (

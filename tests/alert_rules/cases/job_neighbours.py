@@ -37,6 +37,8 @@ def _explained(alert: str, name: str, value: float, **labels: str) -> dict[str, 
     for other in WARNINGS:
         if other != alert:
             found |= _told(other, **place)
+    for other in _PRECISE:
+        found |= _told(other, **place)
     return found
 
 
@@ -63,6 +65,11 @@ def _neighbours(
         if other != alert:
             series |= _series(name, most, exported_job=other, **labels) | _told(other, exported_job=other)
             series |= _told(other, "pending", exported_job="soon")
+    for other in _PRECISE:
+        series |= _series(name, most, exported_job=other, **labels) | _told(other, exported_job=other)
+        series |= _told(other, "pending", exported_job="soon")
+        # It comes when the alert fires already, and does not end it.
+        series |= dict.fromkeys(_told(other, exported_job="soon"), "_x60 1x60")
     series |= _series(name, most, exported_job="soon", **labels)
     if limit is not None:
         series |= _series(name, limit, exported_job="limit", **labels)
@@ -100,6 +107,33 @@ def _owned(alert: str, name: str, most: float, less: float, limit: float, *, of_
     )
 
 
+def _precise(alert: str, name: str) -> tuple[Case, Case]:
+    """Return cases of a warning that yields only to an outage of its own job."""
+    down = _series(name, 2, exported_job="down") | _series("outrider_job_down", 0, exported_job="down")
+    return (
+        Case(
+            alert=alert,
+            name="by two exporters, beside jobs that are down or have none",
+            series=_by_two(name, 3, 2)
+            | down
+            | _series(name, 0, exported_job="none")
+            | _series("outrider_job_down", 1, namespace="other"),
+            fires=(fires(500.0, value=3, task_group="g", **_WEB, **_OWNER),),
+        ),
+        Case(
+            alert=alert,
+            name="a job of the same name that is down",
+            series=_series(name, 2) | _series("outrider_job_down", 1),
+            silent=(500.0,),
+        ),
+    )
+
+
+_PRECISE = {
+    "NomadJobSidecarDown": "outrider_job_sidecars_down",
+    "NomadJobServiceFailing": "outrider_job_service_failing",
+    "NomadJobAllocationsUnknown": "outrider_job_unknown",
+}
 _DEPLOYMENT = "outrider_job_deployment_seconds"
 _MISSING = "outrider_job_missing"
 _RUN, _USUAL = "outrider_job_run_seconds", "outrider_job_run_usual_seconds"
@@ -110,6 +144,7 @@ def _client_alerts(state: str, *alerts: str) -> dict[str, str]:
 
 
 CASES = (
+    *(case for alert, name in _PRECISE.items() for case in _precise(alert, name)),
     *_neighbours("NomadJobCrashLooping", "outrider_job_failures", 5, 4, 2, task="t", reason="exit code 1"),
     *_neighbours("NomadJobOutOfMemory", "outrider_job_oom_kills", 5, 4, 0),
     *_neighbours(

@@ -187,6 +187,57 @@ CASES = (
         fires=(fires(190.0, exported_job="api"), fires(500.0, exported_job="api")),
     ),
     Case(
+        alert="NomadJobAllocationsMissing",
+        name="a deployment can place nothing, beside batch jobs that wait for a client",
+        series={
+            f'outrider_job_unplaced{{{_GROUP},reason="no memory"}}': flat(2, _LONG),
+            f'outrider_job_deployment_seconds{{{_WEB},status="running"}}': "0+5x120",
+            f"outrider_job_unplaced{{{_GROUP.replace('web', 'report')}}}": flat(1, _LONG),
+            f"outrider_job_unplaced{{{_GROUP.replace('default', 'other')}}}": flat(1, _LONG),
+        },
+        fires=(fires(130.0, value=2, namespace="default", exported_job="web"),),
+        silent=(110.0,),
+    ),
+    Case(
+        alert="NomadJobSidecarDown",
+        name="one sidecar waits for long, and one is restarted",
+        series={
+            f'outrider_job_sidecars_down{{{_GROUP},task="proxy"}}': "_x12 1x100",
+            f'outrider_job_failures{{{_GROUP},task="proxy"}}': then((2, 60), (3, 60)),
+            f"outrider_job_sidecars_down{{{_GROUP.replace('web', 'api')}}}": "_x12 1x4 stale",
+            f"outrider_job_failures{{{_GROUP.replace('web', 'api')}}}": flat(5, _LONG),
+            f"outrider_job_failures{{{_GROUP.replace('default', 'other')}}}": flat(5, _LONG),
+        },
+        fires=(fires(125.0, value=1, exported_job="web"), fires(295.0)),
+        silent=(115.0, 305.0),
+    ),
+    Case(
+        alert="NomadJobSidecarDown",
+        name="it keeps failing, which NomadJobCrashLooping reports",
+        series={
+            f'outrider_job_sidecars_down{{{_GROUP},task="proxy"}}': flat(1, _LONG),
+            f'outrider_job_failures{{{_GROUP},task="proxy"}}': flat(4, _LONG),
+        },
+        silent=(125.0, 295.0),
+    ),
+    Case(
+        alert="NomadJobServiceFailing",
+        name="one service never passes, and one starts slowly",
+        series={
+            f'outrider_job_service_failing{{{_GROUP},service="web"}}': flat(2, _LONG),
+            f"outrider_job_service_failing{{{_GROUP.replace('web', 'api')}}}": "1x55 stale",
+        },
+        fires=(fires(305.0, value=2, exported_job="web"),),
+        silent=(270.0, 295.0),
+    ),
+    Case(
+        alert="NomadJobAllocationsUnknown",
+        name="its client is disconnected for five minutes",
+        series={f"outrider_job_unknown{{{_GROUP}}}": "_x12 1x59 stale"},
+        fires=(fires(125.0, value=1, task_group="g"),),
+        silent=(115.0, 365.0),
+    ),
+    Case(
         alert="NomadSystemJobMissing",
         name="it failed on a client",
         series={f'outrider_job_missing{{{_GROUP},type="system"}}': f"_x12 {then((1, 100))}"},
@@ -252,6 +303,7 @@ CASES = (
 
 NUMBERS = {
     "NomadJobCrashLooping": {"failures": 3.0},
+    "NomadJobSidecarDown": {"failures": 3.0},
     "NomadDeploymentStuck": {"patience": 900.0, "promotion": 3600.0},
     "NomadAllocationNotStarting": {"patience": 240.0},
     "NomadPeriodicJobMissed": {"patience": 120.0},
