@@ -19,7 +19,7 @@ from agent.model.blocks import volumes_of
 from agent.model.canonical import canonicalize
 from agent.model.job import Job
 from agent.model.node import Node
-from agent.model.records import Deployment, HostVolume, ServiceRegistration, Variable
+from agent.model.records import Deployment, HostVolume, Namespace, ServiceRegistration, Variable
 from agent.rpc import acl, events
 from agent.rpc import job_changes as changes
 from agent.rpc import methods as m
@@ -186,10 +186,11 @@ def _changed_variable(who: Principal, asked: r.Put[Variable], answer: r.Found[Va
     return replace(answer, records=[replace(each, items=None) for each in answer.records])
 
 
-def _follows(who: Principal, asked: events.EventsRequest, _: State) -> bool:
-    allowed = dict.fromkeys(
-        ("Job", "Allocation", "Evaluation", "Deployment", "Service"), who.rights.may_list(asked.namespace, "read-job")
-    )
+def _follows(who: Principal, asked: events.EventsRequest, state: State) -> bool:
+    """As in Nomad, "*" needs every namespace: only the refusal tells a reader that its token hides some."""
+    namespaces = [each.name for each in state.all(Namespace)] if asked.namespace == "*" else [asked.namespace]
+    reads_jobs = all(who.rights.may_in(name, "read-job") for name in namespaces or [DEFAULT_NAMESPACE])
+    allowed = dict.fromkeys(("Job", "Allocation", "Evaluation", "Deployment", "Service"), reads_jobs)
     allowed |= {"Node": who.rights.may("node", "read"), "Operator": who.rights.may("operator", "read")}
     return all(allowed.get(topic, who.rights.management) for topic in asked.topics)
 

@@ -22,8 +22,7 @@ REQUESTS = [line for line in Path(__file__).with_name("requests.txt").read_text(
 ANSWERS = Path(__file__).with_name("answers.json")
 ALLOWED, OTHERS = "as management", "others"
 DIFFERENT = {
-    r"event/stream.topic=(Job|Node)|agent/monitor|PUT /v1/operator/snapshot": "Nomad sometimes begins to answer before it refuses",
-    r"topic=Allocation": "for all namespaces, we send the events of those that the token may read",
+    r"event/stream.topic=(Job|Node|Allocation)|agent/monitor|PUT /v1/operator/snapshot": "Nomad sometimes begins to answer before it refuses",
     r"acl/role|GET /v1/allocation/[^/]*$": "Nomad refuses some tokens with 500",
     r"agent/join": "Nomad lets anyone ask; we need agent:write",
     r"pool/default/jobs|policy/self": "one refuses, and the other answers with an empty list",
