@@ -144,9 +144,13 @@ _QUORUM = Row(
                 "Critical and warning alerts of this region. Start with the critical ones and follow their runbooks."
             ),
             kind=PanelKind.TABLE,
-            columns=("alertname", "severity", "region"),
+            columns=("alertname", "severity", "namespace", "exported_job", "region"),
             series=(
-                Series(f"max by (alertname, severity, region) ({FIRING})", "state", words=((1, "firing", Color.BAD),)),
+                Series(
+                    f"max by (alertname, severity, region, namespace, exported_job) ({FIRING})",
+                    "state",
+                    words=((1, "firing", Color.BAD),),
+                ),
             ),
             when_empty="none",
             runbook_label="alertname",

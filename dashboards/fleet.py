@@ -141,7 +141,7 @@ _TABLES = Row(
             ),
             leads=(Lead("Open server", views.RAFT, ("cluster", "region", "instance")),),
             when_empty="no leader",
-            width=8,
+            width=7,
             height=8,
         ),
         Panel(
@@ -150,10 +150,10 @@ _TABLES = Row(
                 "Critical and warning alerts of all regions. Start with the critical ones and follow their runbooks."
             ),
             kind=PanelKind.TABLE,
-            columns=("alertname", "severity", "cluster", "region"),
+            columns=("alertname", "severity", "cluster", "region", "namespace", "exported_job"),
             series=(
                 Series(
-                    f"max by (alertname, severity, cluster, region) ({_FIRING})",
+                    f"max by (alertname, severity, cluster, region, namespace, exported_job) ({_FIRING})",
                     "state",
                     words=((1, "firing", Color.BAD),),
                 ),
@@ -161,7 +161,7 @@ _TABLES = Row(
             when_empty="none",
             runbook_label="alertname",
             leads=(_TO_REGION,),
-            width=10,
+            width=12,
             height=8,
         ),
         Panel(
@@ -174,7 +174,7 @@ _TABLES = Row(
             series=(Series(f"{_versions('outrider_agent_info')} or {_versions('go_info')}", "{{cluster}} {{region}}"),),
             when_empty="no data",
             steps=((None, Color.GOOD), (2, Color.CAUTION)),
-            width=6,
+            width=5,
             height=8,
         ),
     ),

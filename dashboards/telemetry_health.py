@@ -295,10 +295,10 @@ _RULES = Row(
                 "no other alert can fire."
             ),
             kind=PanelKind.TABLE,
-            columns=("alertname", "severity"),
+            columns=("alertname", "severity", "namespace", "exported_job"),
             series=(
                 Series(
-                    'max by (alertname, severity) (ALERTS{alertstate="firing", cluster="$cluster"}'
+                    'max by (alertname, severity, namespace, exported_job) (ALERTS{alertstate="firing", cluster="$cluster"}'
                     ' or ALERTS{alertstate="firing", alertname=~"Outrider.+|Watchdog"})',
                     "state",
                     words=((1, "firing", Color.PLAIN),),

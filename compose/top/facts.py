@@ -51,7 +51,7 @@ class Alert:
     name: str
     severity: str
     about: str
-    """The server, client or region that it names, "" for none."""
+    """The job (as namespace/job), server, client or region that it names, "" for none."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -211,6 +211,8 @@ def _run(led: Sequence[Result] | None, facts: Facts, step_seconds: float, until:
 def _alert(found: Result) -> Alert:
     labels = found.labels
     about = labels.get("instance") or labels.get("server") or labels.get("node") or labels.get("region", "")
+    if job := labels.get("exported_job"):
+        about = f"{labels['namespace']}/{job}" if labels.get("namespace") else job
     return Alert(name=labels.get("alertname", ""), severity=labels.get("severity", ""), about=about)
 
 

@@ -200,7 +200,7 @@ def _alerts(alerts: tuple[Alert, ...]) -> Table:
         about.setdefault((alert.name, alert.severity), []).append(alert.about)
     for (name, severity), whom in list(about.items())[:ALERTS_MAX]:
         style = _BAD if severity == "critical" else _CAUTION
-        table.add_row(name, Text(severity, style=style), _named(whom))
+        table.add_row(name, Text(severity, style=style), Text(_named(list(dict.fromkeys(whom)))))
     if len(about) > ALERTS_MAX:
         table.add_row(f"and {len(about) - ALERTS_MAX} more", "", "")
     return table

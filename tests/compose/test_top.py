@@ -256,6 +256,18 @@ def test_json_has_everything_and_null_for_what_nobody_said(serve):
     assert ["s1.global", "s2.global", "s3.global"] == [server["name"] for server in body["servers"]]
 
 
+def test_an_alert_about_jobs_names_each_job_once(serve):
+    """The name has its namespace, and brackets in it are not taken for mark-up."""
+    down = {"alertname": "NomadJobDown", "severity": "critical", "region": "global", "namespace": "prod"}
+    groups = [("shop", "web"), ("shop", "db"), ("[/b]", "web")]
+    firing = [down | {"exported_job": job, "task_group": group} for job, group in groups]
+
+    done = top("--address", serve(healthy_paths()), "--prometheus", serve(prometheus_paths(firing)))
+
+    lines = [" ".join(line.split()) for line in done.output.splitlines()]
+    assert "NomadJobDown critical prod/[/b], prod/shop" in lines
+
+
 def test_an_alert_of_many_clients_is_one_line(serve):
     """Three of them are named and the others counted, below what is critical; the count above is of all."""
     firing = [
