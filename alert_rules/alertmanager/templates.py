@@ -24,17 +24,21 @@ _RESERVED = 500
 
 _VARIABLES = {
     # $severity: the highest among the firing alerts, or among all if none fires.
-    "SEVERITY": """$severity := "" }}{{ range or .Alerts.Firing .Alerts }}
-{{- if or (eq .Labels.severity "critical") (not (match "critical|warning" $severity)) }}{{ $severity = .Labels.severity }}{{ end }}{{ end""",
+    "SEVERITY": """$severity := .CommonLabels.severity }}{{ if not $severity }}{{ range or .Alerts.Firing .Alerts }}
+{{- if or (eq .Labels.severity "critical") (not (eq $severity "critical" "warning")) }}{{ $severity = .Labels.severity }}{{ end }}{{ end }}{{ end""",
     # $isOneJob: false if alerts about several jobs fire.
     "ONE_JOB": """$isOneJob := true }}{{ $one := (index (or .Alerts.Firing .Alerts) 0).Labels }}{{ range or .Alerts.Firing .Alerts }}
-{{- if or (ne .Labels.exported_job $one.exported_job) (and $one.exported_job (ne .Labels.namespace $one.namespace)) }}{{ $isOneJob = false }}{{ end }}{{ end""",
+{{- if not $isOneJob }}{{ else if or (ne .Labels.exported_job $one.exported_job) (and $one.exported_job (ne .Labels.namespace $one.namespace)) }}{{ $isOneJob = false }}{{ end }}{{ end""",
     # $shown: the firing alerts, or all if none fires. $jobs has a dot for each of their jobs, and $groups for each group
-    # of the first job. $keys lists both in hexadecimal, which `match` takes literally.
-    "SHOWN": """$shown := or .Alerts.Firing .Alerts }}{{ $first := index $shown 0 }}{{ $keys := " " }}{{ $jobs := "" }}{{ $groups := "" }}
-{{- range $shown }}{{ $job := printf "%x-%x" .Labels.namespace .Labels.exported_job }}{{ $group := printf "%s-%x" $job .Labels.task_group }}
-  {{- if not (match (print " " $job " ") $keys) }}{{ $keys = print $keys $job " " }}{{ $jobs = print $jobs "." }}{{ end }}
-  {{- if and (eq (len $jobs) 1) (not (match (print " " $group " ") $keys)) }}{{ $keys = print $keys $group " " }}{{ $groups = print $groups "." }}{{ end }}
+    # of the first job. $keys lists both in hexadecimal, which `match` takes literally. Searching it takes quadratic
+    # time, so after 100 jobs only neighbours are compared: Alertmanager sorts the alerts by their labels.
+    "SHOWN": """$shown := or .Alerts.Firing .Alerts }}{{ $first := index $shown 0 }}{{ $keys := " " }}{{ $jobs := "" }}{{ $groups := "" }}{{ $before := "" }}
+{{- range $shown }}{{ $job := printf "%x-%x" .Labels.namespace .Labels.exported_job }}
+  {{- if eq $job $before }}{{ else if ge (len $jobs) 100 }}{{ $jobs = print $jobs "." }}
+  {{- else if not (match (print " " $job " ") $keys) }}{{ $keys = print $keys $job " " }}{{ $jobs = print $jobs "." }}{{ end }}{{ $before = $job }}
+  {{- if eq (len $jobs) 1 }}{{ $group := printf "%s-%x" $job .Labels.task_group }}
+    {{- if not (match (print " " $group " ") $keys) }}{{ $keys = print $keys $group " " }}{{ $groups = print $groups "." }}{{ end }}
+  {{- end }}
 {{- end""",
 }
 _VARIABLE = re.compile(rf"\b({'|'.join(_VARIABLES)})(?= }}}})")

@@ -54,6 +54,37 @@ understood by all later ones. A setting that needs a newer one is refused with t
 
 **A pair.** `alertmanager: ["10.0.0.5:9093", "10.0.0.6:9093"]` names all Alertmanagers. Each is started with
 `--cluster.listen-address` and one `--cluster.peer` for each other one; the head of `alertmanager.yml` spells it out.
+Set `--cluster.peer-timeout=5s` too. With the default of 15 s, a third Alertmanager can page about a job again after the
+first has sent "resolved".
+
+## Notifications about jobs
+
+Each job gets its own notification. The title has the job as `namespace/job`, the text has each group with its cause,
+and the silence link covers this alert for all groups of this job.
+
+When more than ten jobs go down together, `NomadJobDown` has the label `together="yes"`. Receivers without `teams` get
+these jobs in one list for each region. Receivers with `teams` still get one notification for each job.
+
+| | one job | a list |
+|---|---|---|
+| title | `CRITICAL: NomadJobDown prod/shop in eu/global` | `CRITICAL: NomadJobDown 12 jobs in eu/global` |
+| line "Over" | groups that are back | jobs that are back |
+| silence link | the job | none |
+| a change is sent within | 10 s | 15 s |
+
+With several Alertmanagers a change is sent within 18 s. A shorter `group_interval` applies in both cases. Title, colour
+and priority follow the highest severity among the firing alerts.
+
+Limits:
+
+- A list names up to 300 jobs and counts the others. Teams, Discord and Telegram have room for about 2,500 characters
+  of names, and Slack for about 6,000.
+- Prometheus repeats the end of an alert for 15 minutes. While some jobs of a list are back and others are not, the list
+  can be sent again at each interval for that long.
+- A list is one incident in PagerDuty and Opsgenie. A job that joins an acknowledged list does not page again there.
+- If a job's team or severity changes while it is down, a receiver that no longer matches gets "resolved".
+- Alertmanager gives a receiver one interval, and at least 10 s, to accept a notification. Then it tries again.
+- Slack cannot escape `*`, `_`, `~` and backticks, so it may format a name in the text. The title is exact.
 
 """
 

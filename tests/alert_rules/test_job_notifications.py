@@ -87,7 +87,7 @@ def test_mute_times_hold_for_jobs_too():
         ([job("shop"), job("shop", "db")], "CRITICAL: NomadJobDown prod/shop (2 groups)"),
         ([job("shop"), job("shop", "db", "resolved")], "CRITICAL: NomadJobDown prod/shop"),
         ([job("shop", status="resolved")], "RESOLVED: NomadJobDown prod/shop (group web)"),
-        ([job("a"), job("a", namespace="dev"), job("a", "db")], "CRITICAL: NomadJobDown 2 jobs"),
+        ([job("a"), job("a", namespace="dev"), job("a", "db")], "CRITICAL: NomadJobDown 2 jobs (prod/a, dev/a)"),
         ([job("a", status="resolved"), job("b", severity="warning")], "WARNING: NomadJobDown prod/b"),
     ],
 )
@@ -150,6 +150,16 @@ def test_a_long_list_fits_the_smallest_receivers(text, name):
     assert named >= 50
     assert f" and {200 - named} more\n" in filled
     assert len(filled) < TELEGRAM_CHARACTERS_MAX
+
+
+def test_a_job_far_down_a_long_list_is_counted_once_and_is_not_over(text):
+    """Beyond the first hundred jobs the templates take a faster way to the same answers."""
+    alerts = [job(f"j{number:03}", group) for number in range(250) for group in ("db", "web")]
+    data = notification(*alerts, job("j249", "api", "resolved"), job("z", status="resolved"))
+
+    assert "CRITICAL: NomadJobDown 250 jobs in demo/global" == text("title", data)
+    assert "prod/j149 and 100 more\n" in text("text", data)
+    assert "\nOver: prod/z\n" in text("text", data)
 
 
 def test_many_groups_fit_and_are_all_named(text):

@@ -25,6 +25,9 @@ RUNBOOKS = "https://wiki.example.com/runbooks"
 NEWER = ("msteams", "msteamsv2")
 """What Alertmanager 0.25 does not have at all."""
 
+OPSGENIE_UPDATES = ("/message?", "/description?")
+"""Requests that change the text of an alert in Opsgenie and notify nobody."""
+
 SETTINGS = """\
 cluster: demo
 alertmanager_version: "{version}"
@@ -123,7 +126,9 @@ class Delivered:
         return [
             each
             for each in self.found.to(ENDPOINTS[receiver])
-            if alert in self.key(receiver, each) and is_over == self.ended(receiver, each)
+            if not any(update in each.path for update in OPSGENIE_UPDATES)
+            and alert in self.key(receiver, each)
+            and is_over == self.ended(receiver, each)
         ]
 
     def key(self, receiver, delivery):
@@ -297,6 +302,8 @@ def test_pagerduty(delivered):
 def test_opsgenie(delivered):
     """An alert with its priority by severity, assigned to the team, closed by its alias."""
     sent = of(delivered, "opsgenie", PAGE)
+    [update] = delivered.found.to(f"/opsgenie/v2/alerts/{sent.body['alias']}/description?")
+    assert sent.body["description"] == update.body["description"]
     over = of(delivered, "opsgenie", PAGE, is_over=True)
 
     assert "GenieKey s3cret-token" == sent.headers["Authorization"]

@@ -1,0 +1,91 @@
+"""What a real Alertmanager sends about jobs to the operators and to a team, seen by stand-ins on loopback."""
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from compose.builder import generate
+from compose.settings.file import parse_settings
+from tests.integration.alertmanagers import post, running
+from tests.integration.notification_fakes import fakes
+from tests.integration.watch import free_ports, wait_until
+from tests.tools import find_or_explain
+
+ALERTMANAGERS, ABSENT = find_or_explain("alertmanager")
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+
+ODD = "a #1 {{ b"
+"""A comment in YAML, and half a template."""
+SETTINGS = """\
+cluster: demo
+group_wait: 1s
+group_interval: 1s
+servers: [{{name: server-1, address: "127.0.0.1:4646"}}]
+receivers:
+  - {{name: ops, pagerduty: {{routing_key_file: "{key}", url: "{http}/pagerduty/ops"}}}}
+  - {{name: shop, teams: [shop], pagerduty: {{routing_key_file: "{key}", url: "{http}/pagerduty/shop"}}}}
+"""
+
+
+def down(job, group="web", *, ended=False, **labels):
+    """Return NomadJobDown for one group, as Prometheus posts it."""
+    now = datetime.now(UTC)
+    place = {"cluster": "demo", "region": "global", "namespace": "prod", "exported_job": job, "task_group": group}
+    return {
+        "labels": {"alertname": "NomadJobDown", "severity": "critical", **place, **labels},
+        "annotations": {"summary": f"Group {group} of {job} is down.", "description": "It failed: {{ env."},
+        "startsAt": now.isoformat(),
+        "endsAt": (now if ended else now + timedelta(minutes=10)).isoformat(),
+    }
+
+
+@pytest.mark.parametrize(
+    "program", ALERTMANAGERS or [pytest.param(None, marks=pytest.mark.skip(reason=ABSENT))], ids=str
+)
+def test_each_job_is_one_incident_and_jobs_that_fail_together_are_one_list(program, tmp_path):
+    """A team gets its own jobs of the list one by one. Nothing is resolved before all of it is back."""
+    (tmp_path / "key").write_text("key")
+    [port] = free_ports(1)
+    listed = [down(f"j{number}", together="yes", **({"team": "shop"} if number < 2 else {})) for number in range(11)]
+
+    with fakes() as found:
+        generate.build(parse_settings(SETTINGS.format(key=tmp_path / "key", http=found.url(""))), tmp_path / "out")
+
+        def after(*alerts, ops, shop=()):
+            found.requests.clear()
+            post(port, *alerts)
+            wait_until(lambda: len(found.requests) >= len(ops) + len(shop), 30, "the notifications arrive")
+            for name, expected in (("ops", ops), ("shop", shop)):
+                titles = [
+                    each.body["payload"]["summary"].partition(" in demo")[0] for each in found.to(f"/pagerduty/{name}")
+                ]
+                assert sorted(expected) == sorted(title.replace(" NomadJobDown", "") for title in titles)
+            return "".join(
+                each.body["payload"]["custom_details"]["firing"] or "" for each in found.to("/pagerduty/ops")
+            )
+
+        with running(str(program.path), tmp_path / "out/alertmanager.yml", tmp_path / "data", port):
+            text = after(
+                down(ODD),
+                down(ODD, "db"),
+                down("blog"),
+                ops=[f"CRITICAL: prod/{ODD} (2 groups)", "CRITICAL: prod/blog"],
+            )
+            assert f"Group db of {ODD} is down. It failed: {{{{ env." in text
+
+            text = after(down(ODD, "db", ended=True), ops=[f"CRITICAL: prod/{ODD}"])
+            assert "\nOver: group db\n" in text
+
+            text = after(
+                down(ODD, ended=True),
+                *listed,
+                ops=[f"RESOLVED: prod/{ODD} (group web)", "CRITICAL: 11 jobs"],
+                shop=["CRITICAL: prod/j0", "CRITICAL: prod/j1"],
+            )
+            assert 11 == text.count("prod/j")
+
+            text = after(down("j5", together="yes", ended=True), ops=["CRITICAL: 10 jobs"])
+            assert "\nOver: prod/j5\n" in text
+
+            text = after(down("j5", together="yes", incident="2"), ops=["CRITICAL: 11 jobs"])
+            assert "Over" not in text
