@@ -31,7 +31,7 @@ def of_job(job: Job) -> Iterator[str]:
         try:
             crons(read(blocks.Periodic, job.periodic))
         except CronError as error:
-            yield f'Invalid cron spec: {error}; write five fields such as "*/15 * * * *", without L, W and #'
+            yield f"Invalid cron spec: {error}"
     if job.parameterized_job is not None:
         payload = read(blocks.Parameterized, job.parameterized_job).payload
         yield from _one_of("parameterized.payload", payload, "optional", "required", "forbidden")

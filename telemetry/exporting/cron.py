@@ -1,89 +1,204 @@
 """When a periodic job is due, from its cron expression. Pure.
 
-Source: gorhill/cronexpr, which Nomad uses: five fields, a sixth for the year, a seventh in front for the second.
+Nomad reads schedules with hashicorp/cronexpr: five fields, a sixth for the year, and a seventh in front for the second.
+No library is used, because croniter 8.0 and cronsim 2.9 give other times than Nomad. Both count Sunday in `1-7`,
+run a job whose time daylight saving omits, and refuse forms that Nomad accepts. Either would report runs as missed that
+were never due. `tests/golden/cron.tsv` has Nomad's answers.
+
+Nomad's times can differ from these on the day that a clock changes at midnight (Cairo) or off the hour (Lord Howe).
 """
 
+import calendar
+import math
 import re
-from collections.abc import Iterator
-from datetime import UTC, date, datetime, timedelta, tzinfo
+from bisect import bisect_right
+from collections.abc import Iterator, Mapping
+from datetime import UTC, date, datetime, tzinfo
+from typing import NamedTuple
 from zoneinfo import ZoneInfo
 
-_DAYS_AHEAD = 366 * 5
 _MACROS = {
-    "@yearly": "0 0 1 1 *",
-    "@annually": "0 0 1 1 *",
-    "@monthly": "0 0 1 * *",
-    "@weekly": "0 0 * * 0",
-    "@daily": "0 0 * * *",
-    "@midnight": "0 0 * * *",
-    "@hourly": "0 * * * *",
+    "@yearly": "0 0 0 1 1 * *",
+    "@annually": "0 0 0 1 1 * *",
+    "@monthly": "0 0 0 1 * * *",
+    "@weekly": "0 0 0 * * 0 *",
+    "@daily": "0 0 0 * * * *",
+    "@midnight": "0 0 0 * * * *",
+    "@hourly": "0 0 * * * * *",
 }
-_MONTHS = ["jan", "feb", "mar", "apr", "may", "jun", "jul", "aug", "sep", "oct", "nov", "dec"]
-_WEEKDAYS = ["sun", "mon", "tue", "wed", "thu", "fri", "sat"]
-_NAMES = {name: number for names, first in ((_MONTHS, 1), (_WEEKDAYS, 0)) for number, name in enumerate(names, first)}
-_RANGES = ((0, 59), (0, 59), (0, 23), (1, 31), (1, 12), (0, 7), (1970, 2099))
-_PART = re.compile(r"(?:\*|(\d+)(?:-(\d+))?)(?:/(\d+))?\Z")
+_ANY = frozenset({"*", "?"})
+_RANGE = re.compile(r"(?:\*|(\w+)(?:-(\w+))?)(?:/([0-9]{1,4}))?", re.ASCII)
+_NUMBER = re.compile(r"[0-9]{1,4}")
+_SUNDAY, _SATURDAY = 0, 6
+_LAST = -1
 
 
 class CronError(ValueError):
-    """An expression that is wrong, or has one of the signs L, W and #, which are not understood here."""
+    """An expression or a time zone that cannot be used. The text names the value and what is allowed."""
+
+
+class _Field(NamedTuple):
+    name: str
+    least: int
+    most: int
+    words: Mapping[str, int] = {}
+
+    def number(self, text: str) -> int:
+        if text in self.words:
+            return self.words[text]
+        if _NUMBER.fullmatch(text) and self.least <= int(text) <= self.most:
+            return int(text)
+        raise CronError(f"the {self.name} {text!r} is not valid: write {self.least} to {self.most}")
+
+    def numbers(self, entry: str) -> range:
+        """Return the values of a number, a range or a step. A range that runs backwards is empty."""
+        match = _RANGE.fullmatch("*" if entry in _ANY else entry)
+        if match is None or int(match[3] or 1) < 1:
+            raise CronError(f"the {self.name} {entry!r} is not valid: write *, N, N-M, */STEP or N-M/STEP")
+        first = self.number(match[1]) if match[1] else self.least
+        last = self.number(match[2]) if match[2] else first if match[1] and not match[3] else self.most
+        if self is _WEEKDAY and match[2] and last == _SUNDAY:
+            last = _SATURDAY  # Nomad leaves out the Sunday of `1-7` and `fri-sun`.
+        return range(first, last + 1, int(match[3] or 1))
+
+    def values(self, text: str) -> list[int]:
+        found = sorted({number for entry in _entries(text) for number in self.numbers(entry)})
+        if not found:
+            raise CronError(f"the {self.name} {text!r} matches nothing: write the lower end of a range first")
+        return found
+
+
+def _names(text: str, first: int) -> dict[str, int]:
+    return {word: number for number, name in enumerate(text.split(), first) for word in (name, name[:3])}
+
+
+_SECOND, _MINUTE, _HOUR = _Field("second", 0, 59), _Field("minute", 0, 59), _Field("hour", 0, 23)
+_DAY, _YEAR = _Field("day of the month", 1, 31), _Field("year", 1970, 2099)
+_MONTH = _Field(
+    "month", 1, 12, _names("january february march april may june july august september october november december", 1)
+)
+_WEEKDAY = _Field(
+    "day of the week",
+    _SUNDAY,
+    _SATURDAY,
+    # Nomad takes 7, and every weekday with a leading zero, for Sunday.
+    _names("sunday monday tuesday wednesday thursday friday saturday", _SUNDAY)
+    | dict.fromkeys(["7", *(f"0{number}" for number in range(8))], _SUNDAY),
+)
+
+
+class _Days:
+    """The two fields for days. If neither is `*`, a day has to match only one of them."""
+
+    def __init__(self, of_month: str, of_week: str) -> None:
+        self._days: set[int] = set()
+        self._workdays: set[int] = set()
+        self._weekdays: set[int] = set()
+        self._nth_weekdays: set[tuple[int, int]] = set()
+        days, weekdays = _entries(of_month), _entries(of_week)
+        if not _ANY.isdisjoint(days) and not _ANY.isdisjoint(weekdays):
+            self._days.update(_DAY.numbers("*"))
+        for entry in days if _ANY.isdisjoint(days) else ():
+            self._add_day(entry)
+        for entry in weekdays if _ANY.isdisjoint(weekdays) else ():
+            self._add_weekday(entry)
+        if not (days and weekdays and (self._days or self._workdays or self._weekdays or self._nth_weekdays)):
+            raise CronError(
+                f"the days {of_month!r} and {of_week!r} match nothing: write the lower end of a range first"
+            )
+
+    def of(self, year: int, month: int) -> Iterator[date]:
+        """Yield the days of a month that match."""
+        length = calendar.monthrange(year, month)[1]
+        wanted = (length if day == _LAST else day for day in self._workdays)
+        workdays = {_nearest_workday(date(year, month, day), length) for day in wanted if day <= length}
+        for number in range(1, length + 1):
+            day = date(year, month, number)
+            weekday = day.isoweekday() % 7
+            if (
+                number in self._days
+                or number in workdays
+                or (number == length and _LAST in self._days)
+                or weekday in self._weekdays
+                or (weekday, (number + 6) // 7) in self._nth_weekdays
+                or (number + 7 > length and (weekday, _LAST) in self._nth_weekdays)
+            ):
+                yield day
+
+    def _add_day(self, entry: str) -> None:
+        if entry == "l":
+            self._days.add(_LAST)
+        elif entry.endswith("w"):
+            self._workdays.add(_LAST if entry == "lw" else _DAY.number(entry[:-1]))
+        else:
+            self._days.update(_DAY.numbers(entry))
+
+    def _add_weekday(self, entry: str) -> None:
+        weekday, sign, week = entry.partition("#")
+        if sign:
+            self._nth_weekdays.add((_WEEKDAY.number(weekday), _Field("week after #", 1, 5).number(week)))
+        elif entry.endswith("l") and entry != "l":
+            self._nth_weekdays.add((_WEEKDAY.number(entry[:-1]), _LAST))
+        else:
+            self._weekdays.update(_WEEKDAY.numbers(entry))
 
 
 class Cron:
     """One expression in a time zone. Raises CronError."""
 
     def __init__(self, text: str, zone: str = "") -> None:
-        fields = _MACROS.get(text.strip().lower(), text).lower().split()
-        if len(fields) not in {5, 6, 7}:
-            raise CronError(f"{text!r} has {len(fields)} fields")
-        fields = [*(["0"] if len(fields) < 7 else []), *fields, *(["*"] if len(fields) == 5 else [])]
-        sets = [_numbers(field, *bounds) for field, bounds in zip(fields, _RANGES, strict=True)]
-        self._seconds, self._minutes, self._hours = (sorted(each) for each in sets[:3])
-        self._days, self._months, self._weekdays, self._years = sets[3:]
-        self._either = not fields[3].startswith(("*", "?")) and not fields[5].startswith(("*", "?"))
+        fields = [field for word in text.lower().split() for field in _MACROS.get(word, word).split()]
+        if len(fields) < 5:
+            raise CronError(f'{text!r} has too few fields: write five, such as "*/15 * * * *"')
+        # Nomad ignores what follows the seventh field.
+        second, minute, hour, day, month, weekday, year = (fields if len(fields) >= 7 else ["0", *fields, "*"])[:7]
+        self._seconds, self._minutes, self._hours = _SECOND.values(second), _MINUTE.values(minute), _HOUR.values(hour)
+        self._days, self._months, self._years = _Days(day, weekday), _MONTH.values(month), _YEAR.values(year)
         self._zone = _zone(zone)
 
     def next(self, after: float) -> float:
-        """Return the first moment behind *after* at which it is due, in Unix seconds; infinite when there is none."""
-        start = datetime.fromtimestamp(after, self._zone)
-        for ahead in range(_DAYS_AHEAD):
-            day = start.date() + timedelta(days=ahead)
-            if self._has(day):
-                begin = (start.hour, start.minute) if ahead == 0 else (0, 0)
-                found = next((moment for moment in self._moments(day, begin) if moment > after), None)
-                if found is not None:
-                    return found
-        return float("inf")
+        """Return the first moment behind *after* at which it is due, in Unix seconds; infinite when there is none.
 
-    def _has(self, day: date) -> bool:
-        if day.month not in self._months or day.year not in self._years:
-            return False
-        weekday = day.isoweekday() % 7
-        in_week = weekday in self._weekdays or (weekday == 0 and 7 in self._weekdays)
-        in_month = day.day in self._days
-        return (in_week or in_month) if self._either else (in_week and in_month)
+        A time that daylight saving omits is skipped, and a time that it repeats is due twice.
+        """
+        for day in self._days_from(datetime.fromtimestamp(after, self._zone).date()):
+            found = min(self._first(day, after, fold) for fold in (0, 1))
+            if found < math.inf:
+                return found
+        return math.inf
 
-    def _moments(self, day: date, begin: tuple[int, int]) -> Iterator[float]:
+    def _days_from(self, first: date) -> Iterator[date]:
+        for year in self._years[bisect_right(self._years, first.year - 1) :]:
+            for month in self._months:
+                if (year, month) >= (first.year, first.month):
+                    yield from (day for day in self._days.of(year, month) if day >= first)
+
+    def _first(self, day: date, after: float, fold: int) -> float:
+        """Return the first moment of *day* behind *after*. *fold* chooses between the two passes of a repeated time."""
         for hour in self._hours:
-            for minute in self._minutes:
-                for second in self._seconds if (hour, minute) >= begin else ():
-                    yield datetime(day.year, day.month, day.day, hour, minute, second, tzinfo=self._zone).timestamp()
+            end = datetime(day.year, day.month, day.day, hour, 59, 59, tzinfo=self._zone, fold=fold)
+            for minute in self._minutes if max(end.timestamp(), end.replace(fold=0).timestamp()) > after else ():
+                local = end.replace(minute=minute, second=0)
+                start = local.timestamp()
+                position = bisect_right(self._seconds, after - start)
+                if position < len(self._seconds) and datetime.fromtimestamp(start, self._zone) == local:
+                    return start + self._seconds[position]
+        return math.inf
 
 
-def _numbers(field: str, least: int, most: int) -> set[int]:
-    found: set[int] = set()
-    for part in field.replace("?", "*").split(","):
-        words = re.sub(r"[a-z]+", lambda name: str(_NAMES.get(name[0], name[0])), part)
-        match = _PART.match(words)
-        if match is None:
-            raise CronError(f"{part!r} is not understood")
-        first = int(match[1] or least)
-        last = int(match[2]) if match[2] else first if match[1] and not match[3] else most
-        step = int(match[3] or 1)
-        if not least <= first <= last <= most or step < 1:
-            raise CronError(f"{part!r} is out of range")
-        found.update(range(first, last + 1, step))
-    return found
+def _entries(field: str) -> list[str]:
+    return [entry for entry in field.split(",") if entry]
+
+
+def _nearest_workday(day: date, length: int) -> int:
+    """Return the closest day from Monday to Friday within the month, which has *length* days."""
+    match day.weekday():
+        case calendar.SATURDAY:
+            return day.day - 1 if day.day > 1 else day.day + 2
+        case calendar.SUNDAY:
+            return day.day + 1 if day.day < length else day.day - 2
+        case _:
+            return day.day
 
 
 def _zone(name: str) -> tzinfo:
@@ -91,7 +206,7 @@ def _zone(name: str) -> tzinfo:
         return UTC
     try:
         return ZoneInfo(name)
-    except (OSError, ValueError) as error:  # ZoneInfoNotFoundError is a KeyError on some systems
-        raise CronError(f"the time zone {name!r} is not known here") from error
-    except KeyError as error:
-        raise CronError(f"the time zone {name!r} is not known here") from error
+    except (OSError, ValueError, KeyError) as error:  # ZoneInfoNotFoundError is a KeyError
+        raise CronError(
+            f"the time zone {name!r} is not known here: write a name such as Europe/Vienna, or install tzdata"
+        ) from error
