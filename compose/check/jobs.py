@@ -20,9 +20,9 @@ def _problems(_: Facts, facts: Facts) -> Iterator[Seen]:
 JOB_CHECKS = (
     Check(
         name="job-settings",
-        what="Every `outrider_*` in the `meta` of a job can be understood.",
-        why="What cannot be understood changes nothing, and the alert goes to the same people as before.",
-        remedy="Correct it in the job's `meta`, and run the job again.",
+        what="Every `outrider_*` in the `meta` of a job, and every periodic schedule, can be understood.",
+        why="A setting that cannot be understood is ignored. Missed runs of such a schedule are not reported.",
+        remedy="Correct it in the job file, and run the job again.",
         subjects=_asked,
         look=_problems,
     ),

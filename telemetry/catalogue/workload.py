@@ -83,7 +83,7 @@ CHECKS_ROUND_SECONDS = _said(
 SETTING_REFUSED = _said(
     "outrider_job_setting_refused",
     Unit.BOOLEAN,
-    "1 for a job with settings in its `meta` that cannot be understood and change nothing; `problem` says what to write.",
+    "1 for a job with a schedule, or settings in its `meta`, that cannot be understood; `problem` says what to write.",
     *_JOB,
     "problem",
 )
@@ -232,7 +232,7 @@ LATE_SECONDS = _trouble(
 RUN_WAITING_SECONDS = _trouble(
     "outrider_job_run_waiting_seconds",
     Unit.SECONDS,
-    "How long the run that has waited longest has had no client, or a main task that has not started; absent below 10 s."
+    "How long the run that has waited longest has had no client, or a main task that has not started; absent below 5 s."
     " `run` is its job ID, and `reason` says what it waits for.",
     *_JOB,
     "run",

@@ -73,6 +73,7 @@ class Run:
     job: str
     started_at: float
     """When the job was submitted."""
+    is_child: bool = False
     attempts: dict[str, Attempt] = field(default_factory=dict)
     was_placed: bool = False
     is_stopped: bool = False
@@ -132,18 +133,26 @@ class Run:
         last = max((attempt.reported_at for attempt in self.attempts.values()), default=self.started_at)
         return not self.is_active and now - last >= SETTLED_SECONDS
 
-    def rounds(self, *, is_child: bool) -> list[list[Attempt]]:
-        """Return the allocations by run, oldest first: a plain job runs again under the same ID, after a pause."""
+    def rounds(self) -> list[list[Attempt]]:
+        """Return the allocations by run, oldest first. A plain job runs again under the same ID."""
         found: list[list[Attempt]] = []
         busy_until = float("-inf")
         successors = {attempt.successor for attempt in self.attempts.values()}
         for name, attempt in sorted(self.attempts.items(), key=lambda item: item[1].created_at):
-            continues = is_child or name in successors or attempt.created_at < busy_until + SETTLED_SECONDS
-            if not (found and continues):
+            is_resubmitted = busy_until <= self.started_at <= attempt.created_at
+            follows = name in successors or attempt.created_at < busy_until + SETTLED_SECONDS
+            if not found or not (self.is_child or (follows and not is_resubmitted)):
                 found.append([])
             found[-1].append(attempt)
             busy_until = max(busy_until, attempt.ended_at)
         return found
+
+    def placed_at(self) -> float | None:
+        """Return when the run that is under way got its first allocation; None if there is none."""
+        if not (self.attempts and self.is_active):
+            return None
+        last = self.rounds()[-1]
+        return last[0].created_at if self.is_child or any(each.ended_at > self.started_at for each in last) else None
 
     def result(self, attempts: list[Attempt]) -> Result:
         """Return how one of the `rounds` ended."""
@@ -155,8 +164,8 @@ class Run:
     def never_placed(self, group: str) -> Result:
         """Return the result of a run that ended without an allocation, as sysbatch runs do when no client matches."""
         group = min(self._reasons, default=group)
-        failed = () if self.is_stopped else (FailedRun(self.job, group, self._unplaced_reason(group)),)
-        return Result(self.started_at, self.started_at, failed, self.is_stopped)
+        failed = FailedRun(self.job, group, self._unplaced_reason(group))
+        return Result(self.started_at, self.started_at, (failed,), was_stopped=False)
 
     def unplaced(self) -> Iterator[Wait]:
         """Yield each group that needs a client and has no live allocation."""

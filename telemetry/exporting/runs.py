@@ -20,6 +20,8 @@ FAILED_SECONDS = 3_600.0
 USUAL_MIN, USUAL_MAX = 3, 10
 ENDED_MAX = 1_000
 """Failed runs of the last hour that are counted for one job."""
+_WAIT_SECONDS_MIN = 5.0
+"""Every run waits for a moment, and each would make a new series."""
 _LAST_INDEX = 2**64
 
 
@@ -57,6 +59,8 @@ class Runs:
     _main_tasks: dict[str, frozenset[str]] = field(default_factory=dict)
     """By group, for the groups that ask for allocations."""
     _modified: int = -1
+    _is_parameterized: bool = False
+    """Nomad then starts the job only when it is dispatched, whatever its schedule says."""
     _has_finished_children: bool = True
     _dequeued_at: float = 0.0
     _due: tuple[float, float] | None = None
@@ -70,8 +74,8 @@ class Runs:
         if job.JobModifyIndex > self._modified:
             self.name, self._modified = job.ID, job.JobModifyIndex
             self._main_tasks = {group.Name: group.main_tasks for group in job.TaskGroups or () if group.Count}
-            # Nomad starts a parameterized job only when it is dispatched, whatever its schedule says.
-            self.schedule(job.Periodic if job.ParameterizedJob is None else None, job.SubmitTime / NANOSECONDS, now)
+            self._is_parameterized = job.ParameterizedJob is not None
+            self.schedule(job.Periodic, job.SubmitTime / NANOSECONDS, now)
             if job.Periodic is None and job.ParameterizedJob is None:
                 run = self.open[job.ID] = self._runs.setdefault(job.ID, Run(job.ID, self.registered_at))
                 run.started_at = self.registered_at
@@ -82,7 +86,7 @@ class Runs:
         self.cron, self.problem = (), ""
         if periodic is not None and periodic.Enabled:
             try:
-                self.cron = tuple(Cron(spec, periodic.TimeZone) for spec in periodic.Specs or [periodic.Spec])
+                self.cron = _crons(periodic)
             except CronError as error:
                 self.problem = f"periodic: missed runs are not reported, because {error}"
         self.may_overlap = periodic is None or not periodic.ProhibitOverlap
@@ -96,7 +100,7 @@ class Runs:
         elif job.Periodic:
             self._launchers.add(job.ID)
         elif job.ID not in self._runs:
-            self.open[job.ID] = self._runs[job.ID] = Run(job.ID, job.SubmitTime / NANOSECONDS)
+            self.open[job.ID] = self._runs[job.ID] = Run(job.ID, job.SubmitTime / NANOSECONDS, is_child=True)
             self.begun(job.SubmitTime / NANOSECONDS)
         run = self._runs.get(job.ID)
         if run is not None and run.status(job):
@@ -157,8 +161,8 @@ class Runs:
 
     def running_seconds(self, now: float) -> float:
         """Return how long the oldest run has taken that is placed and not over."""
-        active = (run for run in self.open.values() if run.is_active and run.attempts)
-        return max((now - run.rounds(is_child=run.job != self.name)[-1][0].created_at for run in active), default=0.0)
+        placed = (run.placed_at() for run in self.open.values())
+        return max((now - at for at in placed if at is not None), default=0.0)
 
     def longest_wait(self) -> Wait | None:
         """Return the run that has waited longest to start. A queue waits only from the time that it last moved."""
@@ -170,11 +174,24 @@ class Runs:
 
     def late_seconds(self, now: float) -> float:
         """Return how long ago a run was due that did not start, unless it gave way to a run that has a client."""
-        return 0.0 if self._is_blocked else self._overdue_seconds(now)
+        if not self.cron or self._is_parameterized:
+            return 0.0
+        since = max(self.registered_at, self.started_at)
+        if not self.may_overlap:
+            # Nomad skips the starts that fall into a run, as the job asks.
+            if any(run.attempts or not run.is_active for run in self.open.values()):
+                return 0.0
+            since = max(since, self.ended_at)
+        # Nomad collects finished runs, oldest first. If it has none left, the last start is not known.
+        is_last_start_known = self.ended_at or not self._has_finished_children or (self.open and not self.may_overlap)
+        return self._overdue_seconds(since if is_last_start_known else max(since, self.known_at), now)
 
     def blocked_seconds(self, now: float) -> float:
-        """Return how long ago Nomad first skipped a start, because an earlier run is still on a client."""
-        return self._overdue_seconds(now) if self._is_blocked else 0.0
+        """Return how long ago Nomad first skipped a start, because a run that got a client has not ended."""
+        if not self.cron or self.may_overlap:
+            return 0.0
+        starts = [run.started_at for run in self.open.values() if run.attempts and run.is_active]
+        return self._overdue_seconds(min(starts), now) if starts else 0.0
 
     def samples(self, key: tuple[str, str], owner: Owner, now: float) -> Iterator[Sampled]:
         """Yield the series of the job, whose namespace and ID are *key*."""
@@ -191,8 +208,7 @@ class Runs:
             yield Sampled(series.SETTING_REFUSED, 1.0, (*key, self.problem))
         if self.failures:
             yield Sampled(series.RUNS_FAILED, float(self.failures), (*key, *self.last_failure, *owner.labels))
-        # Every run waits for a moment, and each would be a new series.
-        if (wait := self.longest_wait()) is not None and now - wait.since >= SETTLED_SECONDS:
+        if (wait := self.longest_wait()) is not None and now - wait.since >= _WAIT_SECONDS_MIN:
             yield Sampled(series.RUN_WAITING_SECONDS, now - wait.since, (*key, *wait[1:], *owner.labels))
         for metric, seconds in (
             (series.RUN_SECONDS, self.running_seconds(now)),
@@ -204,23 +220,21 @@ class Runs:
 
     def _judge(self, run: Run, now: float) -> bool:
         """Replace the results of *run* with what its allocations say now; return whether they differ."""
-        is_child, is_over = run.job != self.name, run.is_over(now)
-        rounds = run.rounds(is_child=is_child)
-        if rounds and not is_child:
+        rounds, is_over = run.rounds(), run.is_over(now)
+        if rounds and not run.is_child:
             self.begun(rounds[-1][0].created_at)
-        if rounds and is_child and rounds[0][0].created_at - run.started_at >= SETTLED_SECONDS:
+        elif rounds and rounds[0][0].created_at - run.started_at >= SETTLED_SECONDS:
             self._dequeued_at = max(self._dequeued_at, rounds[0][0].created_at)
         if not (is_over or run.is_active):
             return False
         before = self._results.get(run.job, [])
         # The earlier runs of a plain job outlive their allocations.
         after = [each for each in before if not rounds or each.ended_at < rounds[0][0].created_at]
-        is_last_open = run.is_active and bool(rounds) and (is_child or rounds[-1][-1].ended_at >= run.started_at)
-        after += [run.result(attempts) for attempts in (rounds[:-1] if is_last_open else rounds)]
-        if is_over and not run.was_placed and self._main_tasks:
-            after = [run.never_placed(min(self._main_tasks))]
+        after += [run.result(attempts) for attempts in (rounds if run.placed_at() is None else rounds[:-1])]
         if is_over and not rounds and run.is_stopped:
             self.ended_at = max(self.ended_at, now)  # Nomad does not say when.
+        elif is_over and not run.was_placed and self._main_tasks:
+            after = [run.never_placed(min(self._main_tasks))]
         if after != before:
             self._results[run.job] = after
         return after != before
@@ -242,23 +256,14 @@ class Runs:
         self.failed = [result.ended_at for result, _ in recent]
         self.usual = [result.ended_at - result.started_at for result, _ in good]
 
-    @property
-    def _is_blocked(self) -> bool:
-        return not self.may_overlap and any(run.attempts and run.is_active for run in self.open.values())
-
-    def _overdue_seconds(self, now: float) -> float:
-        if not self.cron:
-            return 0.0
-        since = max(self.registered_at, self.started_at)
-        if not self.may_overlap:
-            # Nomad skips the starts that fall into a run, as the job asks.
-            if any(not run.is_active for run in self.open.values()):
-                return 0.0
-            since = max(since, self.ended_at)
-        # Nomad collects finished runs, oldest first. If it has none left, the last start is not known.
-        is_last_start_known = self.ended_at or not self._has_finished_children or (self.open and not self.may_overlap)
-        if not is_last_start_known:
-            since = max(since, self.known_at)
+    def _overdue_seconds(self, since: float, now: float) -> float:
+        """Return how long ago the first start after *since* was due."""
         if self._due is None or self._due[0] != since:
             self._due = since, min(cron.next(since) for cron in self.cron)
         return max(0.0, now - self._due[1])
+
+
+def _crons(periodic: Schedule) -> tuple[Cron, ...]:
+    if periodic.TimeZone == "Local":
+        raise CronError("the time zone 'Local' is the leader's, which is not known here: write its name")
+    return tuple(Cron(spec, periodic.TimeZone) for spec in periodic.Specs or [periodic.Spec])
