@@ -45,6 +45,9 @@ VOLUMES = "{{ volumes }}"
 RUN = "{{ run }}"
 """Stands for the last failed run of a batch job and the command for its logs; a parent job has no logs."""
 
+WAIT = "{{ wait }}"
+"""Stands for the run of a batch job that has waited longest to start, and what it waits for."""
+
 _REGION = (CLUSTER, REGION)
 _EXPORTER = (*_REGION, INSTANCE)
 _JOB = (*_REGION, "namespace", "exported_job")
@@ -68,6 +71,14 @@ _BLIND_REASONS = (
     f"max by (reason) ({workload.BLIND.name}{{@}} or label_replace("
     f"{exporter.SOURCE_DENIED.name}{{@, source='workload'}} == 1, 'reason', 'denied', '', ''))"
 )
+
+
+def shell_word(value: str) -> str:
+    """Return the template that writes *value* as one word of a shell command; a job's name may hold `;`, `$` or quotes."""
+    return f'{{{{ {value} | reReplaceAll "[^\\\\w./-]" "\\\\$0" }}}}'
+
+
+_RUN_ID = shell_word(".Labels.run")
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,8 +163,15 @@ _DETAILS = {
         f"topk(1, {workload.RUNS_FAILED.name}{{@}})",
         _JOB,
         "Last failure: {{ .Labels.reason }} in group {{ .Labels.task_group }}."
-        " `nomad alloc logs -stderr -namespace {{ .Labels.namespace }} -job {{ .Labels.run }}` shows its logs.",
+        f" `nomad alloc logs -stderr -namespace {{{{ .Labels.namespace }}}} -job {_RUN_ID}` shows its logs.",
         "last failed run",
+    ),
+    WAIT: _Detail(
+        f"topk(1, {workload.RUN_WAITING_SECONDS.name}{{@}})",
+        _JOB,
+        "Run {{ .Labels.run }}{{ with .Labels.task_group }}, group {{ . }}{{ end }}: {{ .Labels.reason }}."
+        f" `nomad job status -namespace {{{{ .Labels.namespace }}}} {_RUN_ID}` shows the details.",
+        "waiting run",
     ),
     VOLUMES: _Detail(
         f"topk(1, {exporter.CSI_VOLUMES_UNSCHEDULABLE.name}{{@}})",
@@ -173,11 +191,6 @@ def chosen_labels(labels: Mapping[str, str]) -> dict[str, str]:
 def chosen_runbook(address: str) -> str:
     """Return the address of the owner's page, or else *address*."""
     return _owned("runbook", address)
-
-
-def shell_word(value: str) -> str:
-    """Return the template that writes *value* as one word of a shell command; a job's name may hold `;`, `$` or quotes."""
-    return f'{{{{ {value} | reReplaceAll "[^\\\\w./-]" "\\\\$0" }}}}'
 
 
 def with_details(text: str, dialect: Dialect) -> str:

@@ -2,16 +2,16 @@
 
 from alert_rules.alerts.jobs import EVENT_SECONDS, OF_A_JOB, job_summary
 from alert_rules.budget import Onset
-from alert_rules.owners import RUN
+from alert_rules.owners import RUN, WAIT, shell_word
 from alert_rules.settings import Severity
 from alert_rules.spec import AlertSpec, Number
 from alert_rules.views import JOB
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.runs import SETTLED_SECONDS
 
-_LOOK = """
-    `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` lists its runs, and
-    `nomad alloc logs -namespace {{ $labels.namespace }} -job RUN` shows the logs of one.
+_LOOK = f"""
+    `nomad job status -namespace {{{{ $labels.namespace }}}} {shell_word("$labels.exported_job")}` lists its runs, and
+    `nomad alloc logs -namespace {{{{ $labels.namespace }}}} -job RUN` shows the logs of one.
     """
 
 FAILED = AlertSpec(
@@ -52,7 +52,7 @@ MISSED = AlertSpec(
     severity=Severity.WARNING,
     summary=job_summary("{job} did not start when it was due"),
     description=f"""
-    It should have started {{{{ $value | humanizeDuration }}}} ago. An earlier run may still wait for a client. {_LOOK}
+    It should have started {{{{ $value | humanizeDuration }}}} ago. {WAIT} {_LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -99,4 +99,65 @@ SLOW = AlertSpec(
     fault="batch-job-hangs",
 )
 
-ALERTS = (FAILED, MISSED, SLOW)
+NOT_STARTING = AlertSpec(
+    alert="NomadBatchJobNotStarting",
+    expr=f"max by ({OF_A_JOB}) (outrider_job_run_waiting_seconds) > $patience",
+    onset=Onset(scrapes=1, seconds=EVENT_SECONDS),
+    hold_why="The run has waited long enough.",
+    unit=Unit.SECONDS,
+    numbers=(
+        Number(
+            name="patience",
+            default=600.0,
+            unit=Unit.SECONDS,
+            least=10.0,
+            why="Batch work may wait for a new client, a large image or a prestart task that fetches its input.",
+        ),
+    ),
+    oldest_nomad=None,
+    works_with_exporter=True,
+    severity=Severity.WARNING,
+    summary=job_summary("A run of {job} does not start"),
+    description=f"""
+    It has waited for {{{{ $value | humanizeDuration }}}}. {WAIT}
+    """,
+    is_owned=True,
+    dashboard=JOB,
+    panels=("Last run",),
+    fault="batch-run-waits",
+)
+
+BLOCKED = AlertSpec(
+    alert="NomadPeriodicJobBlocked",
+    # Once the usual duration of a job is known, NomadBatchJobSlow judges its runs by that.
+    expr=f"""
+    max by ({OF_A_JOB}) (outrider_job_blocked_seconds) > $patience
+    unless on (cluster, region, namespace, exported_job) outrider_job_run_usual_seconds
+    """,
+    onset=Onset(scrapes=1),
+    hold_why="The job has been blocked long enough.",
+    unit=Unit.SECONDS,
+    numbers=(
+        Number(
+            name="patience",
+            default=3_600.0,
+            unit=Unit.SECONDS,
+            least=10.0,
+            why="Many jobs are started more often than they can finish, and rely on `prohibit_overlap`.",
+        ),
+    ),
+    oldest_nomad=None,
+    works_with_exporter=True,
+    severity=Severity.WARNING,
+    summary=job_summary("A run of {job} blocks all later runs"),
+    description=f"""
+    Nomad has skipped every start for {{{{ $value | humanizeDuration }}}}, because a run has not ended and the job has
+    `prohibit_overlap`. {_LOOK}
+    """,
+    is_owned=True,
+    dashboard=JOB,
+    panels=("Last run", "CPU usage by allocation"),
+    fault="periodic-job-blocked",
+)
+
+ALERTS = (FAILED, MISSED, SLOW, NOT_STARTING, BLOCKED)

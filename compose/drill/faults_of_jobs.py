@@ -89,6 +89,16 @@ def blocked_periodic_job(_clients: tuple[str, ...]) -> Body:
     return every_minute(with_job(batch_job("cleanup"), Datacenters=["closed"]))
 
 
+def unplaceable_batch_job(_clients: tuple[str, ...]) -> Body:
+    """Return the body of a batch job that finds no client."""
+    return with_job(batch_job("import"), Datacenters=["closed"])
+
+
+def hanging_periodic_job(_clients: tuple[str, ...]) -> Body:
+    """Return the body of a periodic job whose first run never ends, so that Nomad starts no other."""
+    return every_minute(batch_job("report", SLEEP))
+
+
 def unjudged_job(_clients: tuple[str, ...]) -> Body:
     """Return the body of a service whose deployment waits for a person to call its allocation healthy."""
     update = {"HealthCheck": "manual", "HealthyDeadline": 3_600 * SECOND, "ProgressDeadline": 0}
@@ -209,6 +219,21 @@ JOB_FAULTS = (
         action=Register(blocked_periodic_job),
         # The second start is due within two minutes, and may be two minutes late.
         arrives=on(_SMALL, one("NomadPeriodicJobMissed", needs_seconds=240.0)),
+        setup=Setup.EXPORTER,
+    ),
+    Fault(
+        name="batch-run-waits",
+        what="A batch job finds no client.",
+        action=Register(unplaceable_batch_job),
+        arrives=on(_SMALL, one("NomadBatchJobNotStarting", needs_seconds=600.0)),
+        setup=Setup.EXPORTER,
+    ),
+    Fault(
+        name="periodic-job-blocked",
+        what="The first run of a periodic job never ends, and Nomad skips all later ones.",
+        action=Register(hanging_periodic_job),
+        # The second start is due within two minutes, and the alert waits for an hour.
+        arrives=on(_SMALL, one("NomadPeriodicJobBlocked", needs_seconds=120.0 + 3_600.0)),
         setup=Setup.EXPORTER,
     ),
     Fault(

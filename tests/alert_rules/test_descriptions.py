@@ -83,6 +83,11 @@ TEXTS = {
         SEES | {f"outrider_job_down{{{GROUP.replace('web', 'a;b$(c)/d-1')}}}": ALWAYS},
         r"The group stopped serving. `nomad alloc logs -stderr -namespace default -job a\;b\$\(c\)/d-1` shows",
     ),
+    "a run that waits": (
+        "NomadBatchJobNotStarting",
+        SEES | {f'outrider_job_run_waiting_seconds{{{GROUP},run="web/a;b",reason="no client found"}}': "900x20"},
+        r"It has waited for 15m 0s. Run web/a;b, group g: no client found. `nomad job status -namespace default web/a\;b`",
+    ),
     "a denied token": ("OutriderJobsUnwatched", UP | DENIED, "Reason: denied. Its token expired"),
     "a denied token of an older exporter": (
         "OutriderJobsUnwatched",

@@ -2239,7 +2239,7 @@ groups:
         does not try them again. {{ range query (printf "topk(1, outrider_job_runs_failed{cluster=%q, region=%q, namespace=%q,
         exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Last failure: {{ .Labels.reason
         }} in group {{ .Labels.task_group }}. `nomad alloc logs -stderr -namespace {{ .Labels.namespace }} -job {{ .Labels.run
-        }}` shows its logs.{{ end }}{{ end }}'
+        | reReplaceAll "[^\\w./-]" "\\$0" }}` shows its logs.{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadBatchJobFailed.md{{ end
         }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2266,9 +2266,12 @@ groups:
         {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
         true. The alert stays open until an exporter sees the job again.{{ else }}It should have started {{ $value | humanizeDuration
-        }} ago. An earlier run may still wait for a client. `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job
-        }}` lists its runs, and `nomad alloc logs -namespace {{ $labels.namespace }} -job RUN` shows the logs of one.{{ end
-        }}'
+        }} ago. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q, region=%q, namespace=%q, exported_job=%q})"
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Run {{ .Labels.run }}{{ with .Labels.task_group
+        }}, group {{ . }}{{ end }}: {{ .Labels.reason }}. `nomad job status -namespace {{ .Labels.namespace }} {{ .Labels.run
+        | reReplaceAll "[^\\w./-]" "\\$0" }}` shows the details.{{ end }} `nomad job status -namespace {{ $labels.namespace
+        }} {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` lists its runs, and `nomad alloc logs -namespace
+        {{ $labels.namespace }} -job RUN` shows the logs of one.{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadPeriodicJobMissed.md{{
         end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2298,13 +2301,73 @@ groups:
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
         true. The alert stays open until an exporter sees the job again.{{ else }}It has been running for {{ $value | humanizeDuration
         }}, more than 3 times as long as the longest of its last ten good runs. `nomad job status -namespace {{ $labels.namespace
-        }} {{ $labels.exported_job }}` lists its runs, and `nomad alloc logs -namespace {{ $labels.namespace }} -job RUN`
-        shows the logs of one.{{ end }}'
+        }} {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` lists its runs, and `nomad alloc logs -namespace
+        {{ $labels.namespace }} -job RUN` shows the logs of one.{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadBatchJobSlow.md{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
       __panelId__: '587692'
+  - alert: NomadBatchJobNotStarting
+    expr: |-
+      (
+        max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_run_waiting_seconds{cluster="demo"}) > 600
+      )
+      or on (cluster, region, namespace, exported_job) (
+        -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadBatchJobNotStarting", alertstate="firing"})
+        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
+        unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
+      )
+    labels:
+      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
+      incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadBatchJobNotStarting'', cluster=%q, region=%q,
+        namespace=%q, exported_job=%q}) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}{{ .Value
+        }}{{ end }}'
+    annotations:
+      summary: A run of Nomad job {{ $labels.exported_job }} does not start (namespace {{ $labels.namespace }}, cluster {{
+        $labels.cluster }}, region {{ $labels.region }}).
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
+        true. The alert stays open until an exporter sees the job again.{{ else }}It has waited for {{ $value | humanizeDuration
+        }}. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q, region=%q, namespace=%q, exported_job=%q})"
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Run {{ .Labels.run }}{{ with .Labels.task_group
+        }}, group {{ . }}{{ end }}: {{ .Labels.reason }}. `nomad job status -namespace {{ .Labels.namespace }} {{ .Labels.run
+        | reReplaceAll "[^\\w./-]" "\\$0" }}` shows the details.{{ end }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadBatchJobNotStarting.md{{
+        end }}'
+      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
+      __dashboardUid__: outrider-job
+      __panelId__: '196478'
+  - alert: NomadPeriodicJobBlocked
+    expr: |-
+      (
+        max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_blocked_seconds{cluster="demo"}) > 3600
+        unless on (cluster, region, namespace, exported_job) outrider_job_run_usual_seconds{cluster="demo"}
+      )
+      or on (cluster, region, namespace, exported_job) (
+        -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadPeriodicJobBlocked", alertstate="firing"})
+        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
+        unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
+      )
+    labels:
+      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
+      incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadPeriodicJobBlocked'', cluster=%q, region=%q,
+        namespace=%q, exported_job=%q}) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}{{ .Value
+        }}{{ end }}'
+    annotations:
+      summary: A run of Nomad job {{ $labels.exported_job }} blocks all later runs (namespace {{ $labels.namespace }}, cluster
+        {{ $labels.cluster }}, region {{ $labels.region }}).
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
+        true. The alert stays open until an exporter sees the job again.{{ else }}Nomad has skipped every start for {{ $value
+        | humanizeDuration }}, because a run has not ended and the job has `prohibit_overlap`. `nomad job status -namespace
+        {{ $labels.namespace }} {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` lists its runs, and `nomad alloc
+        logs -namespace {{ $labels.namespace }} -job RUN` shows the logs of one.{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadPeriodicJobBlocked.md{{
+        end }}'
+      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
+      __dashboardUid__: outrider-job
+      __panelId__: '196478'
   - alert: NomadNoRoomForLostClient
     expr: outrider:pool_shortage_ratio{cluster="demo"}
     for: 15m

@@ -203,6 +203,8 @@ CASES = (
     _owned("NomadJobAtMaximum", "outrider_job_at_maximum_seconds", 4_000, 3_700, 3_600, of_a_group=True),
     _owned("NomadBatchJobFailed", "outrider_job_runs_failed", 3, 2, 0, of_a_group=False),
     _owned("NomadPeriodicJobMissed", "outrider_job_late_seconds", 200, 150, 120, of_a_group=False),
+    _owned("NomadBatchJobNotStarting", "outrider_job_run_waiting_seconds", 700, 650, 600, of_a_group=False),
+    _owned("NomadPeriodicJobBlocked", "outrider_job_blocked_seconds", 4_000, 3_700, 3_600, of_a_group=False),
     Case(
         alert="NomadBatchJobSlow",
         name="by two exporters, and others that take as long as they may",

@@ -175,6 +175,8 @@ _TROUBLE: dict[str, tuple[str, float, dict[str, str]]] = {
     "NomadJobAtMaximum": ("outrider_job_at_maximum_seconds", 4_000, {}),
     "NomadBatchJobFailed": ("outrider_job_runs_failed", 2, {}),
     "NomadPeriodicJobMissed": ("outrider_job_late_seconds", 200, {}),
+    "NomadBatchJobNotStarting": ("outrider_job_run_waiting_seconds", 700, {}),
+    "NomadPeriodicJobBlocked": ("outrider_job_blocked_seconds", 4_000, {}),
 }
 """A series that makes each alert fire."""
 
