@@ -18,7 +18,7 @@ export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help venv tools up up-docker up-local down ps test unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus acl-matrix regions-sim production bench rules-test replay catalogue main-job drill drill-nomad nomad churn dashboards-live dashboards-shots build generated lock
+.PHONY: help venv tools up up-docker up-local down ps test unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus acl-matrix regions-sim production bench rules-test replay catalogue main-job drill drill-nomad drill-random nomad churn dashboards-live dashboards-shots build generated lock
 
 help: ## List the commands.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -138,6 +138,10 @@ nomad: ## Fetch a real Nomad and print where it is: make nomad VERSION=1.11.3
 
 drill-nomad: tools ## Make every fault on clusters of real Nomad agents: make drill-nomad VERSION=1.11.3 ONLY=kill-leader
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/outrider drill $(ONLY) --nomad "$$program" $(ARGS)
+
+drill-random: MINUTES := 30
+drill-random: tools ## Draw jobs, operations and faults on real Nomad agents, and judge the pages: make drill-random SEED=7 MINUTES=10
+	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/outrider drill --random $(SEED) --minutes $(MINUTES) --nomad "$$program" $(ARGS)
 
 churn: tools ## Change a healthy cluster for an hour, in which nothing may arrive. Shorter: make churn MINUTES=10
 	@$(BIN)/outrider drill --churn $(MINUTES) $(ARGS)

@@ -31,6 +31,11 @@ from compose.drill.matrix import FAULTS, LATER, find
 from compose.drill.nomad import version_of
 from compose.drill.pause import Pause, Stopped
 from compose.drill.ports import NoPorts, PortBlocks
+from compose.drill.randomized import judge as promises
+from compose.drill.randomized.record import Record
+from compose.drill.randomized.report import report
+from compose.drill.randomized.run import RandomDrill
+from compose.drill.randomized.stage import StageSettings as RandomStageSettings
 from compose.drill.runner import FaultRunner, Unquiet, times_of
 from compose.drill.scoreboard import Run, Scoreboard, from_json, joined, to_json, waiting
 from compose.local.cluster import LocalError
@@ -51,6 +56,9 @@ PORT_BASE = 28_000
 CLIENTS = 6
 """A third of them is more than one."""
 CLIENTS_MAX = 8
+RANDOM_MINUTES = 30.0
+_OF_RANDOM = frozenset({"random_seed", "minutes", "nomad", "out", "port_base", "tools"})
+"""The options that go with --random."""
 _FAST_RESEND_SECONDS = 1.0
 _INTERRUPTED = 130
 
@@ -74,6 +82,26 @@ _INTERRUPTED = 130
     type=click.FloatRange(min=0.0, min_open=True),
     metavar="MINUTES",
     help="Instead of faults, make harmless changes, which must cause no alert.",
+)
+@click.option(
+    "--random",
+    "random_seed",
+    type=int,
+    metavar="SEED",
+    help="Instead of single faults, draw jobs, operations and faults that overlap, and judge the pages about jobs.",
+)
+@click.option(
+    "--minutes",
+    type=click.FloatRange(1, 24 * 60),
+    default=RANDOM_MINUTES,
+    show_default=True,
+    help="How long --random runs.",
+)
+@click.option(
+    "--judge",
+    "record",
+    type=click.Path(path_type=Path, dir_okay=False, exists=True),
+    help="Judge the record.json of an earlier --random drill again.",
 )
 @click.option("--seed", type=int, help="Repeat the random choices of an earlier drill, which printed its seed.")
 @click.option(
@@ -138,6 +166,14 @@ def drill_command(
     Without FAULT, all faults are made, on 3 and on 5 servers. The results are in --out as scoreboard.json, .html and .txt.
     The exit code is 0 only if every result is ok. A cluster of `outrider up` is not affected.
     """
+    if options["record"] is not None:
+        _refuse_others("--judge", frozenset({"record"}))
+        sys.exit(_judged(_read_record(options["record"])))
+    if options["random_seed"] is not None:
+        _refuse_others("--random", _OF_RANDOM)
+        sys.exit(_random(options))
+    if "minutes" in _given():
+        raise click.UsageError("--minutes needs --random SEED; for harmless changes write --churn MINUTES")
     faults = _faults(names, via=options["via"])
     options["seed"] = seed = (
         options["seed"] if options["seed"] is not None else random.SystemRandom().randrange(1_000_000)
@@ -290,6 +326,67 @@ def _churn(minutes: float, options: dict[str, Any]) -> int:
     if result.was_stopped:
         return _INTERRUPTED
     return 0 if result.is_ok else 1
+
+
+def _given() -> dict[str, str]:
+    """Return the parameters on the command line, and how each is written."""
+    context = click.get_current_context()
+    return {
+        each.name: each.opts[0] if isinstance(each, click.Option) else "FAULT"
+        for each in context.command.params
+        if each.name
+        and context.get_parameter_source(each.name) is click.core.ParameterSource.COMMANDLINE
+        and context.params[each.name] != ()
+    }
+
+
+def _refuse_others(option: str, allowed: frozenset[str]) -> None:
+    for name, written in _given().items():
+        if name not in allowed:
+            raise click.UsageError(f"{written} does not go with {option}: leave one of them out")
+
+
+def _random(options: dict[str, Any]) -> int:
+    """Run a random drill and return the exit code."""
+    clock, seed = SystemClock(), options["random_seed"]
+    pause = Pause(clock)
+    version = _version(options["nomad"], via=PROCESSES)
+    folder = options["out"].absolute() / f"random-{seed}"
+    seconds = options["minutes"] * 60
+    click.echo(
+        f"{options['minutes']:g} minutes, seed {seed}; the record, logs and Prometheus' data will be in {folder}"
+    )
+    with _interruptible(pause, click.echo), _explained():
+        settings = RandomStageSettings(
+            directory=folder / "cluster",
+            ports=PortBlocks(options["port_base"]).take(),
+            tools=options["tools"],
+            nomad=options["nomad"],
+        )
+        drill = RandomDrill(seed, seconds, version, settings, pause, clock)
+        try:
+            record = drill.run(folder / "record.json", click.echo)
+        except Stopped:
+            return _INTERRUPTED
+    code = _judged(record)
+    if record.failure:
+        return code
+    return code if record.seconds >= seconds else _INTERRUPTED
+
+
+def _judged(record: Record) -> int:
+    """Print the judgement of a random drill and return the exit code."""
+    judgement = promises.judge(record)
+    for line in report(record, judgement):
+        click.echo(line)
+    return 0 if judgement.has_proof and not judgement.violations and not record.failure else 1
+
+
+def _read_record(file: Path) -> Record:
+    try:
+        return msgspec.json.decode(file.read_bytes(), type=Record)
+    except (msgspec.MsgspecError, UnicodeDecodeError) as error:
+        raise click.UsageError(f"{file}: {error}; give a record.json that `drill --random` has written") from error
 
 
 @contextmanager

@@ -244,8 +244,9 @@ class LocalCluster:
             named = (f"{server.name}={LOOPBACK}:{server.http}" for server in settings.server_agents)
             servers = (word for name in named for word in ("-server", name))
             listen = f"{LOOPBACK}:{settings.exporter_port}"
+            token = () if settings.exporter_token_file is None else ("-token-file", str(settings.exporter_token_file))
             commands[LocalRole.EXPORTER.value] = (
-                *outrider, "exporter", *servers, "-listen", listen, *credential_flags(settings)
+                *outrider, "exporter", *servers, "-listen", listen, *token, *credential_flags(settings)
             )  # fmt: skip
         resend = settings.resend_delay_seconds
         commands[LocalRole.PROMETHEUS.value] = (

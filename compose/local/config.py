@@ -25,6 +25,9 @@ _NOT_REMEMBERED = {
     "zones",
     "labels_zones",
     "acl_token",
+    "exporter_token_file",
+    "receivers",
+    "client_collection_seconds",
     "agent_command",
     "nomad",
 }
@@ -90,7 +93,8 @@ def outrider_yaml(settings: LocalSettings) -> str:
             "dashboard": f"http://{LOOPBACK}:{settings.prometheus_port}/",
         },
         "receivers": [
-            {"name": "screen", "webhook": {"url": f"http://{LOOPBACK}:{settings.receiver_port}/"}, "watchdog": True}
+            {"name": "screen", "webhook": {"url": f"http://{LOOPBACK}:{settings.receiver_port}/"}, "watchdog": True},
+            *(dict(receiver) for receiver in settings.receivers),
         ],
     }
     head = "# Written by `outrider up`; changes are lost at its next start.\n"

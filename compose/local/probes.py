@@ -122,11 +122,12 @@ class Probes:
         return f"{base}/"
 
     def is_alive(self, role: LocalRole) -> bool:
-        """Tell whether Prometheus, Alertmanager or the receiver answers."""
+        """Tell whether Prometheus, Alertmanager, the receiver or the exporter answers."""
         paths = {
             LocalRole.PROMETHEUS: f"{self.settings.prometheus_port}/-/ready",
             LocalRole.ALERTMANAGER: f"{self.settings.alertmanager_port}/-/ready",
             LocalRole.RECEIVER: f"{self.settings.receiver_port}/healthz",
+            LocalRole.EXPORTER: f"{self.settings.exporter_port}/metrics",
         }
         try:
             return self.session.get(f"http://{LOOPBACK}:{paths[role]}", timeout=ASK_TIMEOUT_SECONDS).ok

@@ -144,6 +144,11 @@ class LocalSettings:
     receiver_port: int = 9095
     exporter_port: int | None = None
     """Where `outrider exporter` watches the servers and their jobs; None for none."""
+    exporter_token_file: Path | None = None
+    receivers: tuple[Mapping[str, object], ...] = ()
+    """Entries for `receivers` in outrider.yaml, beside the local receiver."""
+    client_collection_seconds: float = 1.0
+    """The `collection_interval` of clients."""
     scrape_interval_seconds: float = 5.0
     evaluation_interval_seconds: float = 5.0
     group_wait_seconds: float = 5.0
@@ -349,6 +354,7 @@ def _common(settings: LocalSettings, agent: LocalAgent, *, prometheus_metrics: b
         told |= {name: f"{LOOPBACK}:{port}" for name, port in (("rpc", rpc), ("serf", rpc + 1), ("raft", rpc + 2))}
     advertised = "\n".join(f"  {name} = {_quote(address)}" for name, address in told.items() if _knows(settings, name))
     leave = "leave_on_interrupt = true\n" if settings.leave_on_interrupt else ""
+    collection = settings.client_collection_seconds if agent.role is LocalRole.CLIENT else 1.0
     acl = (
         f"\nacl {{\n  enabled = true\n  replication_token = {_quote(settings.acl_token)}\n}}\n"
         if settings.acl_token
@@ -375,7 +381,7 @@ telemetry {{
   publish_allocation_metrics = true
   publish_node_metrics       = true
   disable_hostname           = true
-  collection_interval        = "1s"
+  collection_interval        = "{collection:g}s"
 }}
 {acl}{_tls_block(settings, agent)}{"" if settings.nomad is None else _QUIET}"""
 

@@ -1,0 +1,302 @@
+"""Holds what the receivers got against the five promises. It knows the promises, and nothing of how they are kept."""
+
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from enum import Enum
+from itertools import chain
+
+from compose.drill.randomized.pages import JOB_DOWN, Page, Reader, names, silenced_labels, words
+from compose.drill.randomized.record import OPERATORS, OWNERS, TEAM, Job, Kind, Record
+from compose.drill.randomized.spans import Spans
+from compose.drill.randomized.truth import EXPORTER_BLIND, MARGIN, GroupTruth, Outage, Sight
+
+DUE = 30.0
+PAGED_WITHIN = 60.0
+WARNED_WITHIN = 90.0
+BLIND_PAGE = 900.0
+TOGETHER = 10
+"""The promises' limits."""
+MUST_PAGE = DUE + 2 * MARGIN
+"""Nomad's clients report a change some seconds late, so a certain outage gets two margins."""
+_DELIVERY = PAGED_WITHIN - DUE
+"""For a scrape, an evaluation and `group_wait`."""
+_GROUP_INTERVAL = 60.0
+_EXPIRY = 240.0
+"""Alertmanager keeps an alert this long, if Prometheus forgets it in a restart."""
+_SEEN_DOWN = 2.0
+"""A client reports changes in batches, so Nomad may never show a shorter break."""
+_ABOUT_LEADER = frozenset({"NomadQuorumLost", "NomadNoLeader"})
+_ABOUT_SIGHT = frozenset({"OutriderExporterDown", "OutriderJobsUnwatched", "OutriderBlind", *_ABOUT_LEADER})
+
+
+class Promise(Enum):
+    """The value names a violation."""
+
+    NO_MISSED_PAGE = "missed page"
+    NO_FALSE_RESOLVED = 'false "resolved"'
+    NO_FALSE_PAGE = "false page"
+    NEVER_BLIND = "blind in silence"
+    NAMES_WHAT_BROKE = "wrong text"
+
+
+class Fate(Enum):
+    """How an outage was judged. The value is its line in the summary."""
+
+    STRICT = "had to page within the limit"
+    DELAYED = "had to page after blindness or a grace"
+    EXCUSED = "ended during blindness or a grace"
+    MARGIN = "within the margin"
+    SHORT = "too short to page"
+    CUT_OFF = "cut off by the end of the drill"
+
+
+@dataclass(frozen=True, slots=True)
+class Violation:
+    """A broken promise. Its story begins at `since`; `job` is empty if it is about the cluster."""
+
+    promise: Promise
+    since: float
+    at: float
+    what: str
+    job: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Judgement:
+    """`seconds_to_page` has a value for each strictly judged outage that got a new page."""
+
+    violations: tuple[Violation, ...]
+    fates: tuple[Fate, ...]
+    pages: int
+    resolved: int
+    seconds_to_page: tuple[float, ...]
+    blind_seconds: float
+
+    @property
+    def has_proof(self) -> bool:
+        """Whether any outage had to page."""
+        return Fate.STRICT in self.fates or Fate.DELAYED in self.fates
+
+
+def judge(record: Record) -> Judgement:
+    """Return the violations in a record, oldest first, and how much it proves."""
+    sight = Sight(record)
+    truths = {job.key: [GroupTruth(record, job, group, sight) for group in job.groups] for job in record.jobs}
+
+    def may_page(job: Job, time: float) -> list[str]:
+        return [truth.group.name for truth in truths[job.key] if _true_pages(truth, 0.0).has(time)]
+
+    readers = {name: Reader(record.jobs, may_page) for name in (OPERATORS, OWNERS)}
+    for message in sorted(record.messages, key=lambda message: message.at):
+        readers[message.receiver].read(message)
+    got = {name: reader.pages for name, reader in readers.items()}
+    violations = [
+        *_silent_blindness(record, sight, got[OPERATORS]),
+        *_false_cluster_pages(record, sight, got[OPERATORS]),
+        *_wrong_grouping(record, sight, readers),
+    ]
+    fates: list[Fate] = []
+    delays: list[float] = []
+    for truth in chain.from_iterable(truths.values()):
+        for receiver in (OPERATORS, OWNERS) if truth.job.team == TEAM else (OPERATORS,):
+            its = [page for page in got[receiver] if (page.job, page.group) == (truth.job.key, truth.group.name)]
+            case = _Case(record.seconds, sight, truth, receiver, its)
+            violations += case.violations()
+            if receiver == OPERATORS:
+                fates += case.fates()
+                delays += case.seconds_to_page()
+    down = [page for page in got[OPERATORS] if page.alert == JOB_DOWN]
+    return Judgement(
+        violations=tuple(sorted(violations, key=lambda violation: violation.at)),
+        fates=tuple(fates),
+        pages=len(down),
+        resolved=sum(page.closed <= record.seconds for page in down),
+        seconds_to_page=tuple(delays),
+        blind_seconds=sight.blind.within(0.0, record.seconds).seconds,
+    )
+
+
+def _deadline(truth: GroupTruth, outage: Outage) -> float | None:
+    """Return when the page about a certain outage must have arrived; None if the outage does not last that long."""
+    seen = (outage.down - truth.blind).within(truth.blind.after(outage.start, MUST_PAGE - _SEEN_DOWN), outage.end)
+    due = next((start + _SEEN_DOWN for start, end in seen if end - start >= _SEEN_DOWN), None)
+    if due is None:
+        return None
+    deadline = truth.blind.after(due, PAGED_WITHIN - MUST_PAGE)
+    return deadline if deadline <= outage.end else None
+
+
+def _may_page(outage: Outage) -> float | None:
+    """Return the first moment at which a page about a possible outage is true."""
+    return next((start for start, _ in outage.down.within(outage.start + DUE - MARGIN, outage.end)), None)
+
+
+def _true_pages(truth: GroupTruth, delivery: float) -> Spans:
+    """Return when a page about the group is true, if it may take *delivery* seconds to arrive."""
+    true = Spans(
+        (first, truth.blind.after(outage.end, delivery))
+        for outage in truth.possible
+        if (first := _may_page(outage)) is not None
+    )
+    return true - Spans((truth.blind.after(start, delivery), end) for start, end in truth.alerts_off)
+
+
+@dataclass(frozen=True, slots=True)
+class _Case:
+    """One group, and the pages that one receiver got about it until `end`."""
+
+    end: float
+    sight: Sight
+    truth: GroupTruth
+    receiver: str
+    pages: Sequence[Page]
+
+    def violations(self) -> Iterator[Violation]:
+        yield from self._missed()
+        for page in self.pages:
+            yield from self._false(page)
+            yield from self._falsely_resolved(page)
+            if not page.is_listed and (lacks := "; ".join(_lacks(page, self.truth))):
+                yield self._violation(Promise.NAMES_WHAT_BROKE, page.opened - PAGED_WITHIN, page.opened, lacks)
+
+    def fates(self) -> Iterator[Fate]:
+        musts = self._musts()
+        yield from (Fate.STRICT if self._is_strict(*must) else Fate.DELAYED for must in musts)
+        for outage in self.truth.possible:
+            if any(must.start < outage.end and outage.start < must.end for must, _ in musts):
+                continue
+            if outage.end >= self.end:
+                yield Fate.CUT_OFF
+            elif _may_page(outage) is None:
+                yield Fate.SHORT
+            else:
+                is_graced = self.truth.most_grace(outage.stopped) > outage.stopped
+                yield Fate.EXCUSED if is_graced or self.truth.blind & outage.down else Fate.MARGIN
+
+    def seconds_to_page(self) -> Iterator[float]:
+        for outage, deadline in self._musts():
+            opened = next((page.opened for page in self.pages if page.closed > deadline), 0.0)
+            # A page may have been open, or due, for an earlier outage.
+            if outage.start + DUE - MARGIN < opened <= outage.end and self._is_strict(outage, deadline):
+                yield opened - outage.start
+
+    def _musts(self) -> list[tuple[Outage, float]]:
+        """Return the outages that had to page, each with its deadline."""
+        deadlines = ((outage, _deadline(self.truth, outage)) for outage in self.truth.certain)
+        return [(outage, deadline) for outage, deadline in deadlines if deadline is not None]
+
+    def _is_strict(self, outage: Outage, deadline: float) -> bool:
+        return outage.start == outage.stopped and not self.truth.blind.within(outage.start, deadline)
+
+    def _violation(self, promise: Promise, since: float, at: float, what: str) -> Violation:
+        return Violation(
+            promise, since, at, f"{self.receiver}, group {self.truth.group.name}: {what}", self.truth.job.key
+        )
+
+    def _missed(self) -> Iterator[Violation]:
+        for outage, deadline in self._musts():
+            current = [page.opened for page in self.pages if page.closed > deadline or page.opened > outage.start]
+            if not current or current[0] > deadline:
+                late = f"it came at {current[0]:.0f} s" if current and current[0] < outage.end else "none came"
+                what = f"down from {outage.start:.0f} s; a page was due by {deadline:.0f} s, and {late}"
+                yield self._violation(Promise.NO_MISSED_PAGE, outage.stopped, deadline, what)
+
+    def _false(self, page: Page) -> Iterator[Violation]:
+        """A page needs an outage that lasted long enough, and must end after it."""
+        if not _true_pages(self.truth, _DELIVERY).has(page.opened):
+            what = f"a page came without an outage of {DUE - MARGIN:.0f} s"
+            yield self._violation(Promise.NO_FALSE_PAGE, page.opened - PAGED_WITHIN, page.opened, what)
+            return
+        lingers = (
+            _DELIVERY + _GROUP_INTERVAL + _EXPIRY * bool(self.sight.prometheus_away.within(page.opened, page.closed))
+        )
+        explained = Spans((each.start, self.truth.blind.after(each.end, lingers)) for each in self.truth.possible)
+        for start, _ in list(Spans([(page.opened, min(page.closed, self.end))]) - explained)[:1]:
+            what = f"the page of {page.opened:.0f} s is still open long after the outage"
+            yield self._violation(Promise.NO_FALSE_PAGE, page.opened, start, what)
+
+    def _falsely_resolved(self, page: Page) -> Iterator[Violation]:
+        for outage in self.truth.unresolvable:
+            # Alertmanager may report the end of an earlier outage when the next has begun.
+            deadline = _deadline(self.truth, outage)
+            is_due = deadline is not None and deadline < page.closed
+            is_its_page = outage.start + DUE - MARGIN <= page.opened and not page.is_listed
+            if outage.start < page.closed < outage.end and (is_due or is_its_page):
+                what = f"the page ended during the outage that began at {outage.start:.0f} s"
+                yield self._violation(Promise.NO_FALSE_RESOLVED, outage.stopped, page.closed, what)
+
+
+def _lacks(page: Page, truth: GroupTruth) -> Iterator[str]:
+    """Return what the notification about one job does not say."""
+    job, text = truth.job, words(page.first.text)
+    if not names(words(page.first.title), job.key):
+        yield "the title does not name the job"
+    if not names(text, job.namespace, page.group):
+        yield "the text does not name the namespace and the group"
+    labels = silenced_labels(page.first)
+    if (labels.get("namespace"), labels.get("exported_job")) != (job.namespace, job.name):
+        yield "the silence link is not for this job alone"
+    cause = _only_cause(truth, page.opened)
+    if cause and not names(text, cause):
+        yield f"the text does not name the cause, {cause}"
+
+
+def _only_cause(truth: GroupTruth, time: float) -> str:
+    """Return the task or service that broke, if nothing else happened to the group in the outage until *time*."""
+    outage = next((outage for outage in truth.possible if outage.start <= time <= outage.end), None)
+    if outage is None or truth.was_away(outage.stopped, time) or truth.blind.within(time - _DELIVERY, time):
+        return ""
+    acts = [act for act in truth.acts if act.began <= time and act.ended >= outage.stopped - PAGED_WITHIN]
+    causes = {Kind.CRASH, Kind.CRASH_BESIDE_SIDECAR, Kind.CHECK_FAILS}
+    return acts[0].part if len(acts) == 1 and acts[0].kind in causes and acts[0].undoing > time else ""
+
+
+def _wrong_grouping(record: Record, sight: Sight, readers: dict[str, Reader]) -> Iterator[Violation]:
+    """Operators get many jobs in one list, owners never, and every message names a job."""
+    got = {name: reader.pages for name, reader in readers.items()}
+    for message in sorted({page.first for page in got[OWNERS] if page.is_listed}, key=lambda message: message.at):
+        yield Violation(Promise.NAMES_WHAT_BROKE, message.at, message.at, f"{OWNERS}: got a list of jobs")
+    owned = {job.key for job in record.jobs if job.team == TEAM}
+    for page in got[OWNERS]:
+        if page.job and page.job not in owned:
+            what = f"{OWNERS}: got a page about another team's job"
+            yield Violation(Promise.NO_FALSE_PAGE, page.opened, page.opened, what, page.job)
+    for message in chain.from_iterable(reader.nameless for reader in readers.values()):
+        yield Violation(Promise.NAMES_WHAT_BROKE, message.at, message.at, f"{message.receiver}: no job is named")
+    for act in record.acts:
+        until = act.began + PAGED_WITHIN
+        singles = {page.job for page in got[OPERATORS] if not page.is_listed and act.began + DUE < page.opened < until}
+        if act.kind is Kind.MASS_CRASH and len(singles - {""}) > TOGETHER and not sight.blind.within(act.began, until):
+            what = f"{OPERATORS}: got a notification for each of more than {TOGETHER} jobs, not one list"
+            yield Violation(Promise.NAMES_WHAT_BROKE, act.began, until, what)
+
+
+def _silent_blindness(record: Record, sight: Sight, got: Sequence[Page]) -> Iterator[Violation]:
+    unseen = sight.leaderless | Spans((act.made, act.undoing) for act in record.acts if act.kind in EXPORTER_BLIND)
+    for start, end in unseen.within(0.0, record.seconds) - sight.mute:
+        for seconds, alerts in ((WARNED_WITHIN, _ABOUT_SIGHT), (BLIND_PAGE + WARNED_WITHIN, {"OutriderBlind"})):
+            deadline = start + seconds
+            if deadline <= end and not any(p.alert in alerts and p.opened <= deadline < p.closed for p in got):
+                what = f"Outrider is blind from {start:.0f} s, and nothing says so after {seconds:.0f} s"
+                yield Violation(Promise.NEVER_BLIND, start, deadline, what)
+
+
+def _false_cluster_pages(record: Record, sight: Sight, got: Sequence[Page]) -> Iterator[Violation]:
+    """The drill never cuts servers off from each other, so two leaders are never true."""
+    failing = Spans((start + MARGIN, end) for start, end in sight.leaderless)
+    reasons = dict.fromkeys(_ABOUT_LEADER, failing)
+    reasons |= {"NomadTwoLeaders": Spans(), "OutriderBlind": sight.blind.moved(BLIND_PAGE - WARNED_WITHIN, 0)}
+    for page in got:
+        if page.alert not in reasons:
+            continue
+        lingers = _EXPIRY if sight.prometheus_away.within(page.opened, page.closed) else 0.0
+        true = Spans((start, sight.mute.after(end, PAGED_WITHIN)) for start, end in reasons[page.alert])
+        unexplained = Spans([(page.opened, min(page.closed, record.seconds))]) - true.moved(
+            0, _GROUP_INTERVAL + lingers
+        )
+        if not true.has(page.opened):
+            what = f"{page.alert} came without its cause"
+            yield Violation(Promise.NO_FALSE_PAGE, page.opened - PAGED_WITHIN, page.opened, what)
+        elif unexplained:
+            what = f"{page.alert} is still open long after its cause"
+            yield Violation(Promise.NO_FALSE_PAGE, page.opened, next(iter(unexplained))[0], what)

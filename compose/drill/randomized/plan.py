@@ -1,0 +1,209 @@
+"""Draws the jobs and the steps of a drill from a seed.
+
+Steps run on tracks. Each job has one track of faults and one of operations; clients, servers and the monitoring have
+one each. The steps of a track follow each other, and tracks overlap by chance.
+"""
+
+import random
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass
+from itertools import cycle
+
+from msgspec.structs import replace
+
+from compose.drill.randomized.record import PRIMARY, REPLICA, SIDECAR, TEAM, Group, Job, Kind, Step
+
+CLIENTS = ("client-1", "client-2", "client-3")
+NAMESPACES = ("default", "prod", "prod-eu")
+LATE_NAMESPACE = "late"
+"""Created while the drill runs."""
+JOBS = 20
+WARM_UP_SECONDS = 35.0
+"""Until the first fault: jobs must have served."""
+_SHORT_SECONDS = 600
+"""A shorter drill has no time for two minutes of blindness."""
+_NAMES = (
+    "billing", "search", "mailer", "ledger", "gateway", "resizer", "indexer", "checkout", "catalog", "reports",
+    "uploads", "pricing", "tickets", "ratings", 'quo"te', "a&b<c>", "zählung+1", "team/api", "{{.x}}*", "back\\slash",
+)  # fmt: skip
+_GROUPS = ("frontend", "backend")
+
+_SECONDS: dict[Kind, tuple[float, float]] = {
+    Kind.SLOW_DEPLOY: (40, 48),
+    Kind.BAD_DEPLOY: (50, 90),
+    Kind.REVERT: (20, 70),
+    Kind.SCALE: (20, 60),
+    Kind.ZERO: (20, 70),
+    Kind.REMOVE_GROUP: (20, 70),
+    Kind.STOP: (15, 70),
+    Kind.PURGE: (15, 70),
+    Kind.ALERTS_OFF: (40, 90),
+    Kind.DRAIN: (20, 80),
+    Kind.CRASH: (50, 110),
+    Kind.CRASH_BESIDE_SIDECAR: (60, 110),
+    Kind.SIDECAR_CRASH: (40, 80),
+    Kind.PRESTART_HANGS: (90, 150),
+    Kind.CHECK_FAILS: (60, 110),
+    Kind.MASS_CRASH: (70, 90),
+    Kind.CLIENT_KILLED: (40, 100),
+    Kind.CLIENT_PAUSED: (15, 90),
+    Kind.LEADER_KILLED: (10, 40),
+    Kind.QUORUM_LOST: (30, 100),
+    Kind.TOKEN_REVOKED: (70, 120),
+    Kind.TOKEN_STRIPPED: (70, 120),
+    Kind.EXPORTER_KILLED: (70, 120),
+    Kind.PROMETHEUS_RESTARTED: (0, 60),
+    Kind.ALERTMANAGER_RESTARTED: (0, 30),
+}
+"""How long a step lasts, at least and at most. Other kinds have nothing to undo."""
+_OF_CLIENTS = (Kind.CLIENT_KILLED, Kind.CLIENT_PAUSED, Kind.DRAIN, Kind.DRAIN, Kind.GC, Kind.GC)
+_OF_SERVERS = (Kind.LEADER_KILLED, Kind.QUORUM_LOST, Kind.LEADER_KILLED)
+_OF_MONITORING = (
+    Kind.TOKEN_REVOKED, Kind.TOKEN_STRIPPED, Kind.EXPORTER_KILLED, Kind.EXPORTER_RESTARTED, Kind.EXPORTER_RESTARTED,
+    Kind.EXPORTER_RELOADED, Kind.PROMETHEUS_RESTARTED, Kind.ALERTMANAGER_RESTARTED,
+)  # fmt: skip
+_ROUND_SECONDS = 1_800
+"""In this time each of these three tracks makes all its kinds."""
+
+
+@dataclass(frozen=True, slots=True)
+class Abilities:
+    """What the agents under test support."""
+
+    checks: bool = True
+    disconnect: bool = True
+
+    @property
+    def left_out(self) -> list[str]:
+        """What a plan for these agents lacks, in words."""
+        parts = (("Nomad service checks", self.checks), ("disconnect policies", self.disconnect))
+        return [name for name, is_supported in parts if not is_supported]
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """The jobs, and the steps in the order of their start."""
+
+    jobs: tuple[Job, ...]
+    steps: tuple[Step, ...]
+
+
+def draw(seed: int, seconds: float, abilities: Abilities) -> Plan:
+    """Return the plan of a drill of *seconds*. The same arguments give the same plan."""
+    rng = random.Random(seed)
+    jobs = _jobs(rng, abilities)
+    steps = [*_cluster_steps(rng, seconds)]
+    for job in jobs:
+        registered = min(seconds / 5, 120.0) if job.namespace == LATE_NAMESPACE else 0.0
+        first = registered + WARM_UP_SECONDS
+        steps.append(Step(at=registered, kind=Kind.REGISTER, target=job.key))
+        steps += _track(rng, job, _faults(job), (first + rng.uniform(0, 120), seconds), (60, 200))
+        steps += _track(rng, job, _operations(job), (first + rng.uniform(0, 300), seconds), (60, 330))
+    return Plan(jobs, tuple(sorted(steps, key=lambda step: step.at)))
+
+
+def _jobs(rng: random.Random, abilities: Abilities) -> tuple[Job, ...]:
+    shapes = [
+        *[Group(name="")] * 3,
+        Group(name="", count=2),
+        Group(name="", tasks=("app", "helper")),
+        *[Group(name="", has_sidecar=True)] * 2,
+        Group(name="", has_prestart=True),
+    ]
+    if abilities.checks:
+        shapes += [Group(name="", services=("storefront",)), Group(name="", count=2, services=(PRIMARY, REPLICA))]
+    groups = _deck(rng, shapes)
+    names = rng.sample(_NAMES, JOBS)
+    # Two jobs share a name, in namespaces whose names begin alike.
+    places = [("prod", names[0]), ("prod-eu", names[0]), (LATE_NAMESPACE, names[2]), (LATE_NAMESPACE, names[3])]
+    places += [(rng.choice(NAMESPACES), name) for name in names[4:]]
+    jobs = []
+    for number, (namespace, name) in enumerate(places):
+        mode = rng.choice(("delay", "fail"))
+        job = Job(
+            namespace=namespace,
+            name=name,
+            groups=tuple(replace(next(groups), name=group) for group in _GROUPS[: 2 if number % 7 == 5 else 1]),
+            team=rng.choice(("", TEAM, TEAM, "data")),
+            client=rng.choice(CLIENTS) if number % 4 == 0 else "",
+            restart_attempts=rng.choice((1, 2)) if mode == "delay" else rng.choice((0, 1)),
+            restart_delay=rng.choice((10, 15, 20)),
+            restart_mode=mode,
+            reschedule_delay=rng.choice((10, 15, 30, None)),
+            max_parallel=rng.choice((1, 1, 2, 0)),
+            canary=number % 6 == 1,
+            auto_revert=number % 5 == 2,
+            healthy_deadline=rng.choice((60, 70)),
+            disconnects=abilities.disconnect and number % 8 in {0, 3},
+        )
+        # Canaries and reverts need deployments, which max_parallel 0 turns off.
+        jobs.append(replace(job, max_parallel=1) if job.canary or job.auto_revert else job)
+    return tuple(jobs)
+
+
+def _deck(rng: random.Random, cards: Sequence[Group]) -> Iterator[Group]:
+    return cycle(rng.sample(cards, len(cards)))
+
+
+def _faults(job: Job) -> list[tuple[Kind, Group]]:
+    found = []
+    for group in job.groups:
+        kinds = [Kind.CRASH_ONCE, *[Kind.CRASH_BESIDE_SIDECAR if group.has_sidecar else Kind.CRASH] * 3]
+        kinds += [Kind.SIDECAR_CRASH] * group.has_sidecar + [Kind.PRESTART_HANGS] * 2 * group.has_prestart
+        kinds += [Kind.CHECK_FAILS] * 3 * bool(group.services)
+        found += [(kind, group) for kind in kinds]
+    return found
+
+
+def _operations(job: Job) -> list[tuple[Kind, Group]]:
+    kinds = [Kind.DEPLOY, Kind.SLOW_DEPLOY, Kind.BAD_DEPLOY, Kind.RESTART, Kind.ALLOC_STOP, Kind.STOP, Kind.PURGE]
+    # An automatic revert would undo these at a time that the drill does not know.
+    if not job.auto_revert:
+        kinds += [Kind.REVERT, Kind.ZERO, Kind.ALERTS_OFF, *[Kind.REMOVE_GROUP] * 3 * (len(job.groups) > 1)]
+    found = [(kind, group) for group in job.groups for kind in kinds]
+    return found + [(Kind.SCALE, group) for group in job.groups if PRIMARY not in group.services]
+
+
+def _track(
+    rng: random.Random,
+    job: Job,
+    choices: list[tuple[Kind, Group]],
+    times: tuple[float, float],
+    pauses: tuple[float, float],
+) -> Iterator[Step]:
+    at, end = times
+    for kind, group in cycle(rng.sample(choices, len(choices))):
+        if at >= end:
+            return
+        parts = {Kind.CHECK_FAILS: group.services, Kind.SIDECAR_CRASH: (SIDECAR,)}.get(kind, group.tasks)
+        step = Step(
+            at=at,
+            kind=kind,
+            seconds=_seconds(rng, kind),
+            target=job.key,
+            group=group.name,
+            part=rng.choice(parts),
+            # The longest run is too short to end an outage.
+            runs=rng.choice((0.2, 0.2, 3.0, 14.0)),
+        )
+        yield step
+        at += step.seconds + rng.uniform(*pauses)
+
+
+def _cluster_steps(rng: random.Random, seconds: float) -> Iterator[Step]:
+    """Spread each track's kinds evenly, in a random order."""
+    tracks = ((_OF_CLIENTS * 2), _OF_SERVERS, _OF_MONITORING, (Kind.MASS_CRASH,) * 2)
+    for kinds in tracks:
+        possible = [kind for kind in kinds if seconds >= _SHORT_SECONDS or _SECONDS.get(kind, (0, 0))[1] <= 90]
+        count = round(len(kinds) * seconds / _ROUND_SECONDS)
+        slot = (seconds - WARM_UP_SECONDS) / max(count, 1)
+        for number, kind in zip(range(count), cycle(rng.sample(possible, len(possible)))):
+            lasts = _seconds(rng, kind)
+            # A restarted process needs some seconds before the next step of its track.
+            at = WARM_UP_SECONDS + number * slot + rng.uniform(0, max(slot - lasts - 30, 0))
+            is_of_client = kind in _OF_CLIENTS and kind is not Kind.GC
+            yield Step(at=at, kind=kind, seconds=lasts, target=rng.choice(CLIENTS) if is_of_client else "", runs=0.2)
+
+
+def _seconds(rng: random.Random, kind: Kind) -> float:
+    return rng.uniform(*_SECONDS.get(kind, (0, 0)))

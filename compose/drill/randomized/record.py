@@ -1,0 +1,169 @@
+"""Everything that a random drill planned and saw. The judge needs nothing else. Times are seconds since the start."""
+
+from enum import Enum
+
+import msgspec
+
+OPERATORS = "operators"
+OWNERS = "owners"
+"""The two receivers. The second gets only the alerts of jobs whose team is `TEAM`."""
+TEAM = "shop"
+CHECK_SECONDS = 5.0
+"""The interval of every service check."""
+
+SIDECAR = "proxy"
+PRESTART = "migrate"
+PRIMARY = "db-primary"
+REPLICA = "db-replica"
+"""The check of the first passes on the allocation with index 0, that of the second on all others."""
+
+
+class Kind(Enum):
+    """What a step does. The value is its name in the output."""
+
+    REGISTER = "register"
+    DEPLOY = "good deployment"
+    SLOW_DEPLOY = "slow deployment"
+    BAD_DEPLOY = "bad deployment"
+    REVERT = "revert"
+    SCALE = "scale"
+    ZERO = "scale to zero"
+    REMOVE_GROUP = "remove group"
+    RESTART = "restart allocation"
+    ALLOC_STOP = "stop allocation"
+    STOP = "stop job"
+    PURGE = "purge job"
+    ALERTS_OFF = "alerts off"
+    DRAIN = "drain"
+    GC = "system gc"
+
+    CRASH_ONCE = "crash once"
+    CRASH = "crash until healed"
+    CRASH_BESIDE_SIDECAR = "dead main task beside a sidecar"
+    SIDECAR_CRASH = "dead sidecar"
+    PRESTART_HANGS = "hanging prestart task"
+    CHECK_FAILS = "failing check"
+    MASS_CRASH = "more than ten jobs crash"
+    CLIENT_KILLED = "client killed with its tasks"
+    CLIENT_PAUSED = "client paused"
+    LEADER_KILLED = "leader killed"
+    QUORUM_LOST = "quorum lost"
+    TOKEN_REVOKED = "token revoked"  # noqa: S105
+    TOKEN_STRIPPED = "token stripped"  # noqa: S105
+    EXPORTER_KILLED = "exporter killed"
+    EXPORTER_RESTARTED = "exporter restarted"
+    EXPORTER_RELOADED = "exporter reloaded"
+    PROMETHEUS_RESTARTED = "Prometheus restarted"
+    ALERTMANAGER_RESTARTED = "Alertmanager restarted"
+
+
+class Group(msgspec.Struct, frozen=True, kw_only=True):
+    """A task group. `tasks` are its main tasks, and `services` those with a check."""
+
+    name: str
+    count: int = 1
+    tasks: tuple[str, ...] = ("app",)
+    has_sidecar: bool = False
+    has_prestart: bool = False
+    services: tuple[str, ...] = ()
+
+
+class Job(msgspec.Struct, frozen=True, kw_only=True):
+    """A service job and its policies. Durations are in seconds; `client` names the only client that may run it."""
+
+    namespace: str
+    name: str
+    groups: tuple[Group, ...]
+    team: str = ""
+    client: str = ""
+    restart_attempts: int = 2
+    restart_delay: int = 15
+    restart_mode: str = "delay"
+    reschedule_delay: int | None = 10
+    max_parallel: int = 1
+    canary: bool = False
+    auto_revert: bool = False
+    healthy_deadline: int = 60
+    disconnects: bool = False
+
+    @property
+    def key(self) -> str:
+        """`namespace/name`, as notifications write it."""
+        return f"{self.namespace}/{self.name}"
+
+
+class Step(msgspec.Struct, frozen=True, kw_only=True):
+    """An operation or a fault that begins `at` and is undone after `seconds`.
+
+    `target` is a job's key or a client. `part` is a task or a service. A crashing task lives for `runs` seconds.
+    """
+
+    at: float
+    kind: Kind
+    seconds: float = 0.0
+    target: str = ""
+    group: str = ""
+    part: str = ""
+    runs: float = 0.0
+
+
+class Act(msgspec.Struct, frozen=True, kw_only=True):
+    """A step as it happened: it took effect between `began` and `made`, and was undone between `undoing` and `ended`."""
+
+    kind: Kind
+    target: str = ""
+    group: str = ""
+    part: str = ""
+    began: float
+    made: float
+    undoing: float
+    ended: float
+
+
+class Life(msgspec.Struct, frozen=True, kw_only=True):
+    """One run of a task's process. `crashed` is False if Nomad or a client's death ended it, or if it still ran."""
+
+    job: str
+    group: str
+    task: str
+    alloc: str
+    index: int = 0
+    client: str
+    start: float
+    end: float
+    crashed: bool = False
+
+
+class Mark(msgspec.Struct, frozen=True):
+    """A time in which Nomad called a client down or disconnected."""
+
+    client: str
+    start: float
+    end: float
+
+
+class Message(msgspec.Struct, frozen=True):
+    """A Slack message as a person reads it."""
+
+    at: float
+    receiver: str
+    title: str
+    text: str
+
+
+class Record(msgspec.Struct, frozen=True, kw_only=True):
+    """A whole drill. `began` is its start in Unix seconds, and `writes` has the time of each write that succeeded."""
+
+    seed: int
+    nomad: str = ""
+    began: float = 0.0
+    seconds: float
+    jobs: tuple[Job, ...]
+    acts: tuple[Act, ...] = ()
+    lives: tuple[Life, ...] = ()
+    marks: tuple[Mark, ...] = ()
+    writes: tuple[float, ...] = ()
+    messages: tuple[Message, ...] = ()
+    notes: tuple[str, ...] = ()
+    failure: str = ""
+    """The error that broke the drill off, if any."""

@@ -1,0 +1,148 @@
+"""Runs a random drill from its seed to its record."""
+
+import re
+import threading
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from compose.drill.pause import Pause, Stopped
+from compose.drill.randomized import jobspec
+from compose.drill.randomized.plan import Abilities, draw
+from compose.drill.randomized.prober import Prober
+from compose.drill.randomized.record import Job, Kind, Record, Step
+from compose.drill.randomized.stage import Stage, StageSettings
+from compose.drill.randomized.steps import Steps
+from compose.drill.randomized.witness import Witness
+from telemetry.clock import Clock
+from telemetry.nomad_api import ApiFailure
+
+_SAVE_SECONDS = 60.0
+_JOIN_SECONDS = 20.0
+_MAY_BE_REFUSED = frozenset({Kind.RESTART, Kind.ALLOC_STOP, Kind.PRESTART_HANGS})
+"""They name an allocation, which may be gone or out of reach by then. Any other refusal breaks the drill off."""
+
+
+def abilities_of(version: str) -> Abilities:
+    """Return what a version of Nomad supports; the empty version is Outrider's agent."""
+    # Earlier versions have no checks of their own, or do not put the allocation's ID into a check's path.
+    return Abilities(checks=_is_at_least(version, 1, 6), disconnect=bool(version))
+
+
+def _is_at_least(version: str, *numbers: int) -> bool:
+    return not version or tuple(int(part) for part in re.findall(r"\d+", version)) >= numbers
+
+
+class RandomDrill:
+    """One drill on a cluster of its own."""
+
+    def __init__(
+        self, seed: int, seconds: float, version: str, settings: StageSettings, pause: Pause, clock: Clock
+    ) -> None:
+        self._seed = seed
+        self._seconds = seconds
+        self._version = version
+        self._settings = settings
+        self._pause = pause
+        self._clock = clock
+        self._zero, self._began = clock.monotonic(), clock.wall()
+        self._plan = draw(seed, seconds, abilities_of(version))
+        self._stage = Stage(settings, pause, clock)
+        self._witness = Witness(self._plan.jobs, settings.witness_ports, self._now)
+        self._prober = Prober(self._stage.servers.values(), self._now, pause, has_variables=_is_at_least(version, 1, 4))
+        self._steps = Steps(self._plan.jobs, self._stage, self._witness, self._request, self._now, pause)
+        self._notes = [f"left out: {name}" for name in abilities_of(version).left_out]
+        self._threads: list[threading.Thread] = []
+        self._failure = ""
+
+    def run(self, file: Path, say: Callable[[str], None]) -> Record:
+        """Run until the time is over or the pause is stopped, and return the record, which is also in *file*.
+
+        Raises what `Stage.open` raises. No process is left in any case.
+        """
+        try:
+            self._witness.start()
+            self._stage.open()
+            self._zero, self._began = self._clock.monotonic(), self._clock.wall()
+            self._spawn(self._prober.run)
+            self._spawn(self._start_steps)
+            with suppress(Stopped):
+                while self._now() < self._seconds:
+                    self._pause(min(_SAVE_SECONDS, self._seconds - self._now()))
+                    self._expect_checks()
+                    record = self._save(file)
+                    say(f"{record.seconds:5.0f} s: {len(record.acts)} steps, {len(record.messages)} notifications")
+            return self._save(file)
+        finally:
+            self._pause.stop()
+            # A step that still runs could start a process after the cluster has stopped.
+            deadline = self._clock.monotonic() + _JOIN_SECONDS
+            for thread in self._threads:
+                thread.join(max(deadline - self._clock.monotonic(), 0.0))
+            self._stage.close()
+            self._witness.stop()
+
+    def _expect_checks(self) -> None:
+        """The judge takes it that checks pass, so the drill must not go on if Nomad does not run them."""
+        if abilities_of(self._version).checks and not self._witness.is_checked:
+            self._failure = f"at {self._now():.0f} s: no service check has reached the drill"
+            self._pause.stop()
+
+    def _now(self) -> float:
+        return self._clock.monotonic() - self._zero
+
+    def _request(self, job: Job, release: jobspec.Release) -> dict[str, Any]:
+        body = jobspec.body(job, self._plan.jobs.index(job), release, self._settings.witness_ports)
+        return jobspec.with_disconnect(body, has_block=_is_at_least(self._version, 1, 8)) if job.disconnects else body
+
+    def _spawn(self, work: Callable[..., None], *arguments: object) -> None:
+        def guarded() -> None:
+            try:
+                work(*arguments)
+            except Stopped:
+                pass
+            except Exception as error:  # noqa: BLE001
+                # After a step that was half made, the record would not be the truth.
+                if not self._pause.is_stopped:
+                    self._failure = f"at {self._now():.0f} s: {error!r} in {arguments}"
+                    self._pause.stop()
+
+        thread = threading.Thread(target=guarded, name="drill", daemon=True)
+        thread.start()
+        self._threads.append(thread)
+
+    def _start_steps(self) -> None:
+        for step in self._plan.steps:
+            self._pause(step.at - self._now())
+            self._spawn(self._perform, step)
+
+    def _perform(self, step: Step) -> None:
+        try:
+            self._steps.perform(step)
+        except ApiFailure as error:
+            if step.kind not in _MAY_BE_REFUSED:
+                raise
+            self._notes.append(f"refused at {self._now():.0f} s: {step.kind.value} of {step.target}: {error}")
+
+    def _save(self, file: Path) -> Record:
+        record = Record(
+            seed=self._seed,
+            nomad=self._version,
+            began=self._began,
+            seconds=self._now(),
+            jobs=self._plan.jobs,
+            acts=self._steps.acts(),
+            lives=self._witness.lives(),
+            marks=self._prober.marks(),
+            writes=tuple(self._prober.writes),
+            messages=self._witness.messages(),
+            notes=tuple(self._notes),
+            failure=self._failure,
+        )
+        scratch = file.with_suffix(".tmp")
+        scratch.write_bytes(msgspec.json.encode(record))
+        scratch.replace(file)
+        return record
