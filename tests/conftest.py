@@ -33,8 +33,8 @@ def prometheus_tools():
 
 
 LONGEST = (
-    "test_runbooks", "test_cases", "test_main_job", "test_simulation", "test_drill", "test_seeds", "test_real_nomad",
-    "test_corpus", "test_deployments", "test_commands",
+    "test_runbooks", "test_cases", "test_main_job", "test_simulation", "test_drill", "test_seeds", "test_random_drill",
+    "test_real_nomad", "test_corpus", "test_deployments", "test_commands",
     "test_recorded_faults", "test_registers", "test_live", "test_incidents", "test_rules_on_promtool", "test_gossip",
     "test_configure_nomad", "test_durability", "test_yields", "test_leader_loss", "test_replay_to_receiver",
     "test_operators",

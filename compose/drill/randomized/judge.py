@@ -163,7 +163,8 @@ class _Case:
         musts = self._musts()
         yield from (Fate.STRICT if self._is_strict(*must) else Fate.DELAYED for must in musts)
         for outage in self.truth.possible:
-            if any(must.start < outage.end and outage.start < must.end for must, _ in musts):
+            is_counted = any(must.start < outage.end and outage.start < must.end for must, _ in musts)
+            if is_counted or not outage.down - self.truth.serving:
                 continue
             if outage.end >= self.end:
                 yield Fate.CUT_OFF

@@ -86,8 +86,8 @@ class Stage:
                 {"name": OPERATORS, "slack": {"api_url_file": str(self._secrets / OPERATORS)}},
                 {"name": OWNERS, "slack": {"api_url_file": str(self._secrets / OWNERS)}, "teams": [TEAM]},
             ),
-            # Each executor reads all processes of the machine once in this interval.
-            client_collection_seconds=60.0,
+            # Each executor reads all processes of the machine once in this interval. Outrider's agent allows 10 s.
+            client_collection_seconds=10.0 if settings.nomad is None else 30.0,
             # Several drills share a machine, and a leader must not lose its lease to them.
             raft_multiplier=3,
             nomad=settings.nomad,

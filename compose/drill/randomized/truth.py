@@ -96,6 +96,10 @@ class GroupTruth:
         self.blind = sight.blind | (marked if job.disconnects else Spans())
         """When no page about this group is due: Outrider is blind, or its allocations may be unknown."""
         self.alerts_off = Spans((act.made, act.undoing) for act in self.acts if act.kind is Kind.ALERTS_OFF)
+        self.serving = self._serving(
+            {alloc: self._running(alloc) for alloc in self._allocs}, self._failing(lambda act: (act.made, act.undoing))
+        )
+        """When the group served, by its tasks alone."""
         self.certain = self._certain(LOST_BEFORE)
         self.unresolvable = self._certain(0.0)
         """The certain outages for the end of a page: until a client is marked, Nomad says that its tasks run."""

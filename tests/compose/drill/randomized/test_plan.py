@@ -1,0 +1,47 @@
+"""What a seed draws."""
+
+import pytest
+
+from compose.drill.randomized.plan import LATE_NAMESPACE, Abilities, draw
+from compose.drill.randomized.record import PRIMARY, TEAM, Kind
+from compose.drill.randomized.run import abilities_of
+
+HALF_AN_HOUR = 1_800
+
+
+def test_a_seed_repeats_its_plan():
+    """The same seed gives the same jobs and steps, and another seed gives others."""
+    first, again, other = (draw(seed, HALF_AN_HOUR, Abilities()) for seed in (7, 7, 8))
+
+    assert first == again
+    assert first.jobs != other.jobs
+    assert first.steps != other.steps
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_half_an_hour_has_every_kind_and_shape(seed):
+    """Each operation, fault and feature of a job is drawn."""
+    plan = draw(seed, HALF_AN_HOUR, Abilities())
+    groups = [group for job in plan.jobs for group in job.groups]
+
+    assert set(Kind) == {step.kind for step in plan.steps}
+    assert len(plan.jobs) == len({job.key for job in plan.jobs})
+    assert {"prod", "prod-eu", LATE_NAMESPACE} <= {job.namespace for job in plan.jobs}
+    assert all(
+        any(getattr(job, name) for job in plan.jobs) for name in ("client", "canary", "auto_revert", "disconnects")
+    )
+    assert all(any(getattr(group, name) for group in groups) for name in ("has_sidecar", "has_prestart"))
+    assert any(PRIMARY in group.services for group in groups)
+    assert any(len(group.tasks) > 1 for group in groups)
+    assert len(groups) > len(plan.jobs)
+    assert TEAM in {job.team for job in plan.jobs}
+
+
+def test_what_the_agents_lack_is_left_out_and_named():
+    """Nomad 1.3 gets no checks, and Outrider's agent no disconnect policies."""
+    old, ours = abilities_of("1.3.14"), abilities_of("")
+
+    assert (["Nomad service checks"], ["disconnect policies"]) == (old.left_out, ours.left_out)
+    assert [] == abilities_of("1.11.3").left_out
+    assert not any(group.services for job in draw(1, HALF_AN_HOUR, old).jobs for group in job.groups)
+    assert not any(job.disconnects for job in draw(1, HALF_AN_HOUR, ours).jobs)

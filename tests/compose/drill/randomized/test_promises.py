@@ -1,0 +1,304 @@
+"""The judge of the random drill, on records written by hand: one job that runs from 0 s, in a drill of 600 s."""
+
+from urllib.parse import quote
+
+import msgspec
+import pytest
+from click.testing import CliRunner
+from msgspec.structs import replace
+
+from compose.commands.drill import drill_command
+from compose.drill.randomized.judge import Fate, Promise, judge
+from compose.drill.randomized.record import (
+    OPERATORS,
+    OWNERS,
+    PRIMARY,
+    REPLICA,
+    SIDECAR,
+    TEAM,
+    Act,
+    Group,
+    Job,
+    Kind,
+    Life,
+    Mark,
+    Message,
+    Record,
+)
+
+END = 600
+WEB = Job(namespace="prod", name='a&"b', groups=(Group(name="frontend"),))
+MISSED, FALSE, RESOLVED = Promise.NO_MISSED_PAGE, Promise.NO_FALSE_PAGE, Promise.NO_FALSE_RESOLVED
+
+
+def life(start, end=END, *, job=WEB, **fields):
+    fields = {"group": "frontend", "task": "app", "alloc": "one", "client": "client-1"} | fields
+    return Life(job=job.key, start=start, end=end, **fields)
+
+
+def act(kind, began, ended=None, **fields):
+    ended = began if ended is None else ended
+    return Act(kind=kind, began=began, made=began, undoing=ended, ended=ended, **fields)
+
+
+def of_web(kind, began, ended=None, part="app"):
+    return act(kind, began, ended, target=WEB.key, group="frontend", part=part)
+
+
+def page(at, state="CRITICAL", *, job=WEB, group="frontend", receiver=OPERATORS, cause="Task app failed."):
+    name = job.name.replace("&", "&amp;")
+    escaped = job.name.replace('"', '\\"')
+    link = quote(f'{{namespace="{job.namespace}",exported_job="{escaped}"}}')
+    text = f"Group {group} of Nomad job {name} is down (namespace {job.namespace}). {cause}\n"
+    title = f"{state}: NomadJobDown {job.namespace}/{name} in drill/global"
+    return Message(at, receiver, title, f"{text}<http://alertmanager/#/silences/new?filter={link}|Silence>")
+
+
+def over(at, **fields):
+    return page(at, "RESOLVED", **fields)
+
+
+def alert(at, title):
+    return Message(at, OPERATORS, f"{title} in drill/global", "")
+
+
+def record(lives, messages=(), acts=(), *, jobs=(WEB,), marks=(), leaderless=(0, 0)):
+    writes = tuple(at for at in range(END + 1) if not leaderless[0] < at < leaderless[1])
+    return Record(
+        seed=1, seconds=END, jobs=jobs, lives=tuple(lives), messages=tuple(messages), acts=tuple(acts),
+        marks=tuple(marks), writes=writes,
+    )  # fmt: skip
+
+
+def broken(*arguments, **fields):
+    return [violation.promise for violation in judge(record(*arguments, **fields)).violations]
+
+
+OUTAGE = (life(0, 100, crashed=True), life(200))
+TRUE_PAGE = (page(142), over(240))
+
+
+def test_a_true_page_is_counted():
+    """A page 42 s into an outage, resolved after 40 s of service, is no violation and is the proof."""
+    judgement = judge(record(OUTAGE, TRUE_PAGE))
+
+    assert ((), (Fate.STRICT,), (42,)) == (judgement.violations, judgement.fates, judgement.seconds_to_page)
+    assert judgement.has_proof
+
+
+@pytest.mark.parametrize(("at", "expected"), [(124, [FALSE]), (126, []), (160, []), (161, [MISSED])])
+def test_a_page_comes_between_25_and_60_seconds(at, expected):
+    """An earlier page is false, and a later one is missed."""
+    assert expected == broken(OUTAGE, [page(at), over(240)])
+
+
+@pytest.mark.parametrize(("seconds", "silent", "paged"), [(24, [], [FALSE]), (30, [], []), (41, [MISSED], [])])
+def test_only_outages_of_25_to_40_seconds_are_left_open(seconds, silent, paged):
+    """A shorter outage must not page, and a longer one must."""
+    lives = [life(0, 100, crashed=True), life(100 + seconds)]
+
+    assert (silent, paged) == (broken(lives), broken(lives, [page(142), over(180)]))
+
+
+def test_short_runs_do_not_end_an_outage():
+    """A task that runs for 14 s between crashes must page, and its page must stay open."""
+    lives = [life(0, 100, crashed=True), *(life(at, at + 14, crashed=True) for at in range(110, 300, 24)), life(330)]
+
+    assert [MISSED] == broken(lives)
+    assert [RESOLVED] == broken(lives, [page(142), over(220)])
+    assert [] == broken(lives, [page(142), over(370)])
+
+
+def test_every_main_task_must_run():
+    """A live sidecar or a second main task does not hide a dead one; a dead sidecar is no outage."""
+    job = replace(WEB, groups=(Group(name="frontend", tasks=("app", "helper"), has_sidecar=True),))
+    helper = life(0, task="helper")
+
+    assert [MISSED] == broken([*OUTAGE, helper, life(0, task=SIDECAR)], jobs=(job,))
+    assert [FALSE] == broken([life(0), helper, life(0, 100, task=SIDECAR, crashed=True)], TRUE_PAGE, jobs=(job,))
+
+
+def test_a_group_that_never_served_does_not_page():
+    """Runs of two seconds are no service that could end."""
+    lives = [life(at, at + 2, crashed=True) for at in range(0, END, 20)]
+
+    assert ([], [FALSE]) == (broken(lives), broken(lives, [page(142)]))
+
+
+def test_each_service_is_judged_by_itself():
+    """A primary and a replica serve together. Without the primary, or with its check failing, they do not."""
+    jobs = (replace(WEB, groups=(Group(name="frontend", count=2, services=(PRIMARY, REPLICA)),)),)
+    replica = life(0, alloc="two", index=1)
+    fails = [of_web(Kind.CHECK_FAILS, 100, 200, part=PRIMARY)]
+
+    assert [FALSE] == broken([life(0), replica], TRUE_PAGE, jobs=jobs)
+    assert [MISSED] == broken([*OUTAGE, replica], jobs=jobs)
+    assert [MISSED] == broken([life(0), replica], acts=fails, jobs=jobs)
+    assert [] == broken([life(0), replica], [page(164, cause=PRIMARY), over(245)], fails, jobs=jobs)
+
+
+def test_a_slow_replacement_has_a_grace():
+    """A replacement that needs 45 s must not page, and one that hangs must page after its deadline."""
+    deploy = [of_web(Kind.SLOW_DEPLOY, 99)]
+    slow = [life(0, 100), life(101, 145, task="migrate", alloc="two"), life(145, alloc="two")]
+    hanging = [life(0, 100), life(101, task="migrate", alloc="two")]
+
+    assert ([], [FALSE]) == (broken(slow, acts=deploy), broken(slow, [page(140), over(185)], deploy))
+    assert ([MISSED], []) == (broken(hanging, [page(230)], deploy), broken(hanging, [page(202)], deploy))
+
+
+def test_a_grace_ends_with_a_failure_and_needs_a_replacement():
+    """A bad deployment pages 60 s after its first crash, and a drain without a placement 60 s after the stop."""
+    bad = [life(0, 100), life(101, 103, alloc="two", crashed=True)]
+
+    assert [MISSED] == broken(bad, [page(170)], [of_web(Kind.BAD_DEPLOY, 99)])
+    assert [] == broken(bad, [page(160)], [of_web(Kind.BAD_DEPLOY, 99)])
+    assert [MISSED] == broken([life(0, 100)], [page(165)], [act(Kind.DRAIN, 99, 300, target="client-1")])
+
+
+@pytest.mark.parametrize("kind", [Kind.STOP, Kind.PURGE, Kind.ZERO, Kind.REMOVE_GROUP, Kind.ALERTS_OFF])
+def test_a_person_may_end_a_page(kind):
+    """A page may end once nobody wants the group or its alerts."""
+    assert [] == broken([life(0, 100, crashed=True)], [page(142), over(190)], [of_web(kind, 180, END)])
+
+
+@pytest.mark.parametrize("kind", [Kind.DEPLOY, Kind.DRAIN, Kind.EXPORTER_KILLED, Kind.PROMETHEUS_RESTARTED])
+def test_nothing_else_ends_a_page(kind):
+    """Neither a replacement nor blindness is a reason to resolve."""
+    assert [RESOLVED] == broken([life(0, 100, crashed=True)], [page(142), over(190)], [of_web(kind, 180, 200)])
+
+
+def test_a_page_must_end():
+    """A page that stays open after minutes of service is false."""
+    assert [FALSE] == broken(OUTAGE, [page(142)])
+
+
+def test_blind_time_comes_on_top():
+    """40 s without the exporter, and 15 s after it, move the deadline by 55 s."""
+    lives, dead = [life(0, 100, crashed=True)], [act(Kind.EXPORTER_KILLED, 110, 150)]
+
+    assert ([], [MISSED]) == (broken(lives, [page(215)], dead), broken(lives, [page(216)], dead))
+    assert (Fate.DELAYED,) == judge(record(lives, [page(215)], dead)).fates
+
+
+def test_a_lost_allocation_is_down_and_a_disconnected_one_is_unknown():
+    """The task lives on a paused client. It must page if it is lost, and must not with a disconnect policy."""
+    paused = {"acts": [act(Kind.CLIENT_PAUSED, 100, 250, target="client-1")], "marks": [Mark("client-1", 120, 252)]}
+    jobs = (replace(WEB, disconnects=True),)
+
+    assert ([MISSED], []) == (broken([life(0)], **paused), broken([life(0)], [page(150)], **paused))
+    assert [] == broken([life(0)], jobs=jobs, **paused)
+    assert [FALSE] == broken([life(0)], [page(150), over(290)], jobs=jobs, **paused)
+
+
+@pytest.mark.parametrize(
+    ("kind", "warning"),
+    [(Kind.EXPORTER_KILLED, "OutriderExporterDown"), (Kind.TOKEN_REVOKED, "OutriderJobsUnwatched")],
+)
+def test_blindness_is_reported_within_90_seconds(kind, warning):
+    """A warning after 89 s is in time, and one after 91 s is not."""
+    blind = [act(kind, 100, 220)]
+
+    assert [] == broken([life(0)], [alert(189, f"WARNING: {warning}")], blind)
+    assert [Promise.NEVER_BLIND] == broken([life(0)], [alert(191, f"WARNING: {warning}")], blind)
+
+
+def test_a_page_about_the_quorum_needs_writes_that_fail():
+    """It is true without a leader, where it also reports the blindness, and false while writes succeed."""
+    messages = [alert(120, "CRITICAL: NomadQuorumLost"), alert(260, "RESOLVED: NomadQuorumLost")]
+
+    assert [] == broken([life(0)], messages, leaderless=(100, 220))
+    assert [FALSE] == broken([life(0)], messages)
+    assert [FALSE] == broken([life(0)], messages[:1], leaderless=(100, 220))
+    assert [Promise.NEVER_BLIND] == broken([life(0)], leaderless=(100, 220))
+    assert [FALSE] == broken([life(0)], [alert(120, "CRITICAL: NomadTwoLeaders")], leaderless=(100, 110))
+
+
+@pytest.mark.parametrize(
+    ("wrong", "lack"),
+    [
+        (replace(page(142), title="CRITICAL: NomadJobDown (2) in drill/global"), "the title does not name the job"),
+        (replace(page(142), text=page(142).text.replace("frontend", "")), "the namespace and the group"),
+        (replace(page(142), text=page(142).text.replace("exported_job", "region")), "the silence link"),
+        (page(142, cause="Something failed."), "the cause, app"),
+    ],
+)
+def test_the_text_names_what_broke(wrong, lack):
+    """Each missing part is a violation that names it."""
+    crash = [of_web(Kind.CRASH, 100, 190)]
+
+    (violation,) = judge(record(OUTAGE, [wrong, over(240)], crash)).violations
+
+    assert Promise.NAMES_WHAT_BROKE is violation.promise
+    assert lack in violation.what
+    assert [] == broken(OUTAGE, TRUE_PAGE, crash)
+
+
+def test_a_page_counts_for_its_namespace_group_and_receiver():
+    """A page about `prod-eu` is none about `prod`, one group's is not another's, and an owner needs its own."""
+    twin = replace(WEB, namespace="prod-eu")
+    both = replace(WEB, groups=(*WEB.groups, Group(name="backend")))
+    owned = replace(WEB, team=TEAM)
+    of_twin = [page(142, job=twin), over(240, job=twin)]
+
+    assert [FALSE, MISSED] == broken([*OUTAGE, life(0, job=twin)], of_twin, jobs=(WEB, twin))
+    assert [MISSED] == broken([*OUTAGE, life(0, 100, group="backend", crashed=True)], TRUE_PAGE, jobs=(both,))
+    assert [MISSED] == broken(OUTAGE, TRUE_PAGE, jobs=(owned,))
+    assert [] == broken(OUTAGE, [*TRUE_PAGE, page(142, receiver=OWNERS), over(240, receiver=OWNERS)], jobs=(owned,))
+
+
+def test_many_jobs_come_in_one_list():
+    """A list pages each job in it until its line `Over`, and eleven single pages are the wrong form."""
+    jobs = tuple(replace(WEB, name=f"job{number}") for number in range(11))
+    lives = [replace(each, job=job.key) for job in jobs for each in OUTAGE]
+    mass = [act(Kind.MASS_CRASH, 100, 190)]
+
+    def listed(at, firing, back):
+        text = f"*Jobs:* {', '.join(job.key for job in firing)}\n*Over:* {', '.join(job.key for job in back)}"
+        return Message(at, OPERATORS, f"CRITICAL: NomadJobDown {len(firing)} jobs in drill/global", text)
+
+    last = over(250, job=jobs[0])
+    shrunk = replace(page(240, job=jobs[0]), text=f"{page(240, job=jobs[0]).text}\n{listed(0, (), jobs[1:]).text}")
+    early = listed(180, jobs[:-1], jobs[-1:])
+    singles = [message for job in jobs for message in (page(142, job=job), over(240, job=job))]
+
+    assert [] == broken(lives, [listed(142, jobs, ()), shrunk, last], mass, jobs=jobs)
+    assert [MISSED] == broken(lives, [listed(142, jobs[:-1], ()), shrunk, last], mass, jobs=jobs)
+    assert [RESOLVED] == broken(lives, [listed(142, jobs, ()), early, shrunk, last], mass, jobs=jobs)
+    assert [Promise.NAMES_WHAT_BROKE] == broken(lives, singles, mass, jobs=jobs)
+
+
+@pytest.mark.parametrize(
+    ("judged", "code", "line"),
+    [
+        (record(OUTAGE, TRUE_PAGE), 0, "seconds to page: median 42, max 42, of 1 pages"),
+        (record(OUTAGE), 1, "    100.0  frontend.app one crashes\n    160.0  VIOLATION: missed page"),
+        (record([life(0)]), 1, "This drill proves nothing"),
+        (replace(record(OUTAGE, TRUE_PAGE), failure="at 5 s: no leader"), 1, "The drill broke off at 5 s"),
+    ],
+)
+def test_a_record_is_judged_again(tmp_path, judged, code, line):
+    """The exit code is 0 only for a whole drill with proof and without a violation."""
+    (tmp_path / "record.json").write_bytes(msgspec.json.encode(judged))
+
+    result = CliRunner().invoke(drill_command, ["--judge", str(tmp_path / "record.json")])
+
+    assert code == result.exit_code
+    assert line in result.output
+
+
+@pytest.mark.parametrize(
+    ("arguments", "error"),
+    [
+        (["--random", "1", "--fast"], "--fast does not go with --random"),
+        (["--random", "1", "kill-leader"], "FAULT does not go with --random"),
+        (["--minutes", "5"], "--minutes needs --random SEED"),
+        (["--judge", __file__], "give a record.json"),
+    ],
+)
+def test_options_that_would_be_ignored_are_refused(arguments, error):
+    """The message names the option and the remedy."""
+    result = CliRunner().invoke(drill_command, arguments)
+
+    assert 2 == result.exit_code
+    assert error in result.output

@@ -1,0 +1,35 @@
+"""A few minutes of the random drill on a real Nomad."""
+
+import msgspec
+import psutil
+import pytest
+from click.testing import CliRunner
+
+from compose.commands.drill import drill_command
+from compose.drill.randomized.judge import judge
+from compose.drill.randomized.record import Record
+from compose.local.cluster import tasks_below
+from tests.figures import record
+from tests.integration.test_real_nomad import newest_nomad
+from tests.ports import lane
+
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
+
+SEED = 1
+
+
+def test_three_random_minutes_keep_the_promises(tmp_path, prometheus_tools):
+    """Outages page, nothing breaks a promise, and no process is left."""
+    nomad = newest_nomad()
+    if nomad is None:
+        pytest.skip("there is no real Nomad here: `make nomad` fetches one")
+    options = {"random": SEED, "minutes": 3, "nomad": nomad, "out": tmp_path, "tools": prometheus_tools}
+    arguments = [f"--{name}={value}" for name, value in options.items()]
+
+    result = CliRunner().invoke(drill_command, [*arguments, f"--port-base={lane(30_500)}"], catch_exceptions=False)
+
+    assert 0 == result.exit_code, result.output
+    assert [] == tasks_below(tmp_path)
+    assert [] == [each for each in psutil.process_iter(["cmdline"]) if f"{tmp_path}/" in str(each.info["cmdline"])]
+    judgement = judge(msgspec.json.decode((tmp_path / f"random-{SEED}/record.json").read_bytes(), type=Record))
+    record("random_drill.pages", judgement.pages, "pages")
