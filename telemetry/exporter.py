@@ -1,7 +1,8 @@
 """`outrider exporter`: exports as `outrider_*` series what Nomad's own metrics lack.
 
 Reads the API of a region's servers and never writes. What it cannot read it does not say: an old value would look like
-a fresh one, and 0 like a lost leader; rules then stand on Nomad's own series, as without an exporter.
+a fresh one, and 0 like a lost leader; rules then stand on Nomad's own series, as without an exporter. Jobs are the
+exception: their last verdicts stay, beside a series that says that the exporter is blind.
 """
 
 import threading
@@ -20,6 +21,8 @@ from telemetry.clock import Clock, SystemClock
 from telemetry.exporting.board import Board
 from telemetry.exporting.poller import Poller
 from telemetry.exporting.settings import ExporterSettings
+from telemetry.exporting.sight import Blindness
+from telemetry.exporting.workload import Workload
 from telemetry.process import Process
 from telemetry.registry import Sampled
 
@@ -46,7 +49,7 @@ class Exporter:
         self._poller = Poller(self._board, clock)
         registry = CollectorRegistry()
         registry.register(_Collector(self._board, clock, version))
-        self._server = _Server(address, registry, self._poller, self._jobs)
+        self._server = _Server(address, registry, self._poller, self._jobs, self._blindness)
         self._changing = threading.Lock()
         self._settings = settings
 
@@ -72,8 +75,12 @@ class Exporter:
 
     def _jobs(self) -> bytes:
         """Return the series of jobs as text. There are up to 30,000, and prometheus_client needs 10 µs for each."""
-        workload = self._board.workload
-        return b"" if workload is None else workload.text(self._clock.wall()).encode()
+        return (self._board.workload or Workload()).text(self._clock.wall(), self._board.sight).encode()
+
+    def _blindness(self) -> list[Blindness]:
+        """Return what the exporter should see and cannot. A cluster without a leader is no fault of the exporter."""
+        reasons = (self._board.workload or Workload()).blindness(self._clock.wall(), self._board.sight)
+        return [reason for reason in reasons if reason is not Blindness.NO_LEADER]
 
     def stop(self) -> None:
         """End `run`; from any thread, also from a signal handler."""
@@ -120,8 +127,14 @@ class _Server(BoundedServer):
     """The HTTP server, with at most `CONNECTIONS_MAX` connections at a time."""
 
     def __init__(
-        self, address: tuple[str, int], registry: CollectorRegistry, poller: Poller, jobs: Callable[[], bytes]
+        self,
+        address: tuple[str, int],
+        registry: CollectorRegistry,
+        poller: Poller,
+        jobs: Callable[[], bytes],
+        blindness: Callable[[], list[Blindness]],
     ) -> None:
+        self.blindness = blindness
         self.jobs = jobs
         self.registry = registry
         self.poller = poller
@@ -143,10 +156,13 @@ class _Handler(BoundedHandler):
                 # OpenMetrics has a last line of its own. Before it, gauges look the same in both formats.
                 end = _END if body.endswith(_END) else b""
                 self.answer(HTTPStatus.OK, body.removesuffix(end) + server.jobs() + end, content_type)
-            case "/healthz":
-                well = server.poller.is_alive
-                status = HTTPStatus.OK if well else HTTPStatus.SERVICE_UNAVAILABLE
-                self.answer(status, b"ok\n" if well else b"a reader has ended\n")
+            case "/healthz" | "/livez" if not server.poller.is_alive:
+                self.answer(HTTPStatus.SERVICE_UNAVAILABLE, b"a reader has ended\n")
+            case "/healthz" if reasons := server.blindness():
+                text = "".join(f"jobs are not watched: {reason.value}; {reason.remedy}\n" for reason in reasons)
+                self.answer(HTTPStatus.SERVICE_UNAVAILABLE, text.encode())
+            case "/healthz" | "/livez":
+                self.answer(HTTPStatus.OK, b"ok\n")
             case "/":
                 self.answer(HTTPStatus.OK, _PAGE.encode())
             case _:

@@ -21,7 +21,7 @@ from compose.settings.jobs import load_job_defaults
 from compose.settings.topology import load_consuls, load_regions
 from compose.settings.yaml_reader import SettingsError
 from telemetry.exporter import Exporter
-from telemetry.exporting.settings import ConsulSettings, ExporterSettings
+from telemetry.exporting.settings import CHECKS_PER_SECOND, ConsulSettings, ExporterSettings
 from telemetry.nomad_api import ApiSettings, with_overrides
 from telemetry.scrape.description import Region, Target
 
@@ -124,6 +124,13 @@ def _credentials(command: Callable[..., None]) -> Callable[..., None]:
 )
 @click.option("--timeout", type=Duration(), default="2s", show_default=True, help="How long to wait for an answer.")
 @click.option(
+    "--checks-per-second",
+    type=float,
+    default=CHECKS_PER_SECOND,
+    show_default=True,
+    help="How many allocations to ask each second for the results of Nomad's checks, at most.",
+)
+@click.option(
     "--tls", is_flag=True, help="Use TLS. Any other TLS option below implies it, and so does https:// in NOMAD_ADDR."
 )
 @_credentials
@@ -148,6 +155,7 @@ def exporter_command(
     log_level: str,
     *,
     tls: bool,
+    checks_per_second: float = CHECKS_PER_SECOND,
     **options: Any,
 ) -> None:
     """Export what Nomad's own metrics lack, such as each server's view of the leader.
@@ -170,6 +178,7 @@ def exporter_command(
                 poll_seconds=poll,
                 list_seconds=lists,
                 timeout_seconds=timeout,
+                checks_per_second=checks_per_second,
                 scheme="https" if is_https else "http",
                 api=api,
                 job_defaults=() if file is None else load_job_defaults(file),

@@ -105,6 +105,11 @@ READ_FAILURES_TOTAL = _total(
     "outrider_exporter_read_failures_total",
     "Reads that brought nothing: no answer, an error, or a body that cannot be understood.",
 )
+DIFFERENCES_TOTAL = _total(
+    "outrider_exporter_differences_total",
+    "Jobs, allocations and deployments whose change a comparison with the lists found, and the event stream did not bring.",
+    labels=(),
+)
 READ_SECONDS = _gauge(
     "outrider_exporter_read_seconds",
     "How long the last read of that source from this server took; 0 before the first.",

@@ -116,8 +116,8 @@ DOWN = _trouble(
 PAGED = _trouble(
     "outrider_job_paged_seconds",
     Unit.UNIX_SECONDS,
-    "When the page about a group that is down became due; 0 if that was before the exporter started. The highest value"
-    " decides the label `together` of the page, so that a restart of the exporter does not change it.",
+    "When the page about a group that is down became due; below 1 if that was before the exporter started. The highest"
+    " value decides the label `together` of the page, so that a restart of the exporter does not change it.",
     *_GROUP,
     "together",
 )

@@ -11,11 +11,12 @@ from telemetry.catalogue import exporter, outrider
 from telemetry.exporting.bodies import Autopilot
 from telemetry.exporting.series import Expiry, Found, ServerView, certificate_series, cluster_series, server_series
 from telemetry.exporting.settings import ExporterSettings
+from telemetry.exporting.sight import Sight
 from telemetry.exporting.source import OF_EACH_SERVER, OF_THE_CLUSTER, Source
 from telemetry.exporting.workload import Workload
 from telemetry.registry import Sampled
 
-TASKS = ("server", "autopilot", "lists", "jobs")
+TASKS = ("server", "autopilot", "lists", "jobs", "checks", "consul")
 """The kinds of readers; each server has one of the first."""
 
 
@@ -64,7 +65,9 @@ class Board:
         self._denied: set[Source] = set()
         self._failures = dict.fromkeys(TASKS, 0)
         self.workload: Workload | None = None
-        """The jobs, while events about them arrive."""
+        """The jobs, once they have been read. It outlives a reload and every loss of sight."""
+        self.sight = Sight()
+        self._differences = 0
         self.watch(settings, now)
 
     def watch(self, settings: ExporterSettings, now: float) -> None:
@@ -120,6 +123,11 @@ class Board:
         """Count an error that nobody expected."""
         with self._lock:
             self._failures[task] += 1
+
+    def differed(self, count: int) -> None:
+        """Count changes that the event stream did not bring."""
+        with self._lock:
+            self._differences += count
 
     def knows_leader(self) -> bool:
         """Whether any server that answers knows of a leader."""
@@ -190,6 +198,7 @@ class Board:
             yield Sampled(exporter.READS_TOTAL, float(reads.ended), labels)
             yield Sampled(exporter.READ_FAILURES_TOTAL, float(reads.failed), labels)
             yield Sampled(exporter.READ_SECONDS, reads.seconds, labels)
+        yield Sampled(exporter.DIFFERENCES_TOTAL, float(self._differences))
         for task, count in self._failures.items():
             yield Sampled(outrider.TASK_FAILURES_TOTAL, float(count), (task,))
 

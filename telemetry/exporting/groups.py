@@ -1,40 +1,41 @@
-"""What becomes of one task group of a service or system job: who runs, who failed, what is under way. Pure.
+"""One task group of a service or system job: its allocations, whether it serves, what fails, what is under way. Pure.
 
-Times are Unix seconds; those that Nomad's own clock gave are a fraction of a second off the exporter's.
+Times are Unix seconds. Most come from the clocks of Nomad's agents, which must agree with the exporter's within seconds.
 """
 
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 
-from telemetry.exporting.job_bodies import NANOSECONDS, STEADY_SECONDS, Allocation, DeploymentGroup, Failure, failures
+from telemetry.exporting.job_bodies import (
+    NANOSECONDS,
+    Allocation,
+    DeploymentGroup,
+    Evaluation,
+    Failure,
+    Job,
+    Role,
+    Strategy,
+    TaskGroup,
+)
+from telemetry.exporting.members import RECOVERED_SECONDS, Member, Standing
+from telemetry.exporting.outages import REPLACED_SECONDS, History, State, Verdict, advance, last_service
+from telemetry.exporting.owner import DOWN_AFTER_SECONDS
+from telemetry.exporting.service_checks import Checks
+from telemetry.exporting.spans import OPEN, Span, union, without
 
 WELL_SECONDS = 300.0
 """How long an allocation has to run after a failure to be well again."""
-RECOVERED_SECONDS = 30.0
-"""How long it has to run after a second failure in a row to count as running: one that lives for seconds serves nobody."""
-REPLACED_SECONDS = 300.0
-"""How long a replacement may take to start: the `healthy_deadline` of a job that says nothing."""
 FIRST_PROGRESS_SECONDS = 600.0
 """The `progress_deadline` of a job that says nothing, for a deployment that has not placed anything yet."""
 OOM_SECONDS = 3_600.0
 REMEMBERED_MAX = 200
-"""Allocations of a group whose failures are known as counted; Nomad touches dead ones again for a while."""
-
-
-@dataclass(slots=True)
-class Standing:
-    """An allocation that Nomad wants to run."""
-
-    slot: str
-    status: str
-    created_at: float
-    started_at: float
-    modified: int
-    has_started: bool
+"""Allocations that Nomad has collected and that a group in trouble still remembers."""
 
 
 @dataclass(slots=True)
 class Streak:
-    """Failures in a row of one place of a group, whatever allocation has it."""
+    """Consecutive failures in one place of a group, whatever allocation has it."""
 
     failed: int
     last: Failure
@@ -49,31 +50,50 @@ class Change:
 
 
 @dataclass(slots=True)
-class Group:
-    """One task group; tell it of every allocation and deployment, then ask.
+class Past:
+    """What is known about the time before the exporter saw a group.
 
-    *is_followed* says that it hears of every change at once, *ran* that it has run before, *up_at* when it did last;
-    *at_maximum_since* is when its autoscaler reached its maximum,
-    *lost_client* that allocations were lost with their client and not all are replaced, *is_told_down* that its outage
-    was told: the failures that were its cause are no news once it is over.
+    *floor* is the Raft index at which the group was last registered anew, stopped or scaled to zero; allocations that ended
+    before do not count. *ended* is how many allocations ever ended, and *was_stable* that a version after *floor* was
+    deployed with success. *is_inherited* holds until the exporter has seen the group serve; *doubted_at* is the last
+    time at which it may have been in an outage whose start Nomad has forgotten.
+    """
+
+    floor: int = 0
+    ended: int = 0
+    was_stable: bool = False
+    has_versions: bool = False
+    began_at: float = OPEN
+    is_inherited: bool = False
+    doubted_at: float | None = None
+
+
+@dataclass(slots=True)
+class Group:
+    """One task group. Tell it of every allocation, deployment and check, let it `look`, then ask.
+
+    *at_maximum_since* is when its autoscaler reached its maximum. *unplaced* is why the scheduler last found no client.
     """
 
     kind: str
     wanted: int
     queued: int = 0
-    is_followed: bool = False
-    ran: bool = False
-    lost_client: bool = False
-    is_told_down: bool = False
+    unplaced: str = ""
+    down_after_seconds: float = DOWN_AFTER_SECONDS
     at_maximum_since: float | None = None
-    up_at: float = 0.0
-    drained_until: float = 0.0
     deployment: DeploymentGroup | None = None
     deployed_at: float = 0.0
-    standing: dict[str, Standing] = field(default_factory=dict)
+    spec: TaskGroup = field(default_factory=lambda: TaskGroup(""))
+    roles: dict[str, Role] = field(default_factory=dict)
+    """Of all versions that were seen: allocations of an earlier one may still run."""
+    members: dict[str, Member] = field(default_factory=dict)
+    checks: Checks = field(default_factory=Checks)
+    past: Past = field(default_factory=Past)
+    verdict: Verdict = field(default_factory=lambda: Verdict(State.STARTING))
     streaks: dict[str, Streak] = field(default_factory=dict)
     ooms: list[float] = field(default_factory=list)
-    _counted: dict[str, int] = field(default_factory=dict)
+    _forgiven_at: float = 0.0
+    """Failures before this were the cause of a page, and are no news once that has ended."""
 
     @property
     def is_system(self) -> bool:
@@ -83,73 +103,156 @@ class Group:
     @property
     def asked(self) -> int:
         """How many allocations there should be: those of a system job are where Nomad placed or wants to place one."""
-        return len({each.slot for each in self.standing.values()}) + self.queued if self.is_system else self.wanted
+        if not self.is_system:
+            return self.wanted
+        # Nomad replaces no failed allocation of a system job: it stays wanted until it is collected.
+        placed = (each for each in self.members.values() if each.desired == "run" and not each.is_collected)
+        slots = {each.standing.slot for each in placed if each.is_wanted or each.client_status == "failed"}
+        return len(slots) + self.queued
 
     @property
     def running(self) -> int:
-        """How many run."""
-        return sum(each.status == "running" for each in self.standing.values())
+        """How many serve."""
+        return sum(each.serves for each in self.members.values())
 
     @property
     def pending(self) -> int:
-        """How many are placed and do not run."""
-        return sum(each.status == "pending" for each in self.standing.values())
+        """How many are placed and do not serve."""
+        return len(self._pending())
+
+    @property
+    def unknown(self) -> int:
+        """How many are on disconnected clients."""
+        return sum(each.is_unknown for each in self.members.values())
 
     @property
     def is_calm(self) -> bool:
-        """Whether there is nothing to say but the counts."""
-        has_spoken = self.streaks or self.ooms or self.at_maximum_since is not None
-        return not has_spoken and self.running >= self.asked and self.deployment is None
+        """Whether there is nothing to say but the counts, until something changes."""
+        if self.streaks or self.ooms or self.deployment or self.at_maximum_since is not None:
+            return False
+        is_settled = self.verdict.state is State.SERVING and self.past.doubted_at is None
+        return (
+            (is_settled or self.is_system or not self.wanted)
+            and not (self.queued and self.unplaced)
+            and self.running >= self.asked
+            and not any(each.is_wanted and (each.dead_sidecars or not each.serves) for each in self.members.values())
+            and not self.checks.is_in_trouble(self.members)
+        )
+
+    @property
+    def is_tried(self) -> bool:
+        """Whether it serves again after a break, and not yet for long enough."""
+        return self.verdict.state in {State.INTERRUPTED, State.RECOVERING} and self.running > 0
+
+    @property
+    def lost_client(self) -> bool:
+        """Whether an allocation is missing because it was lost with its client."""
+        served = {each.standing.slot for each in self.members.values() if each.serves}
+        ended = sorted((each for each in self.counted() if not each.is_wanted), key=lambda each: each.since)
+        last = {each.standing.slot: each for each in ended if each.standing.slot not in served}
+        return any(each.client_status == "lost" for each in last.values())
+
+    def counted(self) -> list[Member]:
+        """Return the allocations of the group's present life."""
+        return [each for each in self.members.values() if each.is_wanted or each.created_index >= self.past.floor]
+
+    def specify(self, spec: TaskGroup, index: int) -> None:
+        """Take in the group as the job has it at Raft *index*."""
+        if not spec.Count or not self.wanted:
+            self.begin(index)
+        self.spec, self.wanted = spec, spec.Count
+        self.roles = {name: role for name, role in self.roles.items() if name not in spec.main_tasks} | spec.roles
+        self.checks.specify(spec.checked_services)
+
+    def begin(self, index: int) -> None:
+        """Take in that nobody wanted the group at Raft *index*: it has not served, and an open page ends."""
+        if index > self.past.floor:
+            self.past, self.verdict = Past(floor=index, has_versions=True), Verdict(State.STARTING)
+            self.checks = Checks(self.checks.services)
+
+    def inherit(self, providers: set[str]) -> None:
+        """Take in that the group is older than the exporter's view of it. The checks of *providers* will be read."""
+        self.past.is_inherited = True
+        self.checks.unread = {service.provider for service in self.checks.services} & providers
+
+    def versions(self, versions: Sequence[Job]) -> None:
+        """Take in the versions that Nomad keeps of the job, the oldest first."""
+        floor, was_stable, is_copied = 0, False, False
+        for job in versions:
+            spec = next((each for each in job.TaskGroups or () if each.Name == self.spec.Name), None)
+            if spec is not None:
+                self.roles = {
+                    name: role for name, role in spec.roles.items() if name not in self.spec.main_tasks
+                } | self.roles
+            if spec is None or job.Stop or not spec.Count:
+                # Scaling copies the flag `Stable`, also up from zero.
+                floor, was_stable, is_copied = job.JobModifyIndex, False, job.Stable
+            else:
+                is_copied = is_copied and job.Stable
+                was_stable = was_stable or (job.Stable and not is_copied)
+        if floor > self.past.floor:
+            self.past.floor, self.past.ended, self.past.began_at = floor, 0, OPEN
+            self.verdict = Verdict(State.STARTING)
+        self.past.was_stable, self.past.has_versions = was_stable, True
 
     def allocation(self, allocation: Allocation, now: float) -> None:
-        """Take in a newer state of an allocation."""
-        known = self.standing.get(allocation.ID)
-        if known is not None and allocation.ModifyIndex < known.modified:
+        """Take in a state of an allocation, unless a newer one is known."""
+        member = self.members.get(allocation.ID)
+        if member is None:
+            slot = allocation.NodeID if self.is_system else allocation.Name
+            created_at = allocation.CreateTime / NANOSECONDS or now
+            member = self.members[allocation.ID] = Member(Standing(slot, "", created_at, 0.0, 0, has_started=False))
+        if allocation.ModifyIndex >= member.standing.modified:
+            member.take(allocation, self.roles)
+
+    def evaluation(self, evaluation: Evaluation) -> None:
+        """Take in what the scheduler came to."""
+        name = self.spec.Name
+        if evaluation.QueuedAllocations is None or name not in evaluation.QueuedAllocations:
             return
-        self.look(now)
-        slot = allocation.NodeID if self.is_system else allocation.Name
-        self._count_failures(allocation, slot)
-        if allocation.ran_well:
-            self.ran = True
-            if not self.is_followed:  # it ended while nobody looked
-                failed_at = min((failure.at for failure in failures(allocation)), default=0) / NANOSECONDS
-                self.up_at = max(self.up_at, failed_at or allocation.ended_at)
-        if allocation.DesiredTransition is not None and allocation.DesiredTransition.Migrate and known is not None:
-            self.drained_until = now + REPLACED_SECONDS
-        # Nomad replaces no failed allocation of a system job: it stays wanted.
-        is_missed = self.is_system and (allocation.DesiredStatus, allocation.ClientStatus) == ("run", "failed")
-        if allocation.is_wanted or is_missed:
-            self.standing[allocation.ID] = Standing(
-                slot,
-                allocation.ClientStatus,
-                allocation.CreateTime / NANOSECONDS,
-                allocation.started_at,
-                allocation.ModifyIndex,
-                has_started=allocation.has_started,
-            )
-            self.lost_client = self.lost_client and self.running < self.asked
-            return
-        self.lost_client = self.lost_client or allocation.ClientStatus == "lost"
-        self.standing.pop(allocation.ID, None)
-        is_given_up = allocation.DesiredStatus != "run" and not allocation.NextAllocation
-        if is_given_up and not any(each.slot == slot for each in self.standing.values()):
-            self.streaks.pop(slot, None)
+        self.queued = evaluation.QueuedAllocations[name]
+        failure = (evaluation.FailedTGAllocs or {}).get(name)
+        self.unplaced = "" if failure is None else failure.reason or "no client fits"
+        if failure is not None and not self.members and evaluation.CreateTime:
+            self.past.began_at = min(self.past.began_at, evaluation.CreateTime / NANOSECONDS)
+
+    def needs_versions(self, now: float) -> bool:
+        """Say whether only the earlier versions of the job can tell if the group has served."""
+        steady = (each.serves and now - each.standing.started_at >= RECOVERED_SECONDS for each in self.members.values())
+        return bool(self.wanted) and not self.past.has_versions and sum(steady) < self.asked
+
+    def checked(self, provider: str, results: Mapping[str, Mapping[str, bool] | None], now: float) -> bool:
+        """Take in whether each service passes on some allocations, None where that is unknown; return whether it is news."""
+        checks, is_news = self.checks, False
+        if not checks.uses(provider):
+            return False
+        for name, passes in results.items():
+            if name in self.members and self.members[name].serves:
+                is_news |= checks.take((name, provider), self.members[name], passes, now)
+        if provider in checks.unread and (provider != "nomad" or checks.next_read(self.members, 0.0) is None):
+            was_healthy = self.past.was_stable or any(each.was_healthy for each in self.counted())
+            checks.settle(provider, self.members, was_healthy=was_healthy and self.spec.is_judged_by_checks)
+            return True
+        return is_news
 
     def look(self, now: float) -> None:
-        """Notice what the passing of time changes; before each change, and when it is asked."""
-        if self._is_up(now):
-            if self.is_told_down:
-                self.streaks.clear()
-                self.is_told_down = False
-            self.up_at = now
-            self.ran = self.ran or any(
-                each.started_at and now - each.started_at >= STEADY_SECONDS for each in self.standing.values()
-            )
-        self.ooms = [at for at in self.ooms if now - at < OOM_SECONDS]
-        for slot, streak in list(self.streaks.items()):
-            since = max((each.started_at for each in self._runs_in(slot)), default=now)
-            if now - max(since, streak.last.at / NANOSECONDS) >= WELL_SECONDS and self._runs_in(slot):
-                del self.streaks[slot]
+        """Judge the group as it is at *now*."""
+        members = self.counted()
+        if self.wanted and not self.is_system:
+            self._judge(members, now)
+        self.streaks = _streaks(members, self._forgiven_at, now) if self.wanted else {}
+        self.ooms = [
+            at
+            for each in self.members.values()
+            for failure in each.failures
+            if failure.is_out_of_memory and now - (at := failure.at / NANOSECONDS) < OOM_SECONDS
+        ]
+        if any(each.is_collected for each in self.members.values()):
+            self._forget_collected()
+
+    def is_in_doubt(self, now: float) -> bool:
+        """Say whether a page that was open before the exporter started must stay open, although none is due."""
+        return self.past.doubted_at is not None and now - self.past.doubted_at < RECOVERED_SECONDS
 
     def change(self, now: float) -> Change | None:
         """Return what is under way and within its deadline."""
@@ -157,74 +260,105 @@ class Group:
             deadline = self.deployment.deadline or self.deployed_at + FIRST_PROGRESS_SECONDS
             if deadline > now:
                 return Change("deployment", deadline)
-        if self.drained_until > now:
-            return Change("drain", self.drained_until)
-        started = [
-            each.created_at + REPLACED_SECONDS
-            for each in self.standing.values()
-            if each.status == "pending" and each.slot not in self.streaks
-        ]
-        latest = max(started, default=0.0)
-        return Change("replacement", latest) if latest > now else None
+        started = [each.standing.created_at for each in self._pending() if each.standing.slot not in self.streaks]
+        deadline = max(started, default=0.0) + REPLACED_SECONDS
+        if deadline <= now:
+            return None
+        drained = {each.standing.slot for each in self.members.values() if each.is_migrated}
+        return Change(
+            "drain" if any(each.standing.slot in drained for each in self._pending()) else "replacement", deadline
+        )
 
     def down_seconds(self, now: float) -> float | None:
-        """Return for how long nothing has run of a group that did; None while something does, or a change replaces it."""
-        if self.is_system or not self.wanted or not self.ran or self._is_up(now):
-            return None
-        change = self.change(now)
-        return None if change is not None and change.kind != "replacement" else now - self.up_at
-
-    @property
-    def is_tried(self) -> bool:
-        """Whether something runs that failed only once: who fails again within seconds has been down all the time."""
-        return any(each.status == "running" and self._needed(each) <= STEADY_SECONDS for each in self.standing.values())
+        """Return how long ago its outage began; None without one, and while it is being replaced or unknown."""
+        state = self.verdict.state
+        return now - self.verdict.since if state.is_paged or state is State.INTERRUPTED else None
 
     def missing(self, now: float) -> int:
-        """Return how many allocations lack, while nothing is under way."""
-        return max(0, self.asked - self.running) if self.change(now) is None else 0
+        """Return how many allocations are known to be missing, while nothing is under way."""
+        return max(0, self.asked - self.running - self.unknown) if self.change(now) is None else 0
 
     def pending_seconds(self, now: float) -> float:
-        """Return how long ago the oldest was placed that never started; 0 for none."""
-        waiting = (
-            each
-            for each in self.standing.values()
-            if each.status == "pending" and not each.has_started and each.slot not in self.streaks
-        )
-        return max((now - each.created_at for each in waiting), default=0.0)
+        """Return how long ago the oldest was placed whose main tasks never started; 0 for none."""
+        waiting = (each.standing for each in self._pending() if not each.standing.has_started)
+        return max((now - each.created_at for each in waiting if each.slot not in self.streaks), default=0.0)
 
     def worst_streak(self) -> Streak | None:
-        """Return the longest row of failures."""
-        return max(self.streaks.values(), key=lambda streak: streak.failed, default=None)
+        """Return the longest streak of failures."""
+        return max(self.streaks.values(), key=lambda streak: (streak.failed, streak.last), default=None)
 
-    def _runs_in(self, slot: str) -> list[Standing]:
-        return [each for each in self.standing.values() if each.slot == slot and each.status == "running"]
+    def _pending(self) -> list[Member]:
+        return [each for each in self.members.values() if each.is_wanted and each.standing.status == "pending"]
 
-    def _is_up(self, now: float) -> bool:
-        for each in self.standing.values():
-            if each.status == "running" and now - each.started_at >= self._needed(each):
-                return True
-        return False
+    def _judge(self, members: list[Member], now: float) -> None:
+        past = self.past
+        served = union(span for each in members for span in each.spans)
+        if dark := self.checks.dark(self.members):
+            served = without(served, union(span for spans in dark.values() for span in spans))
+        is_incomplete = any(each.has_forgotten for each in members)
+        is_incomplete = is_incomplete or past.ended > sum(not each.is_wanted for each in self.members.values())
+        signs = (each.failed_at if each.has_forgotten else each.standing.created_at for each in members)
+        past.began_at = min(past.began_at, now, *signs)
+        history = History(
+            served=served,
+            members=members,
+            has_served=is_incomplete and (past.was_stable or any(each.was_healthy for each in members)),
+            began_at=past.began_at,
+            down_after_seconds=self.down_after_seconds,
+            update_deadline_seconds=_deadline(self.spec.Update),
+            migrate_deadline_seconds=_deadline(self.spec.Migrate),
+        )
+        self.verdict = advance(self.verdict, history, now)
+        serves = bool(served) and served[-1].end > now
+        before = last_service(served[:-1] if serves else served)
+        if self.verdict.state is State.SERVING and before is not None:
+            was_page = self.verdict.since - before >= self.down_after_seconds
+            self._forgiven_at = self.verdict.since if was_page else self._forgiven_at
+        if past.is_inherited:
+            is_forgotten = is_incomplete and before is None and self.verdict.state is not State.SERVING
+            if is_forgotten or self.checks.inherited & self.checks.failing(self.members).keys():
+                past.doubted_at = now
+            elif self.verdict.state is State.SERVING and not self.is_in_doubt(now):
+                past.doubted_at, past.is_inherited = None, bool(self.checks.unread)
 
-    def _needed(self, standing: Standing) -> float:
-        """Return for how long an allocation has to run to count as running."""
-        streak = self.streaks.get(standing.slot)
-        if streak is None:
-            return 0.0
-        return STEADY_SECONDS if streak.failed == 1 else RECOVERED_SECONDS
+    def _forget_collected(self) -> None:
+        """Forget collected allocations, unless they tell how a present trouble began."""
+        collected = sorted(
+            (name for name, each in self.members.items() if each.is_collected),
+            key=lambda name: self.members[name].standing.created_at,
+        )
+        is_well = self.verdict.state is State.SERVING or self.is_system or not self.wanted
+        if is_well and not self.streaks and not self.ooms:
+            self.past.ended = 0
+        else:
+            half = REMEMBERED_MAX // 2
+            collected = collected[half:-half]
+        for name in collected:
+            del self.members[name]
+        self.checks.keep_only(self.members)
 
-    def _count_failures(self, allocation: Allocation, slot: str) -> None:
-        counted = self._counted.get(allocation.ID, 0)
-        for failure in failures(allocation):
-            if failure.at <= counted:
-                continue
-            self._counted[allocation.ID] = max(failure.at, self._counted.pop(allocation.ID, 0))
-            if failure.is_out_of_memory:
-                self.ooms.append(failure.at / NANOSECONDS)
-            streak = self.streaks.get(slot)
-            if streak is None:
-                self.streaks[slot] = Streak(1, failure)
-            else:
-                streak.failed += 1
-                streak.last = max(streak.last, failure)
-        while len(self._counted) > REMEMBERED_MAX:
-            del self._counted[next(iter(self._counted))]
+
+def _deadline(strategy: Strategy | None) -> float:
+    return (strategy.HealthyDeadline / NANOSECONDS if strategy is not None else 0.0) or REPLACED_SECONDS
+
+
+def _streaks(members: Sequence[Member], forgiven_at: float, now: float) -> dict[str, Streak]:
+    """Return the failures in each place since an allocation last ran well there; none for a place that was given up."""
+    if not any(each.failures for each in members):
+        return {}
+    slots: dict[str, list[Member]] = defaultdict(list)
+    for member in members:
+        slots[member.standing.slot].append(member)
+    found = {}
+    for slot, taken in slots.items():
+        newest = max(taken, key=lambda each: each.standing.created_at)
+        if not newest.is_replaced and not any(each.desired == "run" and not each.is_collected for each in taken):
+            continue
+        failed = sorted(failure for each in taken for failure in each.failures)
+        # A sidecar may fail while the main tasks go on, so a good time is one without any failure.
+        moments = [Span(at, at) for failure in failed if (at := failure.at / NANOSECONDS)]
+        runs = without((Span(start, min(end, now)) for each in taken for start, end in each.spans), moments)
+        well_at = max((start + WELL_SECONDS for start, end in runs if end - start >= WELL_SECONDS), default=0.0)
+        if recent := [failure for failure in failed if failure.at / NANOSECONDS >= max(well_at, forgiven_at)]:
+            found[slot] = Streak(len(recent), recent[-1])
+    return found

@@ -8,6 +8,7 @@ Source: Nomad 1.3.14 and 1.11.3, whose streams were recorded; nomad/structs/stru
 import re
 from collections.abc import Iterator
 from datetime import datetime
+from enum import Enum
 from typing import Any, NamedTuple, TypeVar
 
 import msgspec
@@ -41,6 +42,7 @@ class TaskState(msgspec.Struct, frozen=True):
     StartedAt: datetime | None = None
     FinishedAt: datetime | None = None
     Events: list[TaskEvent] | None = None
+    Restarts: int = 0
 
 
 class Transition(msgspec.Struct, frozen=True):
@@ -53,6 +55,11 @@ class AllocationHealth(msgspec.Struct, frozen=True):
     """What a deployment thinks of an allocation."""
 
     Healthy: bool | None = None
+    Timestamp: datetime | None = None
+
+
+class Reschedules(msgspec.Struct, frozen=True):
+    """The failed allocations that one replaces; only its presence matters."""
 
 
 class Allocation(msgspec.Struct, frozen=True):
@@ -76,6 +83,8 @@ class Allocation(msgspec.Struct, frozen=True):
     DeploymentStatus: AllocationHealth | None = None
     TaskStates: dict[str, TaskState] | None = None
     ClientDescription: str = ""
+    CreateIndex: int = 0
+    RescheduleTracker: Reschedules | None = None
 
     @property
     def is_wanted(self) -> bool:
@@ -86,17 +95,17 @@ class Allocation(msgspec.Struct, frozen=True):
     def started_at(self) -> float:
         """When the last of its tasks started that runs, in Unix seconds; 0 when none does."""
         states = (self.TaskStates or {}).values()
-        return max((_seconds(state.StartedAt) for state in states if state.State == "running"), default=0.0)
+        return max((seconds_of(state.StartedAt) for state in states if state.State == "running"), default=0.0)
 
     @property
     def has_started(self) -> bool:
         """Whether any of its tasks ever ran."""
-        return any(_seconds(state.StartedAt) for state in (self.TaskStates or {}).values())
+        return any(seconds_of(state.StartedAt) for state in (self.TaskStates or {}).values())
 
     @property
     def ended_at(self) -> float:
         """When the last of its tasks ended, or else when it changed last, in Unix seconds."""
-        ended = max((_seconds(state.FinishedAt) for state in (self.TaskStates or {}).values()), default=0.0)
+        ended = max((seconds_of(state.FinishedAt) for state in (self.TaskStates or {}).values()), default=0.0)
         return ended or self.ModifyTime / NANOSECONDS
 
     @property
@@ -105,7 +114,7 @@ class Allocation(msgspec.Struct, frozen=True):
         if self.DeploymentStatus is not None and self.DeploymentStatus.Healthy:
             return True
         ended = ((state.StartedAt, state.FinishedAt) for state in (self.TaskStates or {}).values())
-        return any(_seconds(end) - _seconds(start) >= STEADY_SECONDS for start, end in ended if start and end)
+        return any(seconds_of(end) - seconds_of(start) >= STEADY_SECONDS for start, end in ended if start and end)
 
 
 STEADY_SECONDS = 10.0
@@ -126,11 +135,53 @@ class TaskLifecycle(msgspec.Struct, frozen=True):
     Sidecar: bool = False
 
 
+class Role(Enum):
+    """What a task with a `lifecycle` is for."""
+
+    SIDECAR = "sidecar"
+    PRESTART = "prestart"
+    OTHER = "other"
+
+
+class Check(msgspec.Struct, frozen=True):
+    """A check of a service."""
+
+    OnUpdate: str = ""
+
+
+class Service(msgspec.Struct, frozen=True):
+    """A service of a group or task."""
+
+    Name: str
+    Provider: str = ""
+    Checks: list[Check] | None = None
+
+    @property
+    def provider(self) -> str:
+        """Who runs its checks: "nomad" or "consul"."""
+        return self.Provider or "consul"
+
+    @property
+    def decides_health(self) -> bool:
+        """Whether a deployment that looks at checks waits for all of these."""
+        return all(check.OnUpdate != "ignore" for check in self.Checks or ())
+
+
+class Strategy(msgspec.Struct, frozen=True):
+    """The `update` or `migrate` block of a group."""
+
+    MaxParallel: int = 1
+    HealthCheck: str = "checks"
+    HealthyDeadline: int = 0
+    ProgressDeadline: int = 0
+
+
 class Task(msgspec.Struct, frozen=True):
     """A task of a group."""
 
     Name: str
     Lifecycle: TaskLifecycle | None = None
+    Services: list[Service] | None = None
 
 
 class TaskGroup(msgspec.Struct, frozen=True):
@@ -140,6 +191,30 @@ class TaskGroup(msgspec.Struct, frozen=True):
     Count: int = 1
     Scaling: Limits | None = None
     Tasks: list[Task] | None = None
+    Services: list[Service] | None = None
+    Update: Strategy | None = None
+    Migrate: Strategy | None = None
+
+    @property
+    def roles(self) -> dict[str, Role]:
+        """The tasks with a `lifecycle`."""
+        return {
+            task.Name: Role.SIDECAR if cycle.Sidecar else Role.PRESTART if cycle.Hook == "prestart" else Role.OTHER
+            for task in self.Tasks or ()
+            if (cycle := task.Lifecycle) is not None
+        }
+
+    @property
+    def checked_services(self) -> tuple[Service, ...]:
+        """The services of the group and its tasks that have checks."""
+        of_tasks = (service for task in self.Tasks or () for service in task.Services or ())
+        return tuple(service for service in (*(self.Services or ()), *of_tasks) if service.Checks)
+
+    @property
+    def is_judged_by_checks(self) -> bool:
+        """Whether Nomad looks at the checks before it calls an allocation healthy."""
+        is_deployed = self.Update is not None and self.Update.MaxParallel > 0
+        return ((self.Update if is_deployed else self.Migrate) or Strategy()).HealthCheck == "checks"
 
     @property
     def main_tasks(self) -> frozenset[str]:
@@ -183,6 +258,25 @@ class Job(msgspec.Struct, frozen=True):
     ParameterizedJob: Parameters | None = None
     Status: str = ""
     ModifyIndex: int = 0
+    CreateIndex: int = 0
+    Version: int = 0
+
+
+class _Versions(msgspec.Struct, frozen=True):
+    Versions: list[Job] | None = None
+
+
+class Namespace(msgspec.Struct, frozen=True):
+    """A namespace as the list has it."""
+
+    Name: str
+
+
+class CheckResult(msgspec.Struct, frozen=True):
+    """The last result of one of Nomad's own checks."""
+
+    Service: str
+    Status: str
 
 
 class GroupSummary(msgspec.Struct, frozen=True):
@@ -235,7 +329,7 @@ class DeploymentGroup(msgspec.Struct, frozen=True):
     @property
     def deadline(self) -> float:
         """When it has to make progress, in Unix seconds; 0 before an allocation is placed."""
-        return _seconds(self.RequireProgressBy)
+        return seconds_of(self.RequireProgressBy)
 
 
 class Deployment(msgspec.Struct, frozen=True):
@@ -250,6 +344,7 @@ class Deployment(msgspec.Struct, frozen=True):
     ModifyIndex: int = 0
     ModifyTime: int = 0
     TaskGroups: dict[str, DeploymentGroup] | None = None
+    CreateTime: int = 0
 
 
 class PlacementFailure(msgspec.Struct, frozen=True):
@@ -281,6 +376,7 @@ class Evaluation(msgspec.Struct, frozen=True):
     QueuedAllocations: dict[str, int] | None = None
     FailedTGAllocs: dict[str, PlacementFailure] | None = None
     ModifyIndex: int = 0
+    CreateTime: int = 0
 
 
 class Payload(msgspec.Struct, frozen=True, rename="pascal"):
@@ -353,7 +449,7 @@ def _reason(event: TaskEvent) -> str:
             return ""
 
 
-def _seconds(moment: datetime | None) -> float:
+def seconds_of(moment: datetime | None) -> float:
     """Return Unix seconds; 0 for none, which Go also writes as the year 1."""
     return 0.0 if moment is None or moment.year == 1 else moment.timestamp()
 
@@ -362,14 +458,31 @@ _JOB = msgspec.json.Decoder(Job)
 _LISTS: dict[type, msgspec.json.Decoder[Any]] = {
     Allocation: msgspec.json.Decoder(list[Allocation]),
     Deployment: msgspec.json.Decoder(list[Deployment]),
+    Evaluation: msgspec.json.Decoder(list[Evaluation] | None),
     JobStub: msgspec.json.Decoder(list[JobStub]),
+    Namespace: msgspec.json.Decoder(list[Namespace]),
 }
+_VERSIONS = msgspec.json.Decoder(_Versions)
+_CHECKS = msgspec.json.Decoder(dict[str, CheckResult] | None)
 _LINE = msgspec.json.Decoder(_Line)
 
 
 def decode_job(body: bytes) -> Job:
     """Return the job that /v1/job/ID answers with; raise BodyError when it is none."""
     return _decoded(_JOB, body)  # type: ignore[no-any-return]
+
+
+def decode_versions(body: bytes) -> list[Job]:
+    """Return the jobs that /v1/job/ID/versions answers with; raise BodyError when it is something else."""
+    return _decoded(_VERSIONS, body).Versions or []
+
+
+def decode_checks(body: bytes) -> dict[str, bool]:
+    """Return for each service of an allocation whether all its checks pass; raise BodyError for another body."""
+    passes: dict[str, bool] = {}
+    for result in (_decoded(_CHECKS, body) or {}).values():
+        passes[result.Service] = passes.get(result.Service, True) and result.Status == "success"
+    return passes
 
 
 def decode_list(kind: type[T], body: bytes) -> list[T]:

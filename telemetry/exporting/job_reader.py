@@ -1,37 +1,57 @@
-"""Follows the jobs of a region: reads them all once, then follows the stream of events, and starts over if it breaks.
+"""Keeps the jobs of a region current, and knows when they are not.
 
-The stream is opened before the lists are read, so that nothing falls between them; what both say is taken once.
+The reader opens the stream of events, then reads the lists, so that nothing falls between them. It probes the server every
+two seconds: a stream says nothing when its token expires, its server loses the leader or a namespace is created. From time
+to time it compares the lists again. Where Nomad gives no stream, it reads the lists whenever they change.
 """
 
-import contextlib
-import math
-import queue
-import threading
-from collections.abc import Iterator
-from typing import TypeVar
-from urllib.parse import quote
+import logging
+from collections.abc import Iterable
+from dataclasses import dataclass, field
 
-from telemetry.exporting.job_bodies import Allocation, Deployment, Job, JobStub, decode_events, decode_job, decode_list
-from telemetry.exporting.journal import Trouble, is_final
+from telemetry.exporting.event_stream import LINES_MAX, SILENCE_SECONDS, TOPICS, Stream
+from telemetry.exporting.job_bodies import Event, decode_events
+from telemetry.exporting.job_lists import ANY_NAMESPACE, PAGE_ITEMS, JobLists, NoLeader
+from telemetry.exporting.jobs import JobKey
+from telemetry.exporting.journal import DENIED, Trouble, is_denied
 from telemetry.exporting.readers import AVOIDED_SECONDS, Reading
 from telemetry.exporting.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
+from telemetry.exporting.sight import STALE_SECONDS, Blindness
 from telemetry.exporting.source import Source
 from telemetry.exporting.workload import Workload
-from telemetry.nomad_api import ApiError, ApiFailure, ApiUnreachable, NomadApi
+from telemetry.nomad_api import ApiError, ApiUnreachable, NomadApi
 
-TOPICS = "topic=Job&topic=Allocation&topic=Deployment&topic=Evaluation"
-SILENCE_SECONDS = 65.0
-"""A server sends a heartbeat every 10 or 30 s, by its version; the polls notice sooner that it is gone."""
+__all__ = ["LINES_MAX", "PAGE_ITEMS", "SILENCE_SECONDS", "TOPICS", "JobsReader"]
+
+log = logging.getLogger(__name__)
+
 WAIT_SECONDS = 1.0
-PAGE_ITEMS = 500
-LINES_MAX = 100_000
-"""Events that may wait while the lists are read."""
+PROBE_SECONDS = 2.0
+PROBE_TIMEOUT_SECONDS = 5.0
 AGAIN_SECONDS = 5.0
-"""Before a stream that broke is opened again: reading every job costs the servers more than all other reads."""
-DENIED_SECONDS = 60.0
-_ALL: dict[str, str | int] = {"namespace": "*"}
+"""Between two tries after the first has failed: reading the lists costs the servers more than all other reads."""
+DENIED_SECONDS = 5.0
+COMPARE_SHARE = 0.01
+"""The share of the time that comparisons may take, so that a large cluster is compared less often."""
+STREAM_AGAIN_SECONDS = 60.0
+"""Until a stream that was refused is asked for again."""
+DELETED_SECONDS = 3_600.0
+"""How long a deleted namespace still counts as seen, so that every Prometheus learns that its pages have ended."""
 
-T = TypeVar("T")
+
+@dataclass(slots=True)
+class _Connection:
+    """What is read from one server. *news* is what the last comparison found that the stream has not brought yet."""
+
+    lists: JobLists
+    probes: JobLists
+    listed: frozenset[str] = frozenset()
+    allowed: frozenset[str] = frozenset()
+    stream: Stream | None = None
+    indexes: tuple[int, ...] = ()
+    probe_due: float = 0.0
+    renew_due: float = 0.0
+    news: set[str | JobKey] = field(default_factory=set)
 
 
 class JobsReader:
@@ -42,166 +62,184 @@ class JobsReader:
     def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
         self._settings = settings
         self._reading = reading
-        self._stream: _Stream | None = None
+        self._sight = reading.board.sight
+        self._workload = reading.board.workload or Workload()
+        self._workload.configure(settings.job_defaults, has_consul=settings.consul is not None)
+        self._connection: _Connection | None = None
         self._server = ""
-        self._workload = Workload(settings.job_defaults)
-        self._specs: dict[tuple[str, str], Job] = {}
         self._failed_at: dict[str, float] = {}
-        self._fresh_at = -math.inf
-        self._lost_seconds = 0.0
+        self._started = reading.clock.monotonic()
+        self._listed_at = dict.fromkeys(self._sight.watched | self._sight.denied, self._started)
+        self._told = ""
 
     def close(self) -> None:
-        """Let go of the stream."""
-        if self._stream is not None:
-            self._stream.close()
-        self._stream = None
+        """Let go of the server."""
+        connection, self._connection = self._connection, None
+        if connection is not None:
+            connection.lists.close()
+            connection.probes.close()
+            if connection.stream is not None:
+                connection.stream.close()
 
     def step(self) -> float:
-        """Begin, or take in what came within a second."""
-        if self._stream is not None:
-            is_lost = not self._stream.wait() and self._server not in self._reading.board.candidates()
-            self._lost_seconds = self._lost_seconds + WAIT_SECONDS if is_lost else 0.0
-            # One poll may fail on a busy server, which should not have to tell everything again for it.
-            if self._lost_seconds > 2 * self._settings.poll_seconds:
-                self._stream.end()
-            return self._done(self._reading.read(self._server, Source.WORKLOAD, self._follow))
-        names = self._reading.board.candidates()
-        if not names:
-            return self._pause(LEADERLESS_POLL_SECONDS)
+        """Connect, or take in what came within a second."""
         now = self._reading.clock.monotonic()
-        self._server = min(names, key=lambda name: now - self._failed_at.get(name, -AVOIDED_SECONDS) < AVOIDED_SECONDS)
-        return self._done(self._reading.read(self._server, Source.WORKLOAD, self._load))
-
-    def _done(self, read: Trouble | None) -> float:
-        """Return for how long to pause after a read."""
-        now = self._reading.clock.monotonic()
+        was_connected = self._connection is not None
+        if not was_connected:
+            names = self._reading.board.candidates()
+            if not names:
+                if now - self._started > STALE_SECONDS:
+                    self._lose(Blindness.UNREACHABLE)
+                return LEADERLESS_POLL_SECONDS
+            self._server = min(names, key=lambda name: max(now - AVOIDED_SECONDS, self._failed_at.get(name, -now)))
+        elif self._connection is not None and self._connection.stream is not None:
+            self._connection.stream.wait(WAIT_SECONDS)
+        try:
+            read = self._reading.read(self._server, Source.WORKLOAD, self._follow if was_connected else self._connect)
+        except Exception:
+            # Events may be lost with it.
+            self.close()
+            self._lose(Blindness.UNREADABLE)
+            raise
         if read is None:
-            self._fresh_at = now
-            if not self._reading.is_over:
-                self._reading.board.workload = self._workload
-            return 0.0
+            return PROBE_SECONDS if self._connection is not None and self._connection.stream is None else 0.0
         self.close()
         self._failed_at[self._server] = now
-        if not is_final(read):
-            return self._pause(AGAIN_SECONDS)
-        self._fresh_at = -math.inf
-        return self._pause(DENIED_SECONDS)
+        reason = _blindness(read)
+        self._lose(reason)
+        if was_connected or reason in {Blindness.NO_LEADER, Blindness.UNREACHABLE}:
+            return LEADERLESS_POLL_SECONDS
+        return DENIED_SECONDS if reason is Blindness.DENIED else AGAIN_SECONDS
 
-    def _pause(self, seconds: float) -> float:
-        """Let go of what is too old to be true, as with every list."""
-        is_old = self._reading.clock.monotonic() - self._fresh_at > self._settings.list_kept_seconds
-        if is_old and not self._reading.is_over:
-            self._reading.board.workload = None
-        return seconds
+    def _lose(self, reason: Blindness) -> None:
+        if not self._reading.is_over:
+            self._sight.lose(reason)
 
-    def _load(self) -> None:
-        """Open the stream and read every list; raises ApiFailure and BodyError."""
+    def _api(self, timeout_seconds: float) -> NomadApi:
         target = next(each for each in self._settings.servers if each.name == self._server)
-        with NomadApi(self._settings.api_of(target, LIST_TIMEOUT_SECONDS), clock=self._reading.clock) as api:
-            index = api.get("/v1/jobs", {**_ALL, "per_page": 1}, stale=True).index
-            self._stream = _Stream(NomadApi(api.settings, clock=self._reading.clock), index)
-            self._stream.open()
-            stubs = list(_pages(api, "/v1/jobs", JobStub))
-            allocations = _pages(api, "/v1/allocations", Allocation)
-            workload = Workload(self._settings.job_defaults)
-            workload.load(
-                self._jobs(api, stubs),
-                stubs,
-                allocations,
-                _pages(api, "/v1/deployments", Deployment),
-                self._reading.clock.wall(),
-            )
-        self._workload = workload
+        return NomadApi(self._settings.api_of(target, timeout_seconds), clock=self._reading.clock)
 
-    def _jobs(self, api: NomadApi, stubs: list[JobStub]) -> Iterator[Job]:
-        """Yield every job that is not stopped; only those that changed are read again."""
-        known, self._specs = self._specs, {}
-        for stub in stubs:
-            if stub.Stop or stub.ParentID or self._reading.is_over:
-                continue
-            key = (stub.Namespace, stub.ID)
-            job = known.get(key)
-            if job is None or job.JobModifyIndex != stub.JobModifyIndex:
-                try:
-                    path = f"/v1/job/{quote(stub.ID, safe='')}"
-                    job = api.get(path, {"namespace": stub.Namespace}, stale=True, decode=decode_job).value
-                except ApiError as error:
-                    if error.status != 404:
-                        raise
-                    continue  # it is gone since the list was read
-            self._specs[key] = job
-            yield job
+    def _connect(self) -> None:
+        """Find out what the token may read, open the stream and read the lists."""
+        lists, probes = (
+            JobLists(self._api(seconds), lambda: self._reading.is_over)
+            for seconds in (LIST_TIMEOUT_SECONDS, PROBE_TIMEOUT_SECONDS)
+        )
+        connection = self._connection = _Connection(lists, probes)
+        connection.listed = probes.namespaces()
+        self._find_allowed(connection)
+        index = max(probes.indexes())
+        is_partial = not probes.allows(ANY_NAMESPACE) or not connection.listed <= connection.allowed
+        if not is_partial:
+            stream = Stream(self._api(LIST_TIMEOUT_SECONDS), "*", index)
+            connection.stream = stream if stream.open() else None
+        if not is_partial and connection.stream is None:
+            # A namespace that is denied by name is not listed, and only shows by the refused stream for all.
+            stream = Stream(self._api(LIST_TIMEOUT_SECONDS), min(connection.listed & connection.allowed), index)
+            is_partial = stream.open()
+            stream.close()
+        self._compare(connection)
+        if not self._reading.is_over:
+            self._sight.is_partial = is_partial
+            self._reading.board.workload = self._workload
+            self._tell(connection, is_partial=is_partial)
+        self._confirm(connection)
+
+    def _find_allowed(self, connection: _Connection) -> None:
+        now = self._reading.clock.monotonic()
+        self._listed_at |= dict.fromkeys(connection.listed, now)
+        allowed = {name for name in self._listed_at if connection.probes.allows(name)}
+        if not allowed & connection.listed:
+            raise ApiError(DENIED, "the token may read the jobs of no namespace")
+        for name in allowed - connection.listed:
+            if now - self._listed_at[name] > DELETED_SECONDS:
+                del self._listed_at[name]
+                allowed.discard(name)
+        connection.allowed = frozenset(allowed)
 
     def _follow(self) -> None:
-        """Take in the events that came; raises ApiFailure and BodyError when the stream broke."""
-        assert self._stream is not None
-        for line in self._stream.take():
-            self._workload.apply(decode_events(line), self._reading.clock.wall())
+        """Take in the events that came, and do what is due."""
+        connection, now = self._connection, self._reading.clock.monotonic()
+        assert connection is not None
+        self._take_events(connection)
+        if connection.stream is not None and now < connection.probe_due:
+            return
+        self._reading.board.differed(len(connection.news))
+        connection.news = set()
+        if connection.probes.namespaces() != connection.listed or (
+            connection.stream is None and now >= connection.renew_due
+        ):
+            # Nomad expands `*` only when a stream is opened.
+            self.close()
+            self._connect()
+            return
+        if connection.stream is None:
+            before = connection.allowed
+            self._find_allowed(connection)
+            if connection.allowed != before or connection.probes.indexes() != connection.indexes:
+                self._read_lists(connection)
+        elif now >= connection.renew_due:
+            connection.news = self._compare(connection)
+        self._confirm(connection)
+
+    def _compare(self, connection: _Connection) -> set[str | JobKey]:
+        began = self._reading.clock.monotonic()
+        news = self._read_lists(connection)
+        now = self._reading.clock.monotonic()
+        pause = max(self._settings.list_seconds, min((now - began) / COMPARE_SHARE, 600.0))
+        connection.renew_due = now + (STREAM_AGAIN_SECONDS if connection.stream is None else pause)
+        return news
+
+    def _read_lists(self, connection: _Connection) -> set[str | JobKey]:
+        if connection.stream is None:
+            connection.indexes = connection.probes.indexes()
+        return connection.lists.read_into(self._workload, connection.allowed, self._reading.clock.wall())
+
+    def _take_events(self, connection: _Connection) -> None:
+        for line in connection.stream.take() if connection.stream is not None else ():
+            events = decode_events(line)
+            self._workload.apply(events, self._reading.clock.wall())
+            connection.news.difference_update(_subjects(events) if connection.news else ())
+
+    def _confirm(self, connection: _Connection) -> None:
+        """Confirm that the view is current."""
+        self._take_events(connection)
+        connection.probe_due = self._reading.clock.monotonic() + PROBE_SECONDS
+        if not self._reading.is_over:
+            self._sight.denied = (
+                self._sight.denied | self._sight.watched
+            ) & self._listed_at.keys() - connection.allowed
+            self._sight.confirm(connection.allowed, self._reading.clock.wall())
+
+    def _tell(self, connection: _Connection, *, is_partial: bool) -> None:
+        """Log how the jobs are watched, when that changes."""
+        text = ""
+        if is_partial:
+            names = ",".join(sorted(connection.allowed & connection.listed))
+            text = f"the token allows only some namespaces, jobs in others are not watched watched={names}"
+        elif connection.stream is None:
+            text = "the server sends no event stream, so the lists are read after every change; set enable_event_broker = true"
+        if text and text != self._told:
+            log.warning("%s", text)
+        self._told = text
 
 
-class _Stream:
-    """The stream of events, read by a thread of its own: a server ends one whose reader is slow."""
-
-    def __init__(self, api: NomadApi, index: int) -> None:
-        self._api = api
-        self._index = index
-        self._lines: queue.Queue[bytes | ApiFailure] = queue.Queue()
-        self._first: bytes | ApiFailure | None = None
-        self._opened = threading.Event()
-        self._closed = threading.Event()
-        threading.Thread(target=self._run, name="events", daemon=True).start()
-
-    def open(self) -> None:
-        """Return once the server answers with a stream; raises ApiFailure where it has none."""
-        self._opened.wait(LIST_TIMEOUT_SECONDS)
-        if not self._lines.empty() and isinstance(self._lines.queue[0], ApiFailure):
-            raise self._lines.get()  # type: ignore[misc]
-
-    def wait(self) -> bool:
-        """Return once something came, or that nothing did for `WAIT_SECONDS`."""
-        with contextlib.suppress(queue.Empty):
-            self._first = self._lines.get(timeout=WAIT_SECONDS)
-        return self._first is not None
-
-    def take(self) -> Iterator[bytes]:
-        """Yield what came; raises what the stream ended with."""
-        line, self._first = self._first, None
-        while line is not None:
-            if isinstance(line, ApiFailure):
-                raise line
-            yield line
-            line = None if self._lines.empty() else self._lines.get()
-
-    def end(self) -> None:
-        """Have the stream end as if it had broken."""
-        self._lines.put(ApiUnreachable("the server of the stream does not answer"))
-
-    def close(self) -> None:
-        """Let the thread end at the next heartbeat."""
-        self._closed.set()
-
-    def _run(self) -> None:
-        failure: ApiFailure = ApiUnreachable("the stream of events ended")
-        rest = b""
-        params = {**_ALL, "index": self._index}
-        try:
-            with self._api as api:
-                for part in api.follow(f"{Source.WORKLOAD.path}?{TOPICS}", params, silence_seconds=SILENCE_SECONDS):
-                    if self._closed.is_set() or self._lines.qsize() > LINES_MAX:
-                        break
-                    self._opened.set()  # the first line is a heartbeat
-                    *lines, rest = (rest + part).split(b"\n")
-                    for line in lines:
-                        if len(line) > len(b"{}"):
-                            self._lines.put(line)
-        except ApiFailure as error:
-            failure = error
-        self._lines.put(failure)
-        self._opened.set()
+def _blindness(trouble: Trouble) -> Blindness:
+    if isinstance(trouble, NoLeader) or (isinstance(trouble, ApiError) and "No cluster leader" in trouble.body):
+        return Blindness.NO_LEADER
+    if isinstance(trouble, ApiUnreachable):
+        return Blindness.UNREACHABLE
+    # Some versions answer 500 for a token that has expired or was deleted.
+    is_token = isinstance(trouble, ApiError) and any(
+        words in trouble.body for words in ("ACL token", "Permission denied")
+    )
+    return Blindness.DENIED if is_token or is_denied(trouble) else Blindness.UNREADABLE
 
 
-def _pages(api: NomadApi, path: str, kind: type[T]) -> Iterator[T]:
-    def decode(body: bytes) -> list[T]:
-        return decode_list(kind, body)
-
-    return api.pages(path, {**_ALL, "stale": ""}, per_page=PAGE_ITEMS, decode=decode)
+def _subjects(events: Iterable[Event]) -> Iterable[str | JobKey]:
+    for event in events:
+        payload = event.Payload
+        if payload.job is not None:
+            yield payload.job.Namespace, payload.job.ID
+        elif (subject := payload.allocation or payload.deployment) is not None:
+            yield subject.ID

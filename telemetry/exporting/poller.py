@@ -1,4 +1,4 @@
-"""The threads of an exporter: one for each server, and one each for autopilot, for lists and for jobs.
+"""The threads of an exporter: one for each server, and one each for autopilot, lists, jobs and checks.
 
 So a server that hangs costs nobody else's freshness, and a slow list costs no word about the leader.
 """
@@ -9,6 +9,7 @@ from typing import Protocol
 
 from telemetry.clock import Clock
 from telemetry.exporting.board import Board
+from telemetry.exporting.check_readers import ConsulChecksReader, NomadChecksReader
 from telemetry.exporting.job_reader import JobsReader
 from telemetry.exporting.journal import Journal
 from telemetry.exporting.readers import AutopilotReader, ListsReader, Reading, ServerReader
@@ -52,7 +53,11 @@ class Poller:
             ("autopilot", AutopilotReader(settings, reading)),
             ("lists", ListsReader(settings, reading)),
             ("jobs", JobsReader(settings, reading)),
+            ("checks", NomadChecksReader(settings, reading)),
         ]
+        self._board.sight.is_consul_lost = False
+        if settings.consul is not None:
+            named.append(("consul", ConsulChecksReader(settings.consul, reading)))
         self._threads = [
             threading.Thread(target=self._run, args=(reader, self._stop), name=name, daemon=True)
             for name, reader in named

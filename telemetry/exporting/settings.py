@@ -11,6 +11,9 @@ from telemetry.scrape.description import Target
 LIST_TIMEOUT_SECONDS = 10.0
 """For one page of a list: a large cluster's takes a second or two on a busy server."""
 
+CHECKS_PER_SECOND = 15.0
+"""Reads of one allocation's Nomad checks. Each passes through a server to the client, and costs the exporter about 1.5 ms."""
+
 LEADERLESS_POLL_SECONDS = 1.0
 """While a server has no leader: rules page after 9 s without one, and must not be told of a fail-over that is over."""
 
@@ -40,6 +43,7 @@ class ExporterSettings:
     api: ApiSettings = field(default_factory=ApiSettings)
     job_defaults: tuple[Default, ...] = ()
     """What holds for the alerts of jobs whose own `meta` says nothing."""
+    checks_per_second: float = CHECKS_PER_SECOND
     consul: ConsulSettings | None = None
     """Without one, the checks of services in Consul are not watched."""
 
@@ -60,6 +64,8 @@ class ExporterSettings:
         ):
             if not least <= seconds <= 600:
                 raise ValueError(f"{option} is {seconds:g}s; write {least:g}s to 600s")
+        if not 1 <= self.checks_per_second <= 500:
+            raise ValueError(f"checks-per-second is {self.checks_per_second:g}; write 1 to 500")
 
     def api_of(self, server: Target, timeout_seconds: float) -> ApiSettings:
         """Return how to speak to *server*."""

@@ -1,116 +1,75 @@
-"""Everything that is known of a region's jobs: built from lists, kept by events, asked by scrapes. Pure but for its lock."""
+"""Everything that is known of a region's jobs: built from lists, kept by events, asked by scrapes. Pure but for its lock.
+
+A job is judged only while the view of its namespace is current. Otherwise its time stands still, and its last verdict stays.
+"""
 
 import threading
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
 from telemetry import exposition
 from telemetry.catalogue import workload as series
-from telemetry.catalogue.metric import Metric
+from telemetry.exporting.deployments import ROLLED_BACK_SECONDS, Progress
+from telemetry.exporting.group_series import GroupKey, Page, outage_samples, pages_of
 from telemetry.exporting.groups import Group
-from telemetry.exporting.job_bodies import (
-    NANOSECONDS,
-    Allocation,
-    Deployment,
-    DeploymentGroup,
-    Evaluation,
-    Event,
-    Job,
-    JobStub,
-    TaskGroup,
-)
-from telemetry.exporting.owner import Default, Owner, owner_of, problems
+from telemetry.exporting.job_bodies import Allocation, Deployment, Evaluation, Event, Job, JobStub
+from telemetry.exporting.jobs import COUNTS, PROBLEM_LETTERS_MAX, JobKey, Known, line_of
+from telemetry.exporting.owner import Default, Owner
 from telemetry.exporting.runs import Runs, lineage
+from telemetry.exporting.service_checks import UNREADABLE
+from telemetry.exporting.sight import Blindness, Sight
 from telemetry.registry import Sampled
 
+__all__ = ["COUNTS", "GROUPS_MAX", "PROBLEM_LETTERS_MAX", "ROLLED_BACK_SECONDS", "Known", "Progress", "Workload"]
+
 GROUPS_MAX = 10_000
-"""Task groups that are followed: 30,000 series while all is well, and at most 9 more for each one in trouble."""
-ROLLED_BACK_SECONDS = 3_600.0
-PROBLEM_LETTERS_MAX = 500
+"""Task groups that are followed: 30,000 series while all is well."""
+UNWATCHED_MAX = 100
 _SERVICES = frozenset({"service", "system"})
-_ENDED = frozenset({"successful", "cancelled"})
-_UNFINISHED = frozenset({"running", "pending", "paused", "blocked", "unblocking", "initializing"})
-
-COUNTS = (series.WANTED, series.RUNNING, series.PENDING)
-"""What is said of every group."""
-
-_Key = tuple[str, str]
-
-
-@dataclass(slots=True)
-class Progress:
-    """A job's newest deployment, and when it made its last progress."""
-
-    deployment: Deployment
-    at: float
-
-    @property
-    def status(self) -> str:
-        """Nomad's word, or that it waits for a person."""
-        groups = (self.deployment.TaskGroups or {}).values()
-        canaries = [group for group in groups if group.DesiredCanaries and not group.Promoted]
-        waits = bool(canaries) and all(group.HealthyAllocs >= group.DesiredCanaries for group in canaries)
-        return "promotion" if waits and self.deployment.Status == "running" else self.deployment.Status
-
-
-@dataclass(slots=True)
-class Known:
-    """What is known of one job; a batch job has runs, any other has groups."""
-
-    modified: int
-    owner: Owner
-    kind: str
-    groups: dict[str, Group] = field(default_factory=dict)
-    runs: Runs | None = None
-    progress: Progress | None = None
-    rolled_back: Progress | None = None
-    problems: str = ""
-    """What is wrong with the settings in its `meta`."""
-    lines: list[str] | None = None
-
-    @property
-    def size(self) -> int:
-        """How much of `GROUPS_MAX` it takes."""
-        return 1 if self.runs is not None else len(self.groups)
-
-    @property
-    def is_calm(self) -> bool:
-        """Whether there is nothing to say but the counts of its groups."""
-        is_deployed = self.rolled_back is None and (self.progress is None or self.progress.status in _ENDED)
-        return (
-            is_deployed
-            and not self.problems
-            and self.runs is None
-            and all(group.is_calm for group in self.groups.values())
-        )
-
-    def counts(self, key: _Key) -> Iterator[Sampled]:
-        """Yield the counts of each group."""
-        for name, group in self.groups.items():
-            for metric, count in zip(COUNTS, (group.asked, group.running, group.pending), strict=True):
-                yield Sampled(metric, count, (*key, name))
-
-    def count_lines(self, key: _Key) -> list[str]:
-        """Return the lines of each of `COUNTS`, made once a change: most jobs have none between two scrapes."""
-        if self.lines is None:
-            lines = dict.fromkeys((metric.name for metric in COUNTS), "")
-            for metric, count, labels in self.counts(key):
-                lines[metric.name] += _line(metric, count, labels)
-            self.lines = list(lines.values())
-        return self.lines
 
 
 class Workload:
-    """The jobs of a region. Events may come twice, and older than what a list said already."""
+    """The jobs of a region. Lists and events may say the same many times, and older things than are known."""
 
     def __init__(self, defaults: tuple[Default, ...] = ()) -> None:
         self._defaults = defaults
+        self._providers = {"nomad"}
         self._lock = threading.Lock()
-        self._jobs: dict[_Key, Known] = {}
-        self._restless: set[_Key] = set()
-        self._left_out: set[_Key] = set()
+        self._jobs: dict[JobKey, Known] = {}
+        self._restless: set[JobKey] = set()
+        self._left_out: set[JobKey] = set()
         self._size = 0
-        self._is_loading = False
+        self._loaded: set[str] = set()
+        self._loaded_at = 0.0
+        self._checked: dict[GroupKey, Group] = {}
+        self._pages: dict[GroupKey, Page] = {}
+
+    def configure(self, defaults: tuple[Default, ...], *, has_consul: bool) -> None:
+        """Take in the settings, at the start and after a reload."""
+        with self._lock:
+            self._defaults, self._providers = defaults, {"nomad", "consul"} if has_consul else {"nomad"}
+            for key, known in self._jobs.items():
+                known.choose(key, defaults)
+            for group in self._checked.values():
+                group.checks.keep_providers(self._providers)
+            self._restless.update(key[:2] for key in self._checked)
+
+    # What Nomad says.
+
+    def changed(self, stubs: Iterable[JobStub]) -> list[JobStub]:
+        """Return the jobs that must be read, because their present version is not known."""
+        with self._lock:
+            wanted = (stub for stub in stubs if not stub.Stop and not stub.ParentID)
+            is_full = self._size >= GROUPS_MAX
+            return [
+                stub
+                for stub in wanted
+                if not (is_full and (stub.Namespace, stub.ID) in self._left_out)
+                and (
+                    (known := self._jobs.get((stub.Namespace, stub.ID))) is None
+                    or known.modified != stub.JobModifyIndex
+                )
+            ]
 
     def load(
         self,
@@ -119,25 +78,71 @@ class Workload:
         allocations: Iterable[Allocation],
         deployments: Iterable[Deployment],
         now: float,
-    ) -> None:
-        """Take in what the lists say; called once, before any event."""
-        self._is_loading = True
+        namespaces: Collection[str] | None = None,
+    ) -> set[str | JobKey]:
+        """Take in the complete lists of *namespaces*, None for all, and the *jobs* that `changed` names.
+
+        Returns what they had that was not known: the keys of jobs, and the IDs of allocations and deployments. The
+        lists may be read as they are iterated, so the lock is held for one item at a time.
+        """
+
+        def is_listed(namespace: str) -> bool:
+            return namespaces is None or namespace in namespaces
+
+        news: set[str | JobKey] = set()
+        listed = [stub for stub in stubs if is_listed(stub.Namespace)]
         for job in jobs:
-            self._register(job, now)
-        for stub in stubs:
-            self._summarised(stub)
+            with self._lock:
+                self._register(job, now, is_followed=False)
+            news.add((job.Namespace, job.ID))
+        with self._lock:
+            alive = {(stub.Namespace, stub.ID) for stub in listed if not stub.Stop}
+            gone = [key for key in (*self._jobs, *self._left_out) if is_listed(key[0]) and key not in alive]
+            # No event tells that a finished batch job was collected together with its children.
+            news.update(key for key in gone if key in self._jobs and self._jobs[key].runs is None)
+            for key in gone:
+                self._forget(key)
+            news -= self._left_out
+            for stub in sorted(listed, key=lambda each: len(each.ParentID)):
+                self._summarised(stub)
+        allocation_ids = set()
         for allocation in allocations:
-            self._allocated(allocation, now)
-        for deployment in sorted(deployments, key=lambda each: each.CreateIndex):
-            self._deployed(deployment, now)
-        for key, known in self._jobs.items():
-            if known.rolled_back is not None and not known.rolled_back.deployment.ModifyTime:
-                known.rolled_back = None  # an older Nomad does not say when
-            for group in known.groups.values():
-                group.look(now)
-                group.is_followed = True
-            self._settle(key, known)
-        self._is_loading = False
+            allocation_ids.add(allocation.ID)
+            with self._lock:
+                if is_listed(allocation.Namespace) and self._allocated(allocation, now):
+                    news.add(allocation.ID)
+        ordered = sorted((each for each in deployments if is_listed(each.Namespace)), key=lambda each: each.CreateIndex)
+        with self._lock:
+            self._collect(is_listed, listed, allocation_ids, {each.ID for each in ordered}, now)
+            news.update(each.ID for each in ordered if self._deployed(each, now))
+            self._loaded.update(namespaces or (stub.Namespace for stub in listed))
+            self._loaded_at = self._loaded_at or now
+        return news
+
+    def without_versions(self, now: float) -> list[JobKey]:
+        """Return the jobs whose earlier versions are needed to judge them."""
+        with self._lock:
+            groups = ((key, group) for key in self._restless for group in self._jobs[key].groups.values())
+            return list({key for key, group in groups if group.needs_versions(now)})
+
+    def versions(self, key: JobKey, versions: Sequence[Job]) -> bool:
+        """Take in the versions of a job; return whether they change what its allocations mean."""
+        with self._lock:
+            has_changed = False
+            for group in self._jobs[key].groups.values() if key in self._jobs else ():
+                roles = group.roles
+                group.versions(sorted(versions, key=lambda job: job.Version))
+                has_changed |= group.roles != roles
+            return has_changed
+
+    def take(self, items: Iterable[Allocation | Evaluation], now: float) -> None:
+        """Take in allocations and evaluations that were read for one job."""
+        with self._lock:
+            for item in items:
+                if isinstance(item, Allocation):
+                    self._allocated(item, now, is_forced=True)
+                else:
+                    self._evaluated(item)
 
     def apply(self, events: Iterable[Event], now: float) -> None:
         """Take in events in their order."""
@@ -148,52 +153,132 @@ class Workload:
                         key = (payload.job.Namespace, payload.job.ID)
                         # An operator's "JobDeregistered", or "JobBatchDeregistered" of the garbage collection.
                         if not event.Type.endswith("Deregistered"):
-                            self._register(payload.job, now)
+                            self._register(payload.job, now, is_followed=True)
                         elif payload.job.ParentID and (runs := self._runs_of(*key)):
                             runs.deregistered(payload.job.ID, event.Index)
                         elif key not in self._jobs or self._jobs[key].modified <= event.Index:
                             self._forget(key)
                     case payload if payload.allocation is not None:
-                        self._allocated(payload.allocation, now)
+                        self._allocated(payload.allocation, now, is_forced=True)
                     case payload if payload.deployment is not None:
                         self._deployed(payload.deployment, now)
                     case payload if payload.evaluation is not None:
                         self._evaluated(payload.evaluation)
 
-    def text(self, now: float) -> str:
-        """Return every series in Prometheus' text format."""
+    # What checks say.
+
+    def checked_groups(self, *, in_trouble: bool) -> list[GroupKey]:
+        """Return the groups whose checks Nomad runs: all, or only those of jobs that are changing or in trouble."""
         with self._lock:
-            troubles = self._troubles(now)
+            keys = (key for key in self._checked if not in_trouble or key[:2] in self._restless)
+            return [key for key in keys if self._checked[key].checks.uses("nomad")]
+
+    def next_check(self, key: GroupKey, now: float) -> tuple[str, str] | None:
+        """Return the allocation of a group whose checks should be read now, and its client."""
+        with self._lock:
+            group = self._checked.get(key)
+            name = None if group is None else group.checks.next_read(group.members, now)
+            return None if group is None or name is None else (name, group.members[name].node)
+
+    def checked(self, key: GroupKey, allocation: str, passes: Mapping[str, bool] | None, now: float) -> None:
+        """Take in whether each service of an allocation passes Nomad's checks, None if that could not be read."""
+        with self._lock:
+            if key in self._checked and self._checked[key].checked("nomad", {allocation: passes}, now):
+                self._restless.add(key[:2])
+
+    def checked_in_consul(self, results: Mapping[str, Mapping[str, bool]], now: float) -> None:
+        """Take in whether each service passes Consul's checks, for every allocation."""
+        with self._lock:
+            for key, group in self._checked.items():
+                if group.checked("consul", {name: results.get(name) for name in group.members}, now):
+                    self._restless.add(key[:2])
+
+    # What scrapes ask.
+
+    def text(self, now: float, sight: Sight | None = None) -> str:
+        """Return every series in Prometheus' text format. Without *sight*, the view counts as current."""
+        with self._lock:
+            troubles = self._troubles(now, sight)
             counts = [known.count_lines(key) for key, known in self._jobs.items()]
-        rows = {metric.name: [exposition.header(metric, metric.name)] for metric in COUNTS}
+        rows = {metric.name: [exposition.header(metric, metric.name)] for metric in COUNTS if counts}
         for lines, column in zip(rows.values(), zip(*counts, strict=True), strict=False):
             lines.extend(column)
         for metric, value, labels in troubles:
             if metric.name not in rows:
                 rows[metric.name] = [exposition.header(metric, metric.name)]
-            rows[metric.name].append(_line(metric, value, labels))
+            rows[metric.name].append(line_of(metric, value, labels))
         return "".join([line for lines in rows.values() for line in lines])
 
-    def samples(self, now: float) -> list[Sampled]:
+    def samples(self, now: float, sight: Sight | None = None) -> list[Sampled]:
         """Return every series: the counts of all groups, and what is under way or in trouble."""
         with self._lock:
-            counts = [sample for key, known in self._jobs.items() for sample in known.counts(key)]
-            return [*counts, *self._troubles(now)]
+            troubles = self._troubles(now, sight)
+            return [*(sample for key, known in self._jobs.items() for sample in known.counts(key)), *troubles]
 
-    def _troubles(self, now: float) -> list[Sampled]:
-        found = [Sampled(series.LEFT_OUT, float(len(self._left_out)))]
+    def blindness(self, now: float, sight: Sight) -> list[Blindness]:
+        """Return each reason why something is not watched."""
+        with self._lock:
+            return self._blindness(now, sight, list(self._unwatched(now)))
+
+    def _troubles(self, now: float, sight: Sight | None) -> list[Sampled]:
+        found: list[Sampled] = []
+        groups: dict[GroupKey, Group] = {}
         for key in list(self._restless):
             known = self._jobs[key]
-            for name, group in known.groups.items():
-                group.look(now)
-                found += _group_samples((*key, name), group, known.owner, now)
-            if known.problems:
-                found.append(Sampled(series.SETTING_REFUSED, 1.0, (*key, known.problems)))
-            found += _deployment_samples(key, known, now)
-            if known.runs is not None:
-                found += known.runs.samples(key, known.owner, now)
-            self._settle(key, known)
-        return found
+            is_seen = sight is None or sight.sees(key[0], now)
+            if is_seen:
+                known.look(now)
+            if is_seen and known.is_calm:
+                self._restless.discard(key)
+            elif sight is None or is_seen or key[0] in sight.seen_at:
+                found += known.troubles(key, now if sight is None or is_seen else sight.seen_at[key[0]])
+                groups.update(((*key, name), group) for name, group in known.groups.items() if known.owner.alerts)
+        self._pages = pages_of(groups, self._pages, self._loaded_at or 1.0)
+        for name, group in groups.items():
+            found += outage_samples(name, group, self._jobs[name[:2]].owner, self._pages.get(name), now)
+        if sight is None or sight.confirmed_at:
+            found.append(Sampled(series.LEFT_OUT, float(len(self._left_out))))
+        return found if sight is None else [*found, *self._sight_samples(now, sight)]
+
+    def _sight_samples(self, now: float, sight: Sight) -> Iterator[Sampled]:
+        # Until its checks are read, a group that looks healthy may have an open page.
+        unsure = {key[0] for key, group in self._checked.items() if group.checks.unread and group.running}
+        unsure.update(namespace for namespace, _ in self._left_out)
+        for namespace in sight.watched - unsure:
+            if sight.sees(namespace, now):
+                yield Sampled(series.NAMESPACE_SEEN, now, (namespace,))
+        unwatched = list(self._unwatched(now))
+        for reason in self._blindness(now, sight, unwatched):
+            yield Sampled(series.BLIND, 1.0, (reason.value,))
+        if sight.is_partial:
+            yield Sampled(series.PARTIAL, float(len(sight.watched)))
+        for why, count in Counter(labels[-1] for labels in unwatched).items():
+            yield Sampled(series.SERVICES_UNWATCHED, float(count), (why,))
+        for labels in list(dict.fromkeys(unwatched))[:UNWATCHED_MAX]:
+            yield Sampled(series.SERVICE_UNWATCHED, 1.0, labels)
+        if sight.checks_round_seconds is not None:
+            yield Sampled(series.CHECKS_ROUND_SECONDS, sight.checks_round_seconds)
+
+    def _blindness(self, now: float, sight: Sight, unwatched: list[tuple[str, ...]]) -> list[Blindness]:
+        if (reason := sight.blindness(now)) is not None:
+            return [reason]
+        reasons = {
+            Blindness.DENIED: bool(sight.denied),
+            Blindness.TOO_MANY_JOBS: bool(self._left_out),
+            Blindness.CHECKS: any(labels[-1] == UNREADABLE for labels in unwatched),
+            Blindness.CONSUL: sight.is_consul_lost,
+        }
+        return [reason for reason, holds in reasons.items() if holds]
+
+    def _unwatched(self, now: float) -> Iterator[tuple[str, ...]]:
+        has_consul = "consul" in self._providers
+        for key, group in self._checked.items():
+            if key[:2] in self._restless or (not has_consul and group.checks.uses("consul")):
+                for service in group.checks.unwatched(group.members, now, has_consul=has_consul):
+                    if self._jobs[key[:2]].owner.alerts:
+                        yield (*key, *service)
+
+    # Changes, under the lock.
 
     def _runs_of(self, namespace: str, job: str) -> Runs | None:
         """Return the runs of the batch job that *job* is, or descends from."""
@@ -203,171 +288,121 @@ class Workload:
                 return known.runs
         return None
 
-    def _register(self, job: Job, now: float) -> None:
+    def _register(self, job: Job, now: float, *, is_followed: bool) -> None:
         key = (job.Namespace, job.ID)
         if job.ParentID:
             if runs := self._runs_of(job.Namespace, job.ParentID):
                 runs.listed(job)
             return
         known = self._jobs.get(key)
-        # Nomad tells of a job each time its status changes, too.
-        if known is not None and job.JobModifyIndex <= known.modified:
+        # Nomad sends an event each time the status of a job changes, too. A list is right even if its index is lower, as
+        # after a snapshot was restored.
+        if known is not None and is_followed and job.JobModifyIndex <= known.modified:
             if known.runs is not None:
                 known.runs.register(job, now)
             return
-        if job.Stop:
+        is_new = known is None or known.created != job.CreateIndex
+        if job.Stop or is_new:
             self._forget(key)
+        if job.Stop:
             return
-        named = {group.Name: group for group in job.TaskGroups or ()}
-        if known is None:
-            if self._size + max(1, len(named)) > GROUPS_MAX:
+        if known is None or is_new:
+            if self._size + max(1, len(job.TaskGroups or ())) > GROUPS_MAX:
                 self._left_out.add(key)
                 return
-            self._left_out.discard(key)
-            known = self._jobs[key] = Known(job.JobModifyIndex, Owner(), job.Type)
-            known.runs = None if job.Type in _SERVICES else Runs()
-            self._size += known.size
-        known.modified = job.JobModifyIndex
-        known.problems = "; ".join(problems(job.Meta or {}))[:PROBLEM_LETTERS_MAX]
-        known.owner = owner_of(job.Namespace, job.ID, job.Meta or {}, self._defaults)
-        if known.runs is not None:
-            known.runs.register(job, now)
-        else:
-            self._regroup(known, named, now, is_stable=job.Stable)
-            for name, group in known.groups.items():
-                since = group.at_maximum_since or job.SubmitTime / NANOSECONDS
-                group.at_maximum_since = since if named[name].is_at_maximum else None
-        self._settle(key, known)
-
-    def _regroup(self, known: Known, named: dict[str, TaskGroup], now: float, *, is_stable: bool) -> None:
-        self._size += len(named) - len(known.groups)
-        for group in known.groups.values():
-            group.up_at = now  # what was just changed has the time to start
-        known.groups = {
-            name: known.groups.get(name) or Group(known.kind, group.Count, is_followed=not self._is_loading)
-            for name, group in named.items()
-        }
+            known = Known(job.JobModifyIndex, Owner(), job.Type, runs=None if job.Type in _SERVICES else Runs())
+        self._forget(key)
+        known.register(job, now, is_followed=is_followed)
+        known.choose(key, self._defaults)
+        self._jobs[key] = known
+        self._size += known.size
         for name, group in known.groups.items():
-            group.wanted = named[name].Count
-            group.ran = group.ran or is_stable
-            if not group.wanted:
-                group.streaks.clear()
+            if is_new and not is_followed and job.Namespace not in self._loaded:
+                group.inherit(self._providers)
+            if group.checks.services:
+                self._checked[*key, name] = group
+        self._touch(key)
 
-    def _forget(self, key: _Key) -> None:
+    def _forget(self, key: JobKey) -> None:
         known = self._jobs.pop(key, None)
         self._left_out.discard(key)
         self._restless.discard(key)
         if known is not None:
             self._size -= known.size
+            for name in known.groups:
+                self._checked.pop((*key, name), None)
 
     def _summarised(self, stub: JobStub) -> None:
-        known = self._jobs.get((stub.Namespace, stub.ID))
-        summary = stub.JobSummary.Summary if stub.JobSummary is not None else None
-        for name, group in (known.groups if known is not None else {}).items():
-            group.queued = (summary or {})[name].Queued if name in (summary or {}) else 0
+        key = (stub.Namespace, stub.ID)
+        summaries = (stub.JobSummary.Summary if stub.JobSummary is not None else None) or {}
+        for name, group in self._jobs[key].groups.items() if key in self._jobs else ():
+            summary = summaries.get(name)
+            if summary is not None and stub.Namespace not in self._loaded:
+                group.past.ended = summary.Complete + summary.Failed + summary.Lost
+            if summary is not None and group.queued != summary.Queued:
+                group.queued = summary.Queued
+                self._touch(key)
         if runs := self._runs_of(stub.Namespace, stub.ParentID or stub.ID):
             runs.listed(stub)
 
-    def _allocated(self, allocation: Allocation, now: float) -> None:
-        key = (allocation.Namespace, allocation.JobID)
-        if runs := self._runs_of(*key):
-            runs.allocation(allocation, now)
-            return
-        known = self._jobs.get(key)
-        if known is None:
-            return
-        group = known.groups.get(allocation.TaskGroup)
-        if group is not None:
-            group.allocation(allocation, now)
-        self._settle(key, known)
+    def _collect(
+        self,
+        is_listed: Callable[[str], bool],
+        stubs: list[JobStub],
+        allocations: set[str],
+        deployments: set[str],
+        now: float,
+    ) -> None:
+        """Take in what the lists no longer have: no event tells that an allocation or a deployment was collected."""
+        children: dict[str, set[str]] = {}
+        for stub in stubs:
+            children.setdefault(stub.Namespace, set()).add(stub.ID)
+        for key, known in self._jobs.items():
+            if not is_listed(key[0]):
+                continue
+            if known.runs is not None:
+                known.runs.keep_only(children.get(key[0], ()), allocations)
+            if known.progress is not None and known.progress.deployment.ID not in deployments:
+                known.forget_deployment()
+                self._touch(key)
+            for group in known.groups.values():
+                for name in group.members.keys() - allocations:
+                    group.members[name].collect(now)
+                    self._touch(key)
 
-    def _deployed(self, deployment: Deployment, now: float) -> None:
-        key = (deployment.Namespace, deployment.JobID)
+    def _allocated(self, allocation: Allocation, now: float, *, is_forced: bool = False) -> bool:
+        """Return whether the allocation of a service or system job is newer than what was known."""
+        key = (allocation.Namespace, allocation.JobID)
         known = self._jobs.get(key)
-        if known is None:
-            return
-        last = known.progress.deployment if known.progress is not None else None
-        if last is not None and (deployment.CreateIndex, deployment.ModifyIndex) < (last.CreateIndex, last.ModifyIndex):
-            return
-        if last is not None and last.ID != deployment.ID:
-            was_rolled_back = last.Status == "failed" and "rolling back" in last.StatusDescription
-            known.rolled_back = known.progress if was_rolled_back else None
-        if last is None or _progress(last) != _progress(deployment):
-            known.progress = Progress(deployment, deployment.ModifyTime / NANOSECONDS or now)
-        elif known.progress is not None:
-            known.progress.deployment = deployment
-        for name, group in known.groups.items():
-            state = (deployment.TaskGroups or {}).get(name, DeploymentGroup())
-            is_under_way = deployment.Status in _UNFINISHED and state.HealthyAllocs < max(state.DesiredTotal, 1)
-            group.look(now)
-            group.deployment = state if is_under_way else None
-            group.deployed_at = known.progress.at if known.progress is not None else now
-        self._settle(key, known)
+        group = None if known is None else known.groups.get(allocation.TaskGroup)
+        if group is None:
+            if runs := self._runs_of(*key):
+                runs.allocation(allocation, now)
+            return False
+        member = group.members.get(allocation.ID)
+        is_news = member is None or member.is_collected or allocation.ModifyIndex > member.standing.modified
+        if is_news or is_forced:
+            group.allocation(allocation, now)
+            self._touch(key)
+        return is_news
+
+    def _deployed(self, deployment: Deployment, now: float) -> bool:
+        key = (deployment.Namespace, deployment.JobID)
+        is_news = key in self._jobs and self._jobs[key].deployed(deployment, now)
+        if is_news:
+            self._touch(key)
+        return is_news
 
     def _evaluated(self, evaluation: Evaluation) -> None:
         key = (evaluation.Namespace, evaluation.JobID)
         if runs := self._runs_of(*key):
             runs.evaluation(evaluation)
-            return
-        known = self._jobs.get(key)
-        if known is None or evaluation.QueuedAllocations is None:
-            return
-        for name, queued in evaluation.QueuedAllocations.items():
-            if name in known.groups:
-                known.groups[name].queued = queued
-        self._settle(key, known)
+        elif key in self._jobs:
+            for group in self._jobs[key].groups.values():
+                group.evaluation(evaluation)
+            self._touch(key)
 
-    def _settle(self, key: _Key, known: Known) -> None:
-        """Remember whether a scrape has to look at the job, after a change."""
-        known.lines = None
-        (self._restless.discard if known.is_calm else self._restless.add)(key)
-
-
-def _line(metric: Metric, value: float, labels: tuple[str, ...]) -> str:
-    named = [pair for pair in zip(metric.labels, labels, strict=True) if pair[1]]
-    return exposition.prefix(metric.name, named) + exposition.format_value(value)
-
-
-def _progress(deployment: Deployment) -> object:
-    """Return what changes when a deployment gets on."""
-    groups = (deployment.TaskGroups or {}).items()
-    return deployment.ID, deployment.Status, [(name, group.HealthyAllocs, group.Promoted) for name, group in groups]
-
-
-def _group_samples(labels: tuple[str, ...], group: Group, owner: Owner, now: float) -> Iterator[Sampled]:
-    change = group.change(now)
-    if change is not None:
-        yield Sampled(series.CHANGE_DEADLINE, change.deadline, (*labels, change.kind))
-    if not owner.alerts:
-        return
-    owned = (*labels, *owner.labels)
-    down = group.down_seconds(now)
-    if down is not None:
-        is_due = down >= owner.down_after_seconds and not group.is_tried
-        group.is_told_down = group.is_told_down or is_due
-        yield Sampled(series.DOWN, float(group.wanted if is_due else 0), (*labels, "", *owner.labels))
-    if missing := group.missing(now):
-        yield Sampled(
-            series.MISSING, float(missing), (*labels, group.kind, "client" if group.lost_client else "", *owner.labels)
-        )
-    if streak := group.worst_streak():
-        yield Sampled(
-            series.FAILURES, float(streak.failed), (*labels, streak.last.task, streak.last.reason, *owner.labels)
-        )
-    if group.ooms:
-        yield Sampled(series.OOM_KILLS, float(len(group.ooms)), owned)
-    if group.at_maximum_since is not None:
-        yield Sampled(series.AT_MAXIMUM_SECONDS, max(0.0, now - group.at_maximum_since), owned)
-    if waiting := group.pending_seconds(now):
-        yield Sampled(series.PENDING_SECONDS, waiting, owned)
-
-
-def _deployment_samples(key: _Key, known: Known, now: float) -> Iterator[Sampled]:
-    if known.rolled_back is not None and now - known.rolled_back.at > ROLLED_BACK_SECONDS:
-        known.rolled_back = None
-    for progress in (known.rolled_back, known.progress):
-        if progress is not None and progress.status in {*_UNFINISHED, "promotion", "failed"} and known.owner.alerts:
-            yield Sampled(
-                series.DEPLOYMENT_SECONDS, max(0.0, now - progress.at), (*key, progress.status, "", *known.owner.labels)
-            )
-            return
+    def _touch(self, key: JobKey) -> None:
+        """Have the next scrape look at a job that has changed."""
+        self._jobs[key].lines = None
+        self._restless.add(key)

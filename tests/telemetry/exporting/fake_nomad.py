@@ -17,7 +17,7 @@ _PILOT = json.loads((GOLDEN / "operator-autopilot-health.json").read_text())
 LISTS = {
     path: json.loads((GOLDEN / f"{path.rpartition('/')[2]}.json").read_text())
     for path in ("/v1/nodes", "/v1/jobs", "/v1/deployments", "/v1/evaluations")
-} | {"/v1/plugins": [], "/v1/volumes": []}
+} | {"/v1/plugins": [], "/v1/volumes": [], "/v1/namespaces": [{"Name": "default"}]}
 
 
 def csi_plugin(name, *, controllers=(1, 1), nodes=(3, 3)):
@@ -61,6 +61,10 @@ class FakeNomad:
         self.stream_status = b"HTTP/1.1 200 OK"
         self.jobs = {}
         """Whole jobs by their ID."""
+        self.allowed = None
+        """The namespaces that the token may read; None for all."""
+        self.streams_silently = lambda namespace: False
+        """Whether the stream of a namespace is refused as from Nomad 1.11.2 on: 200, and nothing more."""
         self.seen = []
         self.requests = []
         """Method, headers and body of each."""
@@ -119,11 +123,21 @@ class FakeNomad:
             status = query["filter"][0].split('"')[1]
             count = sum(item["Status"] == status for item in self.lists["/v1/evaluations"])
             return 200, {}, json.dumps({"Count": count}).encode()
+        if self.allowed is not None and query.get("namespace", ["*"])[0] not in {"*", *self.allowed}:
+            return 403, {}, b"Permission denied"
         if path in self.lists:
-            return self._page(self.lists[path], query)
+            items = [each for each in self.lists[path] if self._shows(each.get("Namespace") or each.get("Name"), path)]
+            return self._page(items, query)
+        if path.startswith("/v1/job/") and (name := unquote(path[8:].removesuffix("/versions"))) != unquote(path[8:]):
+            return (
+                (200, {}, json.dumps({"Versions": [self.jobs[name]]}).encode()) if name in self.jobs else (404, {}, b"")
+            )
         if path.startswith("/v1/job/") and unquote(path.removeprefix("/v1/job/")) in self.jobs:
             return 200, {}, json.dumps(self.jobs[unquote(path.removeprefix("/v1/job/"))]).encode()
         return 404, {}, b""
+
+    def _shows(self, namespace, path):
+        return self.allowed is None or path == "/v1/nodes" or namespace in self.allowed
 
     def _page(self, items, query):
         token = query.get("next_token", [""])[0]
@@ -193,7 +207,11 @@ class _Handler(BaseHTTPRequestHandler):
     def _stream(self, fake):
         """Send events as they come, and heartbeats, as a Nomad does that frames nothing."""
         self.close_connection = True
-        self.wfile.write(fake.stream_status + b"\r\nContent-Type: application/json\r\n\r\n{}\n")
+        self.wfile.write(fake.stream_status + b"\r\nContent-Type: application/json\r\n\r\n")
+        if fake.streams_silently(parse_qs(urlsplit(self.path).query)["namespace"][0]):
+            fake.wait_released()
+            return
+        self.wfile.write(b"{}\n")
         sent = 0
         while not fake.is_released():
             lines = fake.events[sent:]

@@ -131,7 +131,13 @@ def test_it_answers_before_any_server_did(run, servers):
 
     assert {"s1": 0.0, "s2": 0.0, "s3": 0.0} == running.of(exporter.SERVER_REACHABLE)
     assert {} == running.of(outrider.SERVER_HAS_LEADER)
-    assert (200, "ok\n") == running.get("/healthz")
+    assert (200, "ok\n") == running.get("/livez")
+    with pytest.raises(urllib.error.HTTPError) as caught:
+        running.get("/healthz")
+    assert (503, b"jobs are not watched: starting; wait until they are read\n") == (
+        caught.value.code,
+        caught.value.read(),
+    )
     with pytest.raises(urllib.error.HTTPError) as caught:
         running.get("/v1/metrics")
     assert (404, b"see /metrics\n") == (caught.value.code, caught.value.read())
@@ -172,7 +178,7 @@ def test_what_nobody_expected_is_counted_and_the_reader_goes_on(run, servers, ca
         for sample in family.samples
         if sample.name == outrider.TASK_FAILURES_TOTAL.name
     }
-    assert {"server": 1.0, "autopilot": 0.0, "lists": 0.0, "jobs": 0.0} == failures
+    assert {"server": 1.0, "autopilot": 0.0, "lists": 0.0, "jobs": 0.0, "checks": 0.0, "consul": 0.0} == failures
     assert "task failed task=server" in caplog.text
 
 
@@ -183,7 +189,7 @@ def test_health_is_that_of_the_readers(run, servers):
 
     def health():
         with contextlib.suppress(urllib.error.HTTPError):
-            return running.get("/healthz")[0]
+            return running.get("/livez")[0]
         return 503
 
     wait_until(lambda: health() == 503, FOREVER, "it says so")

@@ -1,11 +1,13 @@
 """The exporter follows the jobs of a cluster: lists once, then events, and anew when the stream breaks."""
 
-from dataclasses import replace
+import json
 
 import pytest
 
+from telemetry.catalogue import exporter, workload
+from telemetry.exporting.check_readers import NomadChecksReader
 from telemetry.exporting.job_reader import JobsReader
-from telemetry.exporting.source import Source
+from telemetry.exporting.workload import Workload
 from tests.integration.watch import wait_until
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.telemetry.exporting.world import World
@@ -53,8 +55,9 @@ def world(nomad):
 
 
 @pytest.fixture
-def reader(world):
+def reader(world, monkeypatch):
     """What reads its jobs."""
+    monkeypatch.setattr("telemetry.exporting.job_reader.WAIT_SECONDS", 0.02)
     made = JobsReader(world.settings, world.reading)
     yield made
     made.close()
@@ -62,10 +65,26 @@ def reader(world):
 
 def running(world):
     """Return how many allocations of each group run."""
-    workload = world.board.workload
-    return workload and {
-        labels: value for metric, value, labels in workload.samples(0.0) if metric.name == "outrider_job_running"
-    }
+    return said(world, workload.RUNNING)
+
+
+def said(world, wanted):
+    """Return the values of a metric about jobs, by their labels."""
+    samples = (world.board.workload or Workload()).samples(world.clock.wall(), world.board.sight)
+    return {labels: value for metric, value, labels in samples if metric is wanted}
+
+
+def later(world, reader, seconds):
+    """Let time pass, and the reader take a step."""
+    world.clock.advance(seconds)
+    return reader.step()
+
+
+def add_job(nomad, namespace, name):
+    stub = STUB | {"ID": name, "Namespace": namespace}
+    nomad.lists["/v1/namespaces"].append({"Name": namespace})
+    nomad.lists["/v1/jobs"].append(stub)
+    nomad.jobs[name] = JOB | stub
 
 
 @pytest.mark.parametrize("status", [b"HTTP/1.1 200 OK", b"HTTP/0.0 200 OK"])
@@ -91,28 +110,183 @@ def test_a_stream_that_breaks_is_begun_anew(nomad, world, reader):
     assert 0.0 == reader.step()
 
     assert {("default", "a/b", "g"): 0} == running(world)
-    assert 1 == nomad.paths().count("/v1/job/a%2Fb")
+    assert 1 == nomad.paths().count("/v1/job/a%2Fb/versions")
 
 
-def test_a_server_that_is_gone_ends_its_stream(nomad, world, reader, monkeypatch):
-    """The polls know before the silence of the stream is long enough; a single one may fail."""
-    monkeypatch.setattr("telemetry.exporting.job_reader.WAIT_SECONDS", 0.4)
-    monkeypatch.setattr(reader, "_settings", replace(world.settings, poll_seconds=1.0))
+def test_a_server_that_hangs_is_blindness(nomad, world, monkeypatch):
+    """A probe notices it long before the silence of the stream does; the last counts stay."""
+    monkeypatch.setattr("telemetry.exporting.job_reader.PROBE_TIMEOUT_SECONDS", 1.0)
+    reader = JobsReader(world.settings, world.reading)
     reader.step()
     nomad.hangs = True
-    world.poll()
 
-    wait_until(lambda: reader.step() > 0.0, 30, "the end is noticed")
+    assert later(world, reader, 2.0) > 0.0
+
+    assert {("unreachable",): 1.0} == said(world, workload.BLIND)
+    assert ({}, {("default", "a/b", "g"): 1}) == (said(world, workload.NAMESPACE_SEEN), running(world))
 
 
-def test_what_cannot_be_read_is_not_said(nomad, world, reader):
-    """A token that may not read jobs leaves no series of them, and a metric that says so."""
+@pytest.mark.parametrize(
+    ("path", "answer", "reason"),
+    [
+        ("/v1/namespaces", (403, b"Permission denied"), "denied"),
+        ("/v1/namespaces", (500, b"rpc error: ACL token expired"), "denied"),
+        ("/v1/namespaces", (200, b"[]"), "denied"),
+        ("/v1/namespaces", (200, {"X-Nomad-KnownLeader": "false"}, b'[{"Name": "default"}]'), "no leader"),
+        ("/v1/allocations", (403, b"Permission denied"), "denied"),
+        ("/v1/deployments", (200, b'[{"ID": 1}]'), "unreadable"),
+        ("/v1/jobs", (500, b"out of order"), "unreadable"),
+    ],
+)
+def test_what_cannot_be_read_is_said_until_it_can(nomad, world, reader, path, answer, reason):
+    """No namespace counts as seen meanwhile, and the jobs are not forgotten."""
+    reader.step()
+    nomad.answers[path] = answer
+
+    assert later(world, reader, 30.0) > 0.0
+    assert {(reason,): 1.0} == said(world, workload.BLIND)
+    assert ({}, {("default", "a/b", "g"): 1}) == (said(world, workload.NAMESPACE_SEEN), running(world))
+
+    del nomad.answers[path]
+    for _ in range(9):
+        later(world, reader, 2.0)
+
+    assert ({}, {("default",)}) == (said(world, workload.BLIND), said(world, workload.NAMESPACE_SEEN).keys())
+
+
+def test_a_token_that_never_worked_is_said(nomad, world, reader):
+    """There are no series of jobs, and two that say why."""
     nomad.answers["/v1/jobs"] = (403, b"Permission denied")
 
     assert reader.step() > 0.0
 
-    assert running(world) is None
-    assert any(
-        metric.name == "outrider_exporter_source_denied" and labels == (Source.WORKLOAD.value,) and value
-        for metric, value, labels in world.board.sample(world.clock.monotonic())
+    assert ({}, {("denied",): 1.0}) == (running(world), said(world, workload.BLIND))
+    assert 1.0 == world.of(exporter.SOURCE_DENIED)["workload"]
+
+
+def test_a_namespace_that_is_created_later_is_watched(nomad, world, reader):
+    """Nomad expands `*` once, so the stream is opened again."""
+    reader.step()
+    add_job(nomad, "shop", "web")
+
+    later(world, reader, 2.0)
+
+    assert ("shop", "web", "g") in running(world)
+    assert 2 == nomad.paths().count("/v1/event/stream")
+
+
+def test_a_token_for_some_namespaces_watches_those_and_says_so(nomad, world, reader, caplog):
+    """There is no stream for it, so a change comes from the lists."""
+    add_job(nomad, "secret", "vault")
+    nomad.allowed = {"default"}
+    reader.step()
+    nomad.lists["/v1/allocations"].append(ALLOCATION | {"ID": "a2"})
+    nomad.index += 1
+
+    later(world, reader, 2.0)
+
+    assert {("default", "a/b", "g"): 2} == running(world)
+    assert ({(): 1.0}, {}) == (said(world, workload.PARTIAL), said(world, workload.BLIND))
+    assert "only some namespaces" in caplog.text
+
+
+def test_a_namespace_that_the_token_loses_is_blindness(nomad, world, reader):
+    """Nomad just leaves its jobs out of the lists. They stay as they were, and the others are still seen."""
+    add_job(nomad, "shop", "web")
+    reader.step()
+    nomad.allowed = {"default"}
+
+    later(world, reader, 2.0)
+
+    assert ("shop", "web", "g") in running(world)
+    assert ({("denied",): 1.0}, {("default",)}) == (
+        said(world, workload.BLIND),
+        said(world, workload.NAMESPACE_SEEN).keys(),
     )
+
+
+@pytest.mark.parametrize(("refused", "partial"), [({"*"}, {(): 1.0}), ({"*", "default"}, {})])
+def test_a_stream_that_is_refused_in_silence_is_replaced_by_lists(nomad, world, reader, monkeypatch, refused, partial):
+    """If the stream of one namespace opens, another namespace is denied; if none does, the server has no streams."""
+    monkeypatch.setattr("telemetry.exporting.event_stream.OPEN_SECONDS", 0.7)
+    nomad.streams_silently = refused.__contains__
+    reader.step()
+    nomad.lists["/v1/allocations"] = []
+    nomad.index += 1
+
+    later(world, reader, 2.0)
+
+    assert ({("default", "a/b", "g"): 0}, partial) == (running(world), said(world, workload.PARTIAL))
+
+
+@pytest.mark.parametrize(("is_streamed", "differences"), [(False, 1.0), (True, 0.0)])
+def test_a_change_that_the_stream_lost_is_found_and_counted(nomad, world, reader, is_streamed, differences):
+    """One that the stream brings a moment after the list is no difference."""
+    reader.step()
+    changed = ALLOCATION | {"ID": "a2", "ModifyIndex": 9}
+    nomad.lists["/v1/allocations"].append(changed)
+
+    later(world, reader, 30.0)
+    if is_streamed:
+        nomad.events.append(event(changed))
+        wait_until(lambda: reader.step() == 0.0 and not reader._connection.news, 10, "the event is taken in")
+    later(world, reader, 2.0)
+
+    assert ({("default", "a/b", "g"): 2}, {(): differences}) == (running(world), world.of(exporter.DIFFERENCES_TOTAL))
+
+
+def test_a_reload_keeps_what_is_known(nomad, world, reader):
+    """The new reader goes on with the same jobs, and reads none of them again."""
+    reader.step()
+    known, again = world.board.workload, JobsReader(world.settings, world.reading)
+
+    again.step()
+    again.close()
+
+    assert (known, 1) == (world.board.workload, nomad.paths().count("/v1/job/a%2Fb/versions"))
+
+
+def with_checks(nomad, count):
+    """Give the server *count* jobs of two allocations, each with a check that passes."""
+    service = {"Name": "web", "Provider": "nomad", "Checks": [{}]}
+    nomad.lists |= {"/v1/jobs": [], "/v1/allocations": []}
+    for name in (f"job-{number}" for number in range(count)):
+        nomad.lists["/v1/jobs"].append(STUB | {"ID": name})
+        nomad.jobs[name] = STUB | {"ID": name, "TaskGroups": [{"Name": "g", "Count": 2, "Services": [service]}]}
+        for allocation in (f"{name}-a", f"{name}-b"):
+            nomad.lists["/v1/allocations"].append(ALLOCATION | {"ID": allocation, "JobID": name})
+            result = json.dumps({"1": {"Service": "web", "Status": "success"}}).encode()
+            nomad.answers[f"/v1/client/allocation/{allocation}/checks"] = (200, result)
+
+
+def test_checks_are_read_at_the_stated_rate_and_once_for_a_healthy_group(nomad, world, reader):
+    """The namespace counts as seen only when every group has been read."""
+    with_checks(nomad, 40)
+    reader.step()
+    checks, reads, seen = NomadChecksReader(world.settings, world.reading), [], []
+
+    for _ in range(3):
+        checks.step()
+        reads.append(sum(path.endswith("/checks") for path in nomad.paths()))
+        seen.append(bool(said(world, workload.NAMESPACE_SEEN)))
+        later(world, reader, 1.0)
+    checks.close()
+
+    assert ([15, 30, 40], [False, False, True]) == (reads, seen)
+
+
+def test_checks_that_cannot_be_read_are_said_and_page_nobody(nomad, world, reader):
+    """After a minute the service is named as not watched."""
+    with_checks(nomad, 1)
+    reader.step()
+    checks = NomadChecksReader(world.settings, world.reading)
+    checks.step()
+    nomad.answers = dict.fromkeys(nomad.answers, (500, b"no path to node"))
+
+    for _ in range(15):
+        later(world, reader, 5.0)
+        checks.step()
+    checks.close()
+
+    assert {("default", "job-0", "g", "web", "unreadable"): 1.0} == said(world, workload.SERVICE_UNWATCHED)
+    assert ({("checks",): 1.0}, {}) == (said(world, workload.BLIND), said(world, workload.DOWN))

@@ -43,7 +43,7 @@ def test_a_group_that_runs_has_its_counts_and_no_more(life):
 def test_a_job_that_went_with_the_garbage_is_forgotten(life):
     """Nomad collects a finished job that nobody stopped, and tells it by another word than an operator's purge."""
     gone = Job(ID="web", Namespace="default", Type="service", JobModifyIndex=1)
-    life.workload.apply([Event("JobBatchDeregistered", 99, Payload(job=gone))], START + 90.0)
+    life.workload.apply([Event("JobBatchDeregistered", 99, Payload(job=gone))], START + 200.0)
 
     assert {"outrider_jobs_left_out": 0.0} == life.said(100.0)
 
@@ -67,14 +67,14 @@ def test_failures_that_were_an_outage_end_with_it(life):
 
 
 def test_one_restart_is_no_outage(life):
-    """A task that runs again after its first failure is given ten seconds, however late that is."""
+    """A task that runs again after its first failure within half a minute pages nobody."""
     life.allocation(100.0, "pending", failed=(100.0,))
     assert 0.0 == life.said(110.0)["down"]
 
     life.allocation(125.0, "running", started=125.0, failed=(100.0,))
 
-    assert 0.0 == life.said(134.0)["down"]
-    assert "down" not in life.said(135.0)
+    assert 0.0 == life.said(154.0)["down"]
+    assert "down" not in life.said(155.0)
 
 
 def test_a_restart_that_fails_at_once_ends_no_outage(life):
@@ -108,13 +108,13 @@ def test_a_group_that_nobody_wants_is_not_down(life, count):
 
 
 def test_a_deployment_may_replace_the_only_allocation_until_its_deadline(life):
-    """A rolling update of one allocation is silent; what is not up by the deadline is down."""
+    """A rolling update of one allocation is silent; the half minute starts at its `healthy_deadline`."""
     life.deployment(100.0, "running", deadline=700.0)
     life.allocation(100.0, "complete", desired="stop", NextAllocation="a2")
     life.allocation(101.0, "pending", name="a2", created=101.0)
 
-    assert "down" not in life.said(690.0)
-    assert 1.0 == life.said(701.0)["down"]
+    assert "down" not in life.said(399.0)
+    assert [0.0, 1.0] == [life.said(at)["down"] for at in (429.0, 431.0)]
 
 
 def test_a_drain_may_replace_the_only_allocation(life):
@@ -124,7 +124,7 @@ def test_a_drain_may_replace_the_only_allocation(life):
     life.allocation(101.0, "pending", name="a2", created=101.0)
 
     assert "down" not in life.said(200.0)
-    assert 1.0 == life.said(410.0)["down"]
+    assert 1.0 == life.said(432.0)["down"]
 
 
 def test_failures_count_over_restarts_and_replacements_until_it_runs_well(life):
@@ -211,7 +211,7 @@ def test_a_deployment_that_was_rolled_back_is_told_for_an_hour(life):
     life.deployment(100.0, "failed", description="Failed due to progress deadline - rolling back to job version 0")
     life.deployment(110.0, "successful", name="d2", created=2, healthy=1)
 
-    assert {("failed",): 100.0} == life.said(200.0)["deployment_seconds"]
+    assert {("failed", "0"): 100.0} == life.said(200.0)["deployment_seconds"]
     assert "deployment_seconds" not in life.said(3_800.0)
 
     life.deployment(120.0, "successful", name="d3", created=3, healthy=1)
@@ -259,7 +259,10 @@ def test_the_owner_of_a_job_decides():
 OF_EVERY_GROUP = (workload.WANTED, workload.RUNNING, workload.PENDING)
 OF_TROUBLE = (
     workload.CHANGE_DEADLINE,
+    workload.STATE_SECONDS,
     workload.DOWN,
+    workload.PAGED,
+    workload.OUTAGE_SEEN,
     workload.MISSING,
     workload.FAILURES,
     workload.OOM_KILLS,
@@ -270,14 +273,14 @@ OF_TROUBLE = (
 
 
 def test_a_bad_day_has_every_series_and_no_group_more_than_promised():
-    """Three series a group, and at most nine more in trouble."""
+    """Three series a group, and at most twenty more in trouble."""
     life, seen = Life(), {}
 
     def look(at):
         samples = life.workload.samples(START + at)
         seen.update({(metric.name, labels): value for metric, value, labels in samples})
         of_web = [metric for metric, _, labels in samples if labels[1:2] == ("web",)]
-        assert len(OF_EVERY_GROUP) <= len(of_web) <= len(OF_EVERY_GROUP) + 9
+        assert len(OF_EVERY_GROUP) <= len(of_web) <= len(OF_EVERY_GROUP) + 20
 
     life.job(count=3, meta={"outrider_severity": "?"}, scaling=Limits(Max=3, Enabled=True))
     life.allocation(1.0, "running", healthy=True)
@@ -332,4 +335,4 @@ def test_the_stream_of_a_real_nomad_is_understood(version):
     assert ("outrider_job_deployment_seconds", ("web", "failed", "", "shop", "", "")) in said
     assert 1.0 == said["outrider_job_runs_failed", ("bad", "bad", "g", "exit code 5", "", "", "")]
     assert said["outrider_job_late_seconds", ("tick", "", "", "")] > 0  # the recording ended
-    assert not any(name == "outrider_job_down" for name, _ in said)
+    assert not any(name == "outrider_job_down" and value for (name, _), value in said.items())

@@ -1,0 +1,140 @@
+"""Reads the lists of jobs, allocations and deployments from one server, and what the token may see there."""
+
+from collections.abc import Callable, Collection, Iterator
+from functools import partial
+from typing import Any, TypeVar
+from urllib.parse import quote
+
+from telemetry.exporting.job_bodies import (
+    Allocation,
+    Deployment,
+    Evaluation,
+    Job,
+    JobStub,
+    Namespace,
+    decode_job,
+    decode_list,
+    decode_versions,
+)
+from telemetry.exporting.jobs import JobKey
+from telemetry.exporting.journal import DENIED, is_denied
+from telemetry.exporting.sight import STALE_SECONDS
+from telemetry.exporting.workload import Workload
+from telemetry.nomad_api import ApiError, ApiFailure, NomadApi
+
+PAGE_ITEMS = 500
+EXPLAINED_MAX = 200
+"""Jobs that cannot be placed whose evaluations are read in one go."""
+ANY_NAMESPACE = "outrider-any-namespace"
+"""A name that nobody uses: only a token for all namespaces may list it."""
+_ALL: dict[str, str | int] = {"namespace": "*"}
+_LISTS = ("/v1/jobs", "/v1/allocations", "/v1/deployments")
+
+T = TypeVar("T")
+
+
+class NoLeader(ApiFailure):
+    """The server answers, but its state is not kept current."""
+
+
+class JobLists:
+    """One server's lists. Every method raises ApiFailure."""
+
+    def __init__(self, api: NomadApi, is_over: Callable[[], bool]) -> None:
+        self._api = api
+        self._is_over = is_over
+        self._explained: dict[JobKey, int] = {}
+        self._filled: dict[str, set[str]] = {}
+        """The namespaces that had items in each list."""
+
+    def close(self) -> None:
+        """Close the connection."""
+        self._api.close()
+
+    def namespaces(self) -> frozenset[str]:
+        """Return the namespaces in which the token has any right; raises NoLeader if the server has none."""
+        answer = self._api.get("/v1/namespaces", stale=True, decode=partial(decode_list, Namespace))
+        if answer.known_leader is False or answer.last_contact_seconds > STALE_SECONDS:
+            raise NoLeader("the server has no leader")
+        return frozenset(each.Name for each in answer.value)
+
+    def allows(self, namespace: str) -> bool:
+        """Say whether the token may read the jobs of *namespace*, which need not exist."""
+        try:
+            self._api.get("/v1/allocations", {"namespace": namespace, "per_page": 1}, stale=True)
+        except ApiError as error:
+            if not is_denied(error):
+                raise
+            return False
+        return True
+
+    def indexes(self) -> tuple[int, ...]:
+        """Return the index of each list."""
+        return tuple(self._api.get(path, {**_ALL, "per_page": 1}, stale=True).index for path in _LISTS)
+
+    def read_into(self, workload: Workload, namespaces: Collection[str], now: float) -> set[str | JobKey]:
+        """Bring *workload* up to date with the lists of *namespaces*; return what was news to it."""
+        stubs = [stub for stub in self._pages("/v1/jobs", JobStub) if stub.Namespace in namespaces]
+        allocations, deployments = (
+            self._pages("/v1/allocations", Allocation),
+            self._pages("/v1/deployments", Deployment),
+        )
+        news = workload.load(self._jobs(workload.changed(stubs)), stubs, allocations, deployments, now, namespaces)
+        for key in workload.without_versions(now):
+            if workload.versions(key, self._of_job(key, "/versions", decode_versions) or []):
+                workload.take(self._of_job(key, "/allocations", partial(decode_list, Allocation)) or [], now)
+        self._explain(workload, stubs, now)
+        return news
+
+    def _explain(self, workload: Workload, stubs: list[JobStub], now: float) -> None:
+        """Read why the jobs that wait for a client find none."""
+        queued = {
+            (stub.Namespace, stub.ID): stub.JobSummary.ModifyIndex
+            for stub in stubs
+            if not stub.Stop
+            and stub.JobSummary is not None
+            and any(group.Queued for group in (stub.JobSummary.Summary or {}).values())
+        }
+        self._explained = {key: index for key, index in self._explained.items() if queued.get(key) == index}
+        for key in [key for key in queued if key not in self._explained][:EXPLAINED_MAX]:
+            evaluations = self._of_job(key, "/evaluations", partial(decode_list, Evaluation)) or []
+            done = [each for each in evaluations if each.QueuedAllocations]
+            workload.take(sorted(done, key=lambda each: each.ModifyIndex)[-1:], now)
+            self._explained[key] = queued[key]
+
+    def _jobs(self, stubs: list[JobStub]) -> Iterator[Job]:
+        for stub in stubs:
+            key = (stub.Namespace, stub.ID)
+            if "/" in stub.ID:
+                # Nomad takes the end of a name such as "a/summary" for a part of the path.
+                yield from (self._of_job(key, "/versions", decode_versions) or [])[:1]
+            elif (job := self._of_job(key, "", decode_job)) is not None:
+                yield job
+
+    def _of_job(self, key: JobKey, part: str, decode: Callable[[bytes], Any]) -> Any:
+        """Return a job or a part of it, None if it is gone."""
+        self._check_is_wanted()
+        try:
+            path = f"/v1/job/{quote(key[1], safe='')}{part}"
+            return self._api.get(path, {"namespace": key[0]}, stale=True, decode=decode).value
+        except ApiError as error:
+            if error.status != 404:
+                raise
+            return None
+
+    def _pages(self, path: str, kind: type[T]) -> Iterator[T]:
+        """Yield a whole list. Nomad leaves out what the token may no longer read, which must not look as if it were gone."""
+        filled = set()
+        params = {**_ALL, "stale": ""}
+        for item in self._api.pages(path, params, per_page=PAGE_ITEMS, decode=partial(decode_list, kind)):
+            self._check_is_wanted()
+            filled.add(item.Namespace)
+            yield item
+        self._check_is_wanted()
+        before, self._filled[path] = self._filled.get(path, set()), filled
+        if not all(self.allows(namespace) for namespace in before - filled):
+            raise ApiError(DENIED, "the token has lost a namespace")
+
+    def _check_is_wanted(self) -> None:
+        if self._is_over():
+            raise ApiFailure("another reader has taken over")

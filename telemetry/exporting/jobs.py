@@ -1,0 +1,149 @@
+"""What is known of one job, and its series. Pure."""
+
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+
+from telemetry import exposition
+from telemetry.catalogue import workload as series
+from telemetry.catalogue.metric import Metric
+from telemetry.exporting.deployments import ENDED, ROLLED_BACK_SECONDS, UNFINISHED, Progress, progressed_at, steps_of
+from telemetry.exporting.group_series import group_samples
+from telemetry.exporting.groups import Group
+from telemetry.exporting.job_bodies import NANOSECONDS, Deployment, DeploymentGroup, Job
+from telemetry.exporting.owner import Default, Owner, owner_of, problems
+from telemetry.exporting.runs import Runs
+from telemetry.registry import Sampled
+
+PROBLEM_LETTERS_MAX = 500
+COUNTS = (series.WANTED, series.RUNNING, series.PENDING)
+"""What is said of every group."""
+
+JobKey = tuple[str, str]
+"""Namespace and ID."""
+
+
+@dataclass(slots=True)
+class Known:
+    """What is known of one job; a batch job has runs, any other has groups."""
+
+    modified: int
+    owner: Owner
+    kind: str
+    groups: dict[str, Group] = field(default_factory=dict)
+    runs: Runs | None = None
+    progress: Progress | None = None
+    rolled_back: Progress | None = None
+    problems: str = ""
+    """What is wrong with the settings in its `meta`."""
+    lines: list[str] | None = None
+    created: int = 0
+    meta: dict[str, str] = field(default_factory=dict)
+
+    @property
+    def size(self) -> int:
+        """How much of `GROUPS_MAX` it takes."""
+        return 1 if self.runs is not None else len(self.groups)
+
+    @property
+    def is_calm(self) -> bool:
+        """Whether there is nothing to say but the counts of its groups."""
+        is_deployed = self.rolled_back is None and (self.progress is None or self.progress.status in ENDED)
+        return (
+            is_deployed
+            and not self.problems
+            and self.runs is None
+            and all(group.is_calm for group in self.groups.values())
+        )
+
+    def register(self, job: Job, now: float, *, is_followed: bool) -> None:
+        """Take in a version of the job. *is_followed* says that no version before it was missed."""
+        self.modified, self.created, self.meta = job.JobModifyIndex, job.CreateIndex, job.Meta or {}
+        self.problems = "; ".join(problems(self.meta))[:PROBLEM_LETTERS_MAX]
+        if self.runs is not None:
+            self.runs.register(job, now)
+            return
+        before, self.groups = self.groups, {}
+        for spec in job.TaskGroups or ():
+            group = self.groups[spec.Name] = before.get(spec.Name) or Group(self.kind, spec.Count)
+            if spec.Name not in before:
+                group.begin(job.JobModifyIndex if is_followed else job.CreateIndex)
+                group.past.was_stable = job.Stable and not is_followed
+            group.specify(spec, job.JobModifyIndex)
+            if not is_followed:
+                group.past.has_versions = not job.Version
+            since = group.at_maximum_since or job.SubmitTime / NANOSECONDS
+            group.at_maximum_since = since if spec.is_at_maximum else None
+
+    def choose(self, key: JobKey, defaults: tuple[Default, ...]) -> None:
+        """Take in what its owner chose, over *defaults*."""
+        self.owner = owner_of(*key, self.meta, defaults)
+        for group in self.groups.values():
+            group.down_after_seconds = self.owner.down_after_seconds
+
+    def deployed(self, deployment: Deployment, now: float) -> bool:
+        """Take in a state of a deployment; return whether it was newer than what is known."""
+        last = self.progress
+        if last is not None and _order(deployment) <= _order(last.deployment):
+            return False
+        if last is not None and last.deployment.ID != deployment.ID:
+            self.rolled_back = last if last.reverted_to else None
+        is_same_step = last is not None and steps_of(last.deployment) == steps_of(deployment)
+        at = last.at if last is not None and is_same_step else progressed_at(deployment, self.groups, now) or now
+        self.progress = Progress(deployment, at)
+        for name, group in self.groups.items():
+            state = (deployment.TaskGroups or {}).get(name, DeploymentGroup())
+            is_under_way = deployment.Status in UNFINISHED and state.HealthyAllocs < state.DesiredTotal
+            group.deployment, group.deployed_at = state if is_under_way else None, at
+        return True
+
+    def forget_deployment(self) -> None:
+        """Take in that Nomad has collected its newest deployment."""
+        self.progress = None
+        for group in self.groups.values():
+            group.deployment = None
+
+    def look(self, now: float) -> None:
+        """Judge it as it is at *now*."""
+        for group in self.groups.values():
+            group.look(now)
+        if self.rolled_back is not None and now - self.rolled_back.at > ROLLED_BACK_SECONDS:
+            self.rolled_back = None
+
+    def counts(self, key: JobKey) -> Iterator[Sampled]:
+        """Yield the counts of each group."""
+        for name, group in self.groups.items():
+            for metric, count in zip(COUNTS, (group.asked, group.running, group.pending), strict=True):
+                yield Sampled(metric, count, (*key, name))
+
+    def count_lines(self, key: JobKey) -> list[str]:
+        """Return the lines of each of `COUNTS`, made once a change: most jobs have none between two scrapes."""
+        if self.lines is None:
+            lines = dict.fromkeys((metric.name for metric in COUNTS), "")
+            for metric, count, labels in self.counts(key):
+                lines[metric.name] += line_of(metric, count, labels)
+            self.lines = list(lines.values())
+        return self.lines
+
+    def troubles(self, key: JobKey, now: float) -> Iterator[Sampled]:
+        """Yield what is under way or in trouble at *now*, apart from pages."""
+        for name, group in self.groups.items():
+            yield from group_samples((*key, name), group, self.owner, now)
+        if self.problems:
+            yield Sampled(series.SETTING_REFUSED, 1.0, (*key, self.problems))
+        if self.runs is not None:
+            yield from self.runs.samples(key, self.owner, now)
+        for progress in (self.rolled_back, self.progress):
+            if progress is not None and progress.status in {*UNFINISHED, "promotion", "failed"} and self.owner.alerts:
+                labels = (*key, progress.status, progress.reverted_to, *self.owner.labels)
+                yield Sampled(series.DEPLOYMENT_SECONDS, max(0.0, now - progress.at), labels)
+                return
+
+
+def line_of(metric: Metric, value: float, labels: tuple[str, ...]) -> str:
+    """Return a series in Prometheus' text format, without its empty labels."""
+    named = [pair for pair in zip(metric.labels, labels, strict=True) if pair[1]]
+    return exposition.prefix(metric.name, named) + exposition.format_value(value)
+
+
+def _order(deployment: Deployment) -> tuple[int, int]:
+    return deployment.CreateIndex, deployment.ModifyIndex

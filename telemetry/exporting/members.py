@@ -1,0 +1,199 @@
+"""The life of one allocation of a service or system job: when it served, failed and ended. Pure.
+
+Everything comes from Nomad's task states and their times, so an exporter that starts later finds the same. A client keeps
+ten events of each task; what was seen of earlier ones is remembered.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from functools import reduce
+
+from telemetry.exporting.job_bodies import NANOSECONDS, Allocation, Failure, Role, TaskState, failures, seconds_of
+from telemetry.exporting.spans import OPEN, Span, overlap
+
+LOST_SECONDS = 15.0
+"""An allocation stopped serving this long before Nomad marked it lost: a missed heartbeat takes 10 to 30 s to notice."""
+STOPPING_SECONDS = 300.0
+"""How long an allocation that Nomad has stopped may still count as serving. A client that is gone never reports the end."""
+EVENTS_KEPT = 10
+RECOVERED_SECONDS = 30.0
+"""How long a group has to serve to end an outage: a task that lives for seconds serves nobody."""
+HISTORY_MAX = 30
+"""Runs of a task, and failures of an allocation, that are remembered."""
+
+_ENDS = frozenset({"Terminated", "Killed", "Restarting", "Not Restarting", "Failed Restoring Task"})
+_OVER = frozenset({"complete", "failed", "lost"})
+
+
+@dataclass(slots=True)
+class Standing:
+    """An allocation as it is now. *status* is Nomad's, but "running" only while all its main tasks run."""
+
+    slot: str
+    status: str
+    created_at: float
+    started_at: float
+    modified: int
+    has_started: bool
+
+
+@dataclass(slots=True, eq=False)
+class Member:
+    """One allocation. *since* is when its client status and its desired status last changed."""
+
+    standing: Standing
+    created_index: int = 0
+    node: str = ""
+    desired: str = "run"
+    client_status: str = ""
+    since: float = 0.0
+    is_replaced: bool = False
+    is_rescheduled: bool = False
+    is_migrated: bool = False
+    is_collected: bool = False
+    has_forgotten: bool = False
+    """Whether Nomad had dropped events of it before the exporter saw them."""
+    was_healthy: bool = False
+    unhealthy_at: float = OPEN
+    spans: list[Span] = field(default_factory=list)
+    """When all its main tasks ran."""
+    failures: list[Failure] = field(default_factory=list)
+    waiting: str = ""
+    """Which main task does not run, as a sentence."""
+    dead_sidecars: tuple[str, ...] = ()
+    _runs: dict[str, list[Span]] = field(default_factory=dict)
+
+    @property
+    def is_wanted(self) -> bool:
+        """Whether Nomad wants it to run, and it has not ended."""
+        return self.desired == "run" and self.client_status not in _OVER
+
+    @property
+    def serves(self) -> bool:
+        """Whether it is wanted and all its main tasks run."""
+        return self.desired == "run" and self.standing.status == "running"
+
+    @property
+    def is_unknown(self) -> bool:
+        """Whether it is wanted on a client that is disconnected."""
+        return self.desired == "run" and self.client_status == "unknown"
+
+    @property
+    def failed_at(self) -> float:
+        """When it first failed, or was lost or found unhealthy; `OPEN` if it never was."""
+        ended = self.since if self.client_status in {"failed", "lost"} else OPEN
+        return min(self.failures[0].at / NANOSECONDS if self.failures else OPEN, self.unhealthy_at, ended)
+
+    def was_stopped_at(self, moment: float) -> bool:
+        """Say whether it served until *moment*, and ended then only because Nomad stopped it on purpose."""
+        if self.desired != "stop" or self.client_status in {"failed", "lost", "unknown"}:
+            return False
+        has_crashed = bool(self.failures) and self.failures[-1].at / NANOSECONDS >= moment
+        return bool(self.spans) and self.spans[-1].end == moment and not has_crashed
+
+    def take(self, allocation: Allocation, roles: Mapping[str, Role]) -> None:
+        """Take in a newer state; *roles* has the tasks with a `lifecycle`."""
+        if (allocation.ClientStatus, allocation.DesiredStatus) != (self.client_status, self.desired):
+            # Nomad stops a failed or lost allocation when it replaces it, which does not end it a second time.
+            if self.client_status not in _OVER or allocation.ClientStatus not in _OVER:
+                self.since = allocation.ModifyTime / NANOSECONDS
+            self.client_status, self.desired = allocation.ClientStatus, allocation.DesiredStatus
+        self.node, self.created_index = allocation.NodeID, allocation.CreateIndex or allocation.ModifyIndex
+        self.is_collected = False
+        self.is_replaced = bool(allocation.NextAllocation)
+        self.is_rescheduled = allocation.RescheduleTracker is not None
+        self.is_migrated = allocation.DesiredTransition is not None and bool(allocation.DesiredTransition.Migrate)
+        if (health := allocation.DeploymentStatus) is not None and health.Healthy is not None:
+            self.was_healthy = self.was_healthy or health.Healthy
+            self.unhealthy_at = OPEN if health.Healthy else seconds_of(health.Timestamp) or self.since
+        self.failures = sorted({*self.failures, *failures(allocation)})[-HISTORY_MAX:]
+        states = allocation.TaskStates or {}
+        main = {name: state for name, state in states.items() if name not in roles}
+        self._take_runs(main, allocation.CreateTime / NANOSECONDS)
+        is_running = self.client_status == "running" and all(state.State == "running" for state in main.values())
+        standing = self.standing
+        standing.modified = allocation.ModifyIndex
+        standing.status = "pending" if self.client_status == "running" and not is_running else self.client_status
+        standing.started_at = self.spans[-1].start if is_running and self.spans else 0.0
+        standing.has_started = bool(main) and all(seconds_of(state.StartedAt) for state in main.values())
+        self.waiting = "" if is_running else _waiting(states, roles)
+        self.dead_sidecars = tuple(
+            name for name, state in states.items() if roles.get(name) is Role.SIDECAR and state.State != "running"
+        )
+
+    def collect(self, now: float) -> None:
+        """Take in that Nomad no longer has it. If its end was not seen, that is *now*."""
+        self.is_collected = True
+        if self.client_status not in _OVER:
+            self.client_status = self.standing.status = "complete"
+            self.since = now
+            self.spans = [Span(start, min(end, now)) for start, end in self.spans]
+
+    def _take_runs(self, main: Mapping[str, TaskState], created_at: float) -> None:
+        for name, state in main.items():
+            if name not in self._runs and state.Restarts and len(state.Events or ()) >= EVENTS_KEPT:
+                self.has_forgotten = True
+            self._runs[name] = _runs(self._runs.get(name, []), state, self.since, created_at)
+        if main:
+            spans = reduce(overlap, (self._runs[name] for name in main))
+        else:
+            spans = [Span(created_at, OPEN)] if self.client_status == "running" else self.spans
+        if spans and spans[-1].end == OPEN:
+            start = spans[-1].start
+            spans = [*spans[:-1], Span(start, max(start, self._last_moment()))]
+        self.spans = spans
+
+    def _last_moment(self) -> float:
+        """Return until when tasks count as running whose end the client has not reported."""
+        if self.client_status == "lost":
+            return self.since - LOST_SECONDS
+        if self.client_status != "running":
+            return self.since
+        return OPEN if self.desired == "run" else self.since + STOPPING_SECONDS
+
+
+def _runs(known: list[Span], state: TaskState, changed_at: float, created_at: float) -> list[Span]:
+    """Return when a task ran, by its *state* and the runs that are *known* from earlier states."""
+    marks = [(span.start, True) for span in known] + [(span.end, False) for span in known if span.end != OPEN]
+    events = (event for event in state.Events or () if event.Type == "Started" or event.Type in _ENDS)
+    marks += [(event.Time / NANOSECONDS, event.Type == "Started") for event in events]
+    if started_at := seconds_of(state.StartedAt):
+        # The event of this start may be forgotten. Where it is not, the two times differ by microseconds.
+        is_listed = any(is_start and abs(at - started_at) < 1 for at, is_start in marks)
+        marks += [] if is_listed else [(started_at, True)]
+    elif state.State == "running":
+        marks.append((created_at, True))
+    runs: list[Span] = []
+    for at, is_start in sorted(marks):
+        is_open = bool(runs) and runs[-1].end == OPEN
+        if is_start and not is_open:
+            runs.append(Span(at, OPEN))
+        elif is_open and not is_start:
+            runs[-1] = Span(runs[-1].start, at)
+        elif not runs:
+            runs.append(Span(at, at))  # a run whose start is forgotten
+    # Where events and state disagree, the state is right.
+    if runs and state.State == "running":
+        runs[-1] = Span(runs[-1].start, OPEN)
+    elif runs and runs[-1].end == OPEN:
+        last_event = max((event.Time for event in state.Events or ()), default=0) / NANOSECONDS
+        end = seconds_of(state.FinishedAt) or last_event or changed_at
+        runs[-1] = Span(runs[-1].start, max(runs[-1].start, end))
+    if len(runs) <= HISTORY_MAX:
+        return runs
+    # An outage counts from the last long run, however many short ones follow.
+    last_long = max(runs[:-HISTORY_MAX], key=lambda run: (min(run.end - run.start, RECOVERED_SECONDS), run.start))
+    return [last_long, *runs[-HISTORY_MAX:]]
+
+
+def _waiting(states: Mapping[str, TaskState], roles: Mapping[str, Role]) -> str:
+    """Return which main task has never started and what it waits for; nothing if all have."""
+    for name, state in sorted(states.items()):
+        if name not in roles and state.State == "pending" and not seconds_of(state.StartedAt):
+            first = [
+                other for other, each in states.items() if roles.get(other) is Role.PRESTART and each.State != "dead"
+            ]
+            return (
+                f"Task {name} waits for the prestart task {min(first)}." if first else f"Task {name} has not started."
+            )
+    return ""

@@ -1,0 +1,194 @@
+"""The checks of one group's services: when a service passed on no allocation, and which allocation to ask next. Pure.
+
+Each service is judged by itself, because in a pair of primary and replica every allocation fails one. An allocation
+whose checks were not read counts as passing: only a result can make a service fail.
+"""
+
+import math
+from collections import Counter
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+
+from telemetry.exporting.job_bodies import Service
+from telemetry.exporting.members import HISTORY_MAX, Member
+from telemetry.exporting.spans import OPEN, Span, union, without
+
+READ_SECONDS = 4.0
+"""The least time between two reads of an allocation's checks."""
+UNREADABLE_SECONDS = 60.0
+"""How long reads may fail before the services count as not watched; a dead client is marked lost sooner."""
+YOUNG_SECONDS = 60.0
+"""An allocation that fails its first check within this time after its start has never passed."""
+
+NO_CONSUL, UNREADABLE = "no consul", "unreadable"
+
+
+@dataclass(slots=True)
+class _Results:
+    """What the checks of one allocation said."""
+
+    passes: dict[str, bool] = field(default_factory=dict)
+    failing: dict[str, list[Span]] = field(default_factory=dict)
+    asked_at: float = -math.inf
+    unreadable_since: float = OPEN
+
+
+@dataclass(slots=True)
+class Checks:
+    """The services of a group that have checks.
+
+    *passed* has those that are known to have passed. *inherited* has those that failed when the exporter first saw them:
+    Nomad keeps only the last result, so nothing tells for how long.
+    """
+
+    services: tuple[Service, ...] = ()
+    passed: set[str] = field(default_factory=set)
+    inherited: set[str] = field(default_factory=set)
+    unread: set[str] = field(default_factory=set)
+    """Providers whose results have not been read once, for a group that ran before the exporter saw it."""
+    _results: dict[tuple[str, str], _Results] = field(default_factory=dict)
+    """By allocation and provider."""
+
+    def specify(self, services: tuple[Service, ...]) -> None:
+        """Take in the services with checks that the job has now."""
+        if {each.Name for each in self.services} - {each.Name for each in services}:
+            self._results.clear()
+        self.services = services
+        self.unread &= {each.provider for each in services}
+
+    def uses(self, provider: str) -> bool:
+        """Say whether *provider*, "nomad" or "consul", runs checks of the group."""
+        return any(each.provider == provider for each in self.services)
+
+    def keep_only(self, members: Mapping[str, Member]) -> None:
+        """Forget the results of other allocations."""
+        self._results = {key: results for key, results in self._results.items() if key[0] in members}
+
+    def keep_providers(self, providers: set[str]) -> None:
+        """Forget the results of providers that are no longer read."""
+        self._results = {key: results for key, results in self._results.items() if key[1] in providers}
+        self.unread &= providers
+
+    def take(self, key: tuple[str, str], member: Member, passes: Mapping[str, bool] | None, now: float) -> bool:
+        """Take in whether each service passes, None if that could not be read; return whether that is news.
+
+        *key* is the allocation and the provider.
+        """
+        results = self._results.setdefault(key, _Results())
+        results.asked_at = now
+        if not passes:
+            results.unreadable_since = min(results.unreadable_since, now)
+            return True
+        was_unreadable, results.unreadable_since = results.unreadable_since != OPEN, OPEN
+        if passes == results.passes:
+            return was_unreadable
+        for service in {*passes, *results.passes}:
+            spans = results.failing.setdefault(service, [])
+            is_failing = bool(spans) and spans[-1].end == OPEN
+            if passes.get(service, True) and is_failing:
+                spans[-1] = Span(spans[-1].start, now)
+            elif not passes.get(service, True) and not is_failing:
+                is_young = service not in results.passes and now - member.standing.started_at < YOUNG_SECONDS
+                spans.append(Span(member.standing.started_at if is_young else now, OPEN))
+                del spans[:-HISTORY_MAX]
+            if passes.get(service):
+                self._has_passed(service, now)
+        results.passes = dict(passes)
+        return True
+
+    def settle(self, provider: str, members: Mapping[str, Member], *, was_healthy: bool) -> None:
+        """Take in that the first results of *provider* are read, for a group that is older than the exporter's view.
+
+        *was_healthy* says that Nomad once found an allocation healthy by its checks, which proves that they passed.
+        """
+        if provider in self.unread and any(key[1] == provider and each.passes for key, each in self._results.items()):
+            self.unread.discard(provider)
+            self.inherited |= self.failing(members).keys() - self.passed
+            self.passed |= {service for service in self.inherited if was_healthy and self._decides_health(service)}
+
+    def dark(self, members: Mapping[str, Member]) -> dict[str, list[Span]]:
+        """Return, for each service that once passed, when it failed on every allocation that ran."""
+        found = {}
+        for service in self.passed:
+            failing: list[Span] = []
+            passing: list[Span] = []
+            for name, member in members.items():
+                known = [each for each in self._of(name) if each.passes]
+                spans = [span for each in known for span in each.failing.get(service, ())]
+                failing += [Span(span.start, min(span.end, _end(member))) for span in spans]
+                if any(service in each.passes for each in known) or not known:
+                    passing += without(member.spans, spans)
+            if dark := without(union(failing), union(passing)):
+                found[service] = dark
+        return found
+
+    def failing(self, members: Mapping[str, Member]) -> dict[str, int]:
+        """Return the services that pass on no serving allocation now, each with the number on which it fails."""
+        fails, passes = Counter[str](), set[str]()
+        for (name, _), results in self._results.items():
+            if members[name].serves:
+                fails.update(service for service, is_passing in results.passes.items() if not is_passing)
+                passes.update(service for service, is_passing in results.passes.items() if is_passing)
+        return {service: count for service, count in fails.items() if service not in passes}
+
+    def next_read(self, members: Mapping[str, Member], now: float) -> str | None:
+        """Return an allocation whose Nomad checks should be read now.
+
+        One passing allocation for each service proves that it serves. The others are asked only when one is missing.
+        """
+        serving = {name: self._results.get((name, "nomad")) for name, each in members.items() if each.serves}
+        known = {name: results for name, results in serving.items() if results is not None}
+        unproven = {service for results in known.values() for service in results.passes}
+        witnesses = []
+        for name, results in known.items():
+            proven = {service for service in unproven if results.passes.get(service)}
+            if proven and results.unreadable_since == OPEN:
+                witnesses.append(name)
+                unproven -= proven
+        asked_at = {
+            name: known[name].asked_at if name in known else -math.inf
+            for name in (witnesses if witnesses and not unproven else serving)
+        }
+        oldest = min(asked_at, key=asked_at.__getitem__, default=None)
+        return oldest if oldest is not None and now - asked_at[oldest] >= READ_SECONDS else None
+
+    def is_in_trouble(self, members: Mapping[str, Member]) -> bool:
+        """Say whether a service fails everywhere, or its checks cannot be read."""
+        return bool(self.failing(members)) or any(self.unwatched(members, OPEN, has_consul=True))
+
+    def unwatched(self, members: Mapping[str, Member], now: float, *, has_consul: bool) -> Iterator[tuple[str, str]]:
+        """Yield each service whose results are missing, and why."""
+        for service in self.services:
+            if service.provider == "consul" and not has_consul:
+                yield service.Name, NO_CONSUL
+                continue
+            asked = [
+                results.unreadable_since
+                for (name, provider), results in self._results.items()
+                if provider == service.provider and members[name].serves
+            ]
+            if asked and max(asked) < now - UNREADABLE_SECONDS:
+                yield service.Name, UNREADABLE
+
+    def _of(self, allocation: str) -> Iterator[_Results]:
+        for provider in ("nomad", "consul"):
+            if (results := self._results.get((allocation, provider))) is not None:
+                yield results
+
+    def _has_passed(self, service: str, now: float) -> None:
+        self.inherited.discard(service)
+        if service not in self.passed:
+            # The time before its first pass was a start, not an outage.
+            self.passed.add(service)
+            for results in self._results.values():
+                results.failing[service] = without(results.failing.get(service, ()), [Span(-OPEN, now)])
+
+    def _decides_health(self, service: str) -> bool:
+        """Say whether Nomad calls an allocation healthy only if *service* passes. Its name may be made from variables."""
+        named = [each for each in self.services if each.Name == service] or self.services
+        return all(each.decides_health for each in named)
+
+
+def _end(member: Member) -> float:
+    """Return when the results of an allocation stopped to matter."""
+    return member.spans[-1].end if member.spans else member.standing.created_at

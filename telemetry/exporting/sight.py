@@ -1,0 +1,79 @@
+"""Whether the exporter's view of the jobs is current, and if not, why and since when. Pure."""
+
+from dataclasses import dataclass, field
+from enum import Enum
+
+STALE_SECONDS = 10.0
+"""A view that nothing has confirmed for this long is not current."""
+SETTLE_SECONDS = 15.0
+"""Clients retry every 5 to 10 s: after an outage of the servers, the state lacks their news for up to this long."""
+
+
+class Blindness(Enum):
+    """Why the exporter cannot see; the value is the label `reason`."""
+
+    STARTING = "starting"
+    DENIED = "denied"
+    UNREACHABLE = "unreachable"
+    NO_LEADER = "no leader"
+    UNREADABLE = "unreadable"
+    TOO_MANY_JOBS = "too many jobs"
+    CHECKS = "checks"
+    CONSUL = "consul"
+
+    @property
+    def remedy(self) -> str:
+        """What an operator should do."""
+        match self:
+            case Blindness.STARTING:
+                return "wait until they are read"
+            case Blindness.DENIED:
+                return "give the exporter a valid token with the policy of policy.hcl"
+            case Blindness.TOO_MANY_JOBS:
+                return "the series outrider_jobs_left_out counts those beyond the limit"
+            case _:
+                return "the exporter's log has the error"
+
+
+@dataclass(slots=True)
+class Sight:
+    """Written by the reader of jobs, read by scrapes. Times are Unix seconds.
+
+    *seen_at* has the last time at which the view of each namespace was current. *is_partial* says that the token allows
+    only some namespaces, and *denied* has those that were watched and are no longer allowed.
+    """
+
+    lost: Blindness | None = Blindness.STARTING
+    confirmed_at: float = 0.0
+    settled_at: float = 0.0
+    seen_at: dict[str, float] = field(default_factory=dict)
+    watched: frozenset[str] = frozenset()
+    denied: frozenset[str] = frozenset()
+    is_partial: bool = False
+    is_consul_lost: bool = False
+    checks_round_seconds: float | None = None
+
+    def confirm(self, watched: frozenset[str], now: float) -> None:
+        """Take in that the jobs of the *watched* namespaces are known as they are *now*."""
+        if self.blindness(now) in {Blindness.NO_LEADER, Blindness.UNREACHABLE} and now >= self.settled_at:
+            self.settled_at = now + min(SETTLE_SECONDS, now - self.confirmed_at)
+        if now >= self.settled_at:
+            kept = {name: at for name, at in self.seen_at.items() if name in self.denied}
+            self.seen_at = kept | dict.fromkeys(watched, now)
+        self.confirmed_at, self.watched, self.lost = now, watched, None
+
+    def lose(self, reason: Blindness) -> None:
+        """Take in that the view is no longer current."""
+        self.lost, self.settled_at = reason, 0.0
+
+    def blindness(self, now: float) -> Blindness | None:
+        """Return why no namespace is seen, None while the view is current."""
+        if self.lost is not None:
+            return self.lost
+        if now - self.confirmed_at > STALE_SECONDS:
+            return Blindness.UNREACHABLE
+        return Blindness.NO_LEADER if now < self.settled_at else None
+
+    def sees(self, namespace: str, now: float) -> bool:
+        """Say whether the view of *namespace* is current."""
+        return namespace in self.watched and self.blindness(now) is None
