@@ -34,7 +34,8 @@ def down(job, group="web", *, ended=False, **labels):
     return {
         "labels": {"alertname": "NomadJobDown", "severity": "critical", **place, **labels},
         "annotations": {"summary": f"Group {group} of {job} is down.", "description": "It failed: {{ env."},
-        "startsAt": now.isoformat(),
+        # An alert older than group_wait is sent at once, without the others of its request.
+        "startsAt": (now if ended else now + timedelta(minutes=2)).isoformat(),
         "endsAt": (now if ended else now + timedelta(minutes=10)).isoformat(),
     }
 
