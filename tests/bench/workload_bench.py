@@ -1,111 +1,110 @@
-"""What following jobs costs the exporter: 5,000 jobs and 20,000 allocations of a faked server, whose stream is idle.
+"""What following jobs costs the exporter: 5,000 jobs and 20,000 allocations, with checks in Nomad and then in Consul.
 
-Baselines are what is promised: 5 % of a core with a scrape every 5 s, and 200 ms for a scrape.
-Run: `python -m tests.bench.workload_bench`.
+CPU is measured from the end of one comparison with the lists to the end of the next, which takes some minutes. Baselines
+are what is promised: 5 % of a core with a scrape every 5 s, and 200 ms for a scrape.
+Run: `python -m tests.bench.workload_bench [nomad|consul]`.
 """
 
 import contextlib
-import json
 import multiprocessing
+import re
+import signal
 import subprocess
+import sys
+import tempfile
 import time
+from pathlib import Path
 
 import psutil
 import requests
 
 from compose.local.settings import default_agent_command
 from tests.bench.figures import figure
-from tests.integration.watch import free_ports
-from tests.telemetry.exporting.fake_nomad import LISTS, FakeNomad
+from tests.bench.large_cluster import ALLOCATIONS_EACH, JOBS, serve
+from tests.integration.watch import free_ports, wait_until
 
-JOBS, ALLOCATIONS_EACH = 5_000, 4
 AIM_PERCENT, AIM_SCRAPE_MS = 5.0, 200.0
 SCRAPE_SECONDS = 5.0
-MEASURED_SECONDS = 30.0
+CYCLE_SECONDS_MAX = 900.0
+CHECKS, LISTS = 0, 1
+"""Places in the counts of the faked servers."""
 
 
-def serve(addresses) -> None:
-    """Be the server, until the process is ended."""
-    server = FakeNomad("s1", leads=True)
-    [job] = [item for item in LISTS["/v1/jobs"] if item["Type"] == "service"][:1]
-    task = {"State": "running", "StartedAt": "2026-01-02T03:04:05Z", "Events": []}
-    names = [f"job-{number}" for number in range(JOBS)]
-    server.jobs = {
-        name: job
-        | {"ID": name, "Stop": False, "Periodic": None, "TaskGroups": [{"Name": "web", "Count": ALLOCATIONS_EACH}]}
-        for name in names
-    }
-    server.lists["/v1/jobs"] = [job | {"ID": name, "Name": name, "Stop": False} for name in names]
-    server.lists["/v1/deployments"] = []
-    server.lists["/v1/allocations"] = [
-        {
-            "ID": f"{name}-{slot}",
-            "Namespace": job.get("Namespace", "default"),
-            "JobID": name,
-            "TaskGroup": "web",
-            "Name": f"{name}.web[{slot}]",
-            "ClientStatus": "running",
-            "DesiredStatus": "run",
-            "TaskStates": {"web": task},
-        }
-        for name in names
-        for slot in range(ALLOCATIONS_EACH)
-    ]
-    server.events = []
-    addresses.put(f"{server.name}={server.target.address}")
-    while True:
-        time.sleep(1.0)
-        server.seen.clear()
-
-
-def measure(server: str) -> None:
-    """Start the exporter, let it read everything, and look at its process."""
-    [port] = free_ports(1)
-    command = [*default_agent_command(), "exporter", "-server", server, "-listen", f"127.0.0.1:{port}"]
+def measure(name: str, process: subprocess.Popen, port: int, counts) -> None:
+    """Let the exporter read everything, and look at its process for one cycle."""
     began = time.monotonic()
-    process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
-    try:
-        body = ""
-        while "outrider_job_running" not in body:
-            time.sleep(0.5)
-            with contextlib.suppress(requests.ConnectionError):
-                body = _scraped(port)[0]
-        print(figure("workload.start", time.monotonic() - began, "s"))
-        watched, scrapes = psutil.Process(process.pid), []
-        used, since = sum(watched.cpu_times()[:2]), time.monotonic()
-        while time.monotonic() - since < MEASURED_SECONDS:
-            body, seconds = _scraped(port)
-            scrapes.append(seconds)
-            time.sleep(SCRAPE_SECONDS)
-        percent = 100 * (sum(watched.cpu_times()[:2]) - used) / (time.monotonic() - since)
-        resident = watched.memory_info().rss / 1e6
-    finally:
-        process.terminate()
-        process.wait(10)
-    assert 'job="job-4999",task_group="web"} 4\n' in body, json.dumps(body[-300:])
-    print(figure("workload.cpu", percent, "%", AIM_PERCENT))
-    print(figure("workload.scrape_worst", max(scrapes) * 1e3, "ms", AIM_SCRAPE_MS))
-    print(figure("workload.resident", resident, "MB"))
-    print(figure("workload.series", sum(line.startswith("outrider_job") for line in body.splitlines()), "series"))
+    wait_until(lambda: "outrider_job_running{" in _scraped(port)[0], 300, "the jobs are read")
+    print(figure(f"{name}.start", time.monotonic() - began, "s"))
+    # The pause after a comparison grows with its duration, and the first one also reads every job. Start with a second.
+    process.send_signal(signal.SIGHUP)
+    _until_compared(port, counts)
+    watched = psutil.Process(process.pid)
+    used, since, checks = sum(watched.cpu_times()[:2]), time.monotonic(), counts[CHECKS]
+    body, scrapes = _until_compared(port, counts)
+    seconds = time.monotonic() - since
+    print(figure(f"{name}.cpu", 100 * (sum(watched.cpu_times()[:2]) - used) / seconds, "%", AIM_PERCENT))
+    print(figure(f"{name}.cycle", seconds, "s"))
+    print(figure(f"{name}.checks_read", (counts[CHECKS] - checks) / seconds, "/s"))
+    for found in _values(body, "outrider_checks_round_seconds"):
+        print(figure(f"{name}.checks_round", found, "s"))
+    print(figure(f"{name}.scrape_median", sorted(scrapes)[len(scrapes) // 2] * 1e3, "ms"))
+    print(figure(f"{name}.scrape_worst", max(scrapes) * 1e3, "ms", AIM_SCRAPE_MS))
+    print(figure(f"{name}.resident", watched.memory_info().rss / 1e6, "MB"))
+    peak = re.search(r"VmHWM:\s+(\d+) kB", Path(f"/proc/{process.pid}/status").read_text())
+    print(figure(f"{name}.resident_peak", int(peak[1]) * 1024 / 1e6, "MB"))
+    print(figure(f"{name}.series", sum(line.startswith("outrider_job") for line in body.splitlines()), "series"))
+    assert [ALLOCATIONS_EACH] * JOBS == _values(body, "outrider_job_running")
+    assert counts[CHECKS] > checks, "no check was read"
+    for trouble in ("outrider_jobs_blind", "outrider_jobs_partial", "outrider_services_unwatched", "outrider_job_down"):
+        assert [] == _values(body, trouble), trouble
+
+
+def _until_compared(port: int, counts) -> tuple[str, list[float]]:
+    """Scrape until one interval after the lists were read again; return the last body and how long each scrape took."""
+    lists, deadline, scrapes, is_last = counts[LISTS], time.monotonic() + CYCLE_SECONDS_MAX, [], False
+    while not is_last:
+        assert time.monotonic() < deadline, "the exporter does not compare the lists"
+        is_last = counts[LISTS] > lists
+        time.sleep(SCRAPE_SECONDS - min(scrapes[-1] if scrapes else 0.0, SCRAPE_SECONDS))
+        body, seconds = _scraped(port)
+        scrapes.append(seconds)
+    return body, scrapes
+
+
+def _values(body: str, name: str) -> list[float]:
+    return [float(value) for value in re.findall(rf"^{name}(?:{{.*}})? (\S+)$", body, re.MULTILINE)]
 
 
 def _scraped(port: int) -> tuple[str, float]:
-    began = time.perf_counter()
-    body = requests.get(f"http://127.0.0.1:{port}/metrics", timeout=10).text
+    began, body = time.perf_counter(), ""
+    with contextlib.suppress(requests.ConnectionError):
+        body = requests.get(f"http://127.0.0.1:{port}/metrics", timeout=30).text
     return body, time.perf_counter() - began
+
+
+def run(provider: str, folder: Path) -> None:
+    """Print the figures of a cluster whose checks *provider* runs."""
+    context = multiprocessing.get_context("spawn")
+    addresses, counts = context.Queue(), context.Array("q", 2)
+    with contextlib.ExitStack() as stack:
+        cluster = context.Process(target=serve, args=(provider, addresses, counts), daemon=True)
+        cluster.start()
+        stack.callback(cluster.terminate)
+        nomad, consul = addresses.get(timeout=60)
+        file, [port] = folder / "outrider.yaml", free_ports(1)
+        lines = ["cluster: bench", f'servers: [{{name: s1, address: "{nomad}"}}]']
+        file.write_text("\n".join(lines + [f'consul_checks: {{server: "{consul}"}}'] * (provider == "consul")))
+        options = ["-f", str(file), "-listen", f"127.0.0.1:{port}", "-log-level", "WARNING"]
+        process = stack.enter_context(subprocess.Popen([*default_agent_command(), "exporter", *options]))
+        stack.callback(process.terminate)
+        measure("workload" if provider == "nomad" else "workload.consul", process, port, counts)
 
 
 def main() -> None:
     """Print the figures."""
-    context = multiprocessing.get_context("spawn")
-    addresses = context.Queue()
-    cluster = context.Process(target=serve, args=(addresses,), daemon=True)
-    cluster.start()
-    try:
-        measure(addresses.get(timeout=60))
-    finally:
-        cluster.terminate()
-        cluster.join(10)
+    for provider in sys.argv[1:] or ("nomad", "consul"):
+        with tempfile.TemporaryDirectory() as folder:
+            run(provider, Path(folder))
 
 
 if __name__ == "__main__":
