@@ -18,7 +18,7 @@ export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help venv tools up up-docker up-local down ps test unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus acl-matrix regions-sim production bench rules-test replay catalogue main-job drill drill-nomad drill-random nomad churn dashboards-live dashboards-shots build generated lock
+.PHONY: help venv tools up up-docker up-local down ps test unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus acl-matrix regions-sim production bench rules-test rules-gaps replay catalogue main-job drill drill-nomad drill-random nomad churn dashboards-live dashboards-shots build generated lock
 
 help: ## List the commands.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -78,6 +78,9 @@ dashboards-shots: $(TESTS) tools ## Take pictures of every dashboard, light, dar
 
 rules-test: $(TESTS) tools ## Run every case of every alert, and every wrong form of every rule on the cases. One rule: make rules-test ONLY=NomadNoLeader
 	@$(BIN)/python -m tests.alert_rules.prove $(ONLY)
+
+rules-gaps: $(TESTS) tools ## Run the rules while Prometheus restarts or drops series. Some of it: make rules-gaps ONLY="away 30 s"
+	@$(BIN)/python -m tests.alert_rules.gaps "$(ONLY)"
 
 replay: $(TESTS) tools ## Replay recorded faults of a real Nomad to a receiver. Others: make replay RECORDINGS=folder
 	@$(BIN)/python -m tests.detection.replay $(RECORDINGS)

@@ -14,7 +14,7 @@ from collections.abc import Iterable
 
 from alert_rules.dialect import CLUSTER, Dialect
 from alert_rules.matchers import OUR_ALERTS, one_of
-from alert_rules.recording.series import INCIDENT_NUMBER
+from alert_rules.recording.series import INCIDENT_NUMBER, SERVERS_EXPECTED
 from alert_rules.settings import NOTIFYING, RuleSettings, Severity
 from telemetry.scrape.duration import format_duration
 
@@ -27,7 +27,8 @@ continue the hold of an alert with a templated label."""
 def incident_number(settings: RuleSettings) -> str:
     """Return the expression that numbers the incidents of each alert.
 
-    What is back within group_interval is the same incident: its receiver may not know that it ended.
+    What is back within group_interval is the same incident: its receiver may not know that it ended. For a minute
+    after a gap in the evaluations, each number stays what it was, so that an alert that comes back finds its own.
     """
     times = settings.times
     cluster = one_of(CLUSTER, [*settings.clusters, ""])  # alerts about Prometheus and Alertmanager may have none
@@ -50,6 +51,12 @@ or
   {number}
   and
   {lasting}
+)
+or
+(
+  last_over_time({number}[{repeat}])
+  unless on ()
+  present_over_time({SERVERS_EXPECTED.name}[{group}] offset 1m)
 )
 or
 ceil({number}) > min_over_time({number}[{repeat}])

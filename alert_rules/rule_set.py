@@ -12,7 +12,7 @@ from alert_rules.recording.rules import recording_rules
 from alert_rules.recording.series import INCIDENT_NUMBER
 from alert_rules.recording.slow import SLOW_SECONDS
 from alert_rules.rule_types import AlertRule, RecordingRule, RuleError
-from alert_rules.settings import Choice, RuleSettings, Times
+from alert_rules.settings import Choice, RuleSettings, Severity, Times
 from alert_rules.sight import outlasting
 from alert_rules.spec import AlertSpec, yielding
 from telemetry.scrape.duration import format_duration
@@ -44,7 +44,8 @@ def rule_set(settings: RuleSettings) -> RuleSet:
     for spec in causes_first(spec for spec in SPECS if settings.choices.get(spec.alert, Choice()).enabled):
         rule = spec.rule(settings, _hold_seconds(spec, alerts, settings))
         causes = tuple(cause for cause in spec.silenced_by if cause in alerts)
-        rule = yielding(rule, causes, settings.windows.events_seconds if spec.counts_events else 0.0)
+        fresh = budget.window_seconds(settings.times) if rule.severity is Severity.CRITICAL else 0.0
+        rule = yielding(rule, causes, settings.windows.events_seconds if spec.counts_events else 0.0, fresh)
         alerts[spec.alert] = outlasting(rule) if spec.is_owned and not spec.outlasts_blindness else rule
     alerts[DEAD_MANS_SWITCH.alert] = DEAD_MANS_SWITCH.rule(settings, 0.0)
     incident = RecordingRule(record=INCIDENT_NUMBER, expr=incident_number(settings))

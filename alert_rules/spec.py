@@ -245,19 +245,23 @@ def filled(text: str, words: Mapping[str, str], name: str) -> str:
     return _NAME.sub(replace_word, text)
 
 
-def yielding(rule: AlertRule, causes: tuple[str, ...], memory_seconds: float) -> AlertRule:
+def yielding(rule: AlertRule, causes: tuple[str, ...], memory_seconds: float, fresh_seconds: float = 0.0) -> AlertRule:
     """Return *rule* so that it neither begins under one of *causes* nor ends before it.
 
     Alertmanager drops what is inhibited, the end of an alert included. So what fired before its cause stays until the
     cause is over, and what did not may not begin under it, nor within the *memory_seconds* for which the expression
     remembers what it set off; what fires already goes on in these as long as its condition holds. `ALERTS` tells all
     of it; the rule stands behind its causes in the same group. What has a memory is about a region as a whole.
+
+    With *fresh_seconds*, a cause counts only if it fired that recently. A restarted Prometheus shows the causes that
+    ended meanwhile for five minutes, longer than Alertmanager does: a page must not wait for them.
     """
     if not causes:
         return rule
     firing = f'ALERTS{{alertname=~"{"|".join(causes)}", alertstate="firing"}}'
     itself = f'ALERTS{{alertname="{rule.alert}", alertstate="firing"}}'
-    explained = firing
+    active = f"timestamp({firing}) > time() - {fresh_seconds:g}" if fresh_seconds else firing
+    explained = active
     if memory_seconds:
         explained = f"""(
     max_over_time({firing}[{format_duration(memory_seconds)}])
@@ -277,7 +281,7 @@ or
     {itself}
   )
   and on (cluster, region)
-    {firing}
+    {active}
 )
 """
     return replace(rule, expr=expr, condition=rule.expr)

@@ -130,8 +130,8 @@ _TRUST = Row(
         Panel(
             title="Servers without Raft metrics",
             description=(
-                "Servers that are up but have no Raft metrics. If there are any, `outrider check` names the filter "
-                "that drops them."
+                "Servers that are up but have no Raft metrics, or lead without the counters that show it. Look for a "
+                "filter that drops them, in the agent's `telemetry` block and in Prometheus's `metric_relabel_configs`."
             ),
             series=(Series(f"outrider:servers_blind{{{_WHERE}}}", "{{region}} servers"),),
             steps=((None, Color.GOOD), (1, Color.BAD)),

@@ -2,6 +2,7 @@
 
 from alert_rules import budget
 from alert_rules.alerts.blindness import EXPORTER_DOWN as EXPORTER_DOWN  # noqa: PLC0414, a released name
+from alert_rules.recording.evidence import SCRAPED, current
 from alert_rules.recording.rules import own
 from alert_rules.rule_types import plain
 from alert_rules.settings import Severity
@@ -12,19 +13,19 @@ from telemetry.catalogue.metric import Unit
 
 MISSING = AlertSpec(
     alert="NomadMetricsMissing",
-    # Prometheus has no target; or clients are connected to servers, none of which answers; or servers export nothing
-    # about Raft; or the leader counts more healthy voters than servers answer; or there is a leader although too few
-    # servers answer.
-    expr="""
+    # Prometheus has no target, or scrapes too rarely; or clients are connected to servers, none of which answers; or
+    # the series about Raft or about the leader are missing; or the leader counts more healthy voters than servers
+    # answer; or there is a leader although too few servers answer.
+    expr=f"""
     (outrider:servers_up - outrider:servers_blind)
     and (
-        (outrider:servers_expected unless on (cluster, region) outrider:server_up)
+        (outrider:servers_expected unless on (cluster, region) {SCRAPED})
       or
         (outrider:clients_connected > 0 and outrider:servers_up == 0)
       or
         outrider:servers_blind > 0
       or
-        outrider:servers_up < outrider:voters_healthy
+        outrider:servers_up < {current("outrider:voters_healthy")}
       or
         (
           outrider:servers_up < outrider:servers_quorum
@@ -40,8 +41,8 @@ MISSING = AlertSpec(
     severity=Severity.WARNING,
     summary="Metrics of Nomad cluster {{ $labels.cluster }} are missing in region {{ $labels.region }}.",
     description="""
-    {{ $value }} servers deliver metrics. More of them are alive, or Prometheus has lost its targets. The cluster
-    may be healthy, but an outage would be noticed late or not at all.
+    {{ $value }} servers deliver the metrics that show a leader. Prometheus does not scrape the others, or a filter
+    drops these metrics. The cluster may be healthy, but an outage would be noticed late or not at all.
     """,
     dashboard=TELEMETRY,
     panels=(

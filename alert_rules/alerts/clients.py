@@ -3,6 +3,7 @@
 from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.dialect import ONLY_CLIENT_ROLE
+from alert_rules.recording.evidence import current
 from alert_rules.recording.rules import UNLESS_OUT_OF_SERVICE
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, AlertSpec, Number
@@ -10,7 +11,8 @@ from alert_rules.views import CLIENTS, CLUSTER, REVIEW, SCHEDULER, Also, On
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
 
-_ONLY_CLIENT_DOWN = f'up{{role="{ONLY_CLIENT_ROLE}"}} == 0 {UNLESS_OUT_OF_SERVICE}'
+_DOWN = f" == 0 {UNLESS_OUT_OF_SERVICE}"
+_ONLY_CLIENT_DOWN = current(f'up{{role="{ONLY_CLIENT_ROLE}"}}') + _DOWN
 _ONLY_CLIENTS_DOWN = f"count by (cluster, region) ({_ONLY_CLIENT_DOWN})"
 
 MANY_DOWN = AlertSpec(
@@ -84,7 +86,7 @@ MANY_DOWN = AlertSpec(
 CLIENT_DOWN = AlertSpec(
     alert="NomadClientDown",
     # A client that an autoscaler drained and ended stays a target until the discovery notices.
-    expr=f'up{{role="client"}} == 0 {UNLESS_OUT_OF_SERVICE}',
+    expr=current('up{role="client"}') + _DOWN,
     expr_with_both=_ONLY_CLIENT_DOWN,
     onset=budget.GONE,
     hold_seconds=25.0,

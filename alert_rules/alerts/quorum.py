@@ -6,6 +6,7 @@ instead. The expected number of servers comes from the settings, because any mea
 
 from alert_rules import budget
 from alert_rules.budget import Onset
+from alert_rules.recording.evidence import SCRAPED, UNCOUNTED_LEADER, current, nested
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number
 from alert_rules.views import CLUSTER, FLEET, RAFT, TELEMETRY, Also, On
@@ -36,11 +37,12 @@ QUORUM_LOST = AlertSpec(
     # handles regions without any target, and those whose clients still reach servers that Prometheus does not. A new
     # region gets time to form. Clusters of one or two servers lose their quorum with any restart, so a restart must be
     # over first.
-    expr="""
+    expr=f"""
     outrider:servers_up < outrider:servers_quorum
     and outrider:leader_signals == 0
     and on (cluster, region) outrider:server_up
-    unless outrider:region_forms
+    and on (cluster, region) {SCRAPED}
+    unless {current("outrider:region_forms")}
     unless (outrider:servers_up == 0 and outrider:clients_connected > 0)
     and (
         outrider:servers_expected > 2
@@ -69,13 +71,19 @@ QUORUM_LOST = AlertSpec(
 
 NO_LEADER = AlertSpec(
     alert="NomadNoLeader",
-    # NomadMetricsMissing handles servers that export nothing about Raft. Servers that export how long they have had no
-    # leader need less patience than counters, which may stand still for a moment.
-    expr="""
+    # NomadMetricsMissing handles servers that export nothing about Raft, and a leader whose counters are dropped.
+    # Servers that export how long they have had no leader need less patience than counters, which may stand still for a
+    # moment.
+    expr=f"""
     outrider:leader_signals == 0
     and on (cluster, region) outrider:server_up
-    unless outrider:region_forms
+    and on (cluster, region) {SCRAPED}
+    unless {current("outrider:region_forms")}
     unless (outrider:servers_blind > 0 and outrider:servers_blind == outrider:servers_up)
+    unless on (cluster, region) (
+      {nested(UNCOUNTED_LEADER, 6)}
+      unless on (cluster, region) present_over_time(nomad_raft_rpc_processHeartbeat_count[$window])
+    )
     unless (outrider:servers_up == 0 and outrider:clients_connected > 0)
     and (
         (outrider:leaderless_seconds >= $contact and outrider:servers_expected > 2)
@@ -110,7 +118,8 @@ NO_LEADER = AlertSpec(
         ),
     ),
     severity=Severity.CRITICAL,
-    keep_firing_seconds=KEPT_SECONDS,
+    # After a quick restart, Prometheus fires on its old samples and then lacks three recent scrapes for up to 15 s.
+    keep_firing_seconds=20.0,
     summary="Nomad cluster {{ $labels.cluster }} has no leader in region {{ $labels.region }}.",
     description="""
     {{ $value }} servers report a leader, for longer than any fail-over takes. Running tasks keep running. Until
@@ -142,7 +151,7 @@ NO_LEADER = AlertSpec(
 TWO_LEADERS = AlertSpec(
     alert="NomadTwoLeaders",
     # A deposed leader steps down within its lease, but its counters look alive for two more scrapes.
-    expr="count by (cluster, region) (outrider:leader) > 1",
+    expr=f"count by (cluster, region) {current('outrider:leader')} > 1",
     onset=budget.SCRAPE,
     hold_seconds=20.0,
     hold_why="Longer than the counters of a deposed leader look alive: two scrapes and a lease.",
@@ -259,8 +268,8 @@ SHRUNK = AlertSpec(
 SERVER_DOWN = AlertSpec(
     alert="NomadServerDown",
     # A server that left the cluster properly is not down. NomadQuorumAtRisk fires if it is needed.
-    expr="""
-    up{role="server"} == 0
+    expr=f"""
+    {current('up{role="server"}')} == 0
     unless on (cluster, region, instance) outrider:server_left
     """,
     onset=budget.GONE,

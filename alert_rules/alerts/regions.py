@@ -2,6 +2,7 @@
 
 from alert_rules import budget
 from alert_rules.alerts.gossip import LISTS_SECONDS, lists_number
+from alert_rules.recording.evidence import current
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number
 from alert_rules.views import CLIENTS, CLUSTER, FLEET, RAFT, TELEMETRY, On
@@ -16,7 +17,7 @@ ZONE_DOWN = AlertSpec(
     expr=f"""
     count by ({_ZONE}) (up{{role="server", datacenter!=""}} or outrider:client_target_down{{datacenter!=""}}) > 1
     and max by ({_ZONE}) (up{{role="server"}}) == 0
-    and count by ({_ZONE}) (outrider:client_target_down) == outrider:zone_clients
+    and count by ({_ZONE}) {current("outrider:client_target_down")} == outrider:zone_clients
     and on (cluster, region) (
       outrider:servers_up >= outrider:servers_quorum
       or ALERTS{{alertname="NomadZoneDown", alertstate="firing"}}

@@ -35,6 +35,15 @@ the next one "3", and each is notified. The first has no such label. An alert th
 belongs to the same incident. Alerts held for 10 minutes or longer never have the label, because Prometheus could not
 continue their hold after a restart. To silence an alert with its later incidents on Alertmanager's page, remove the
 matcher `incident`. In Prometheus, the series `ALERTS` of a first incident shows the template of the label instead.
+
+**Restarts of Prometheus.** Pages about the leader and the quorum wait until Prometheus has scraped a server three times,
+and ignore samples older than four scrapes. An open page fires again within 40 s of the start, with the same `incident`.
+Alertmanager resolves an alert that Prometheus has not sent for 3 to 4 minutes. A longer outage of Prometheus therefore
+resolves every alert, and so can a shorter one together with the alert's `for`, which starts again.
+
+**Dropped series.** If a filter drops the counters that show a leader, NomadMetricsMissing warns. Without the exporter,
+NomadNoLeader then fires a minute late, when the former leader's autopilot gauges expire. If the filter drops these
+gauges too but keeps `nomad_raft_appliedIndex`, the region looks like one without a leader, and NomadNoLeader fires.
 """
 
 

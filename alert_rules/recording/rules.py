@@ -6,6 +6,7 @@ true, and an alert that rests on one is silent when everything is gone.
 """
 
 from alert_rules.recording import series as recorded
+from alert_rules.recording.evidence import OF_THE_LEADER, UNCOUNTED_LEADER, current, nested
 from alert_rules.recording.slow import OF_A_GROUP, SLOW_RULES
 from alert_rules.rule_types import RecordingRule
 from alert_rules.settings import RuleSettings
@@ -50,7 +51,7 @@ def events(
     back exactly one step, so that each birth and each growth is counted once; what was there before a scrape that failed
     is not born again after it. What was gone for longer is: a server that started again may soon lead again. Servers
     count for themselves; *aggregate* says how their counts become one. The newest step is up to *step* old, and
-    *bridge* reaches over a scrape that failed.
+    *bridge* reaches over a scrape that failed. A sample older than that is not born again at each step of a gap.
     *as_moments* counts the steps that had any, so that events at one time are one.
     """
     bounds, clamp = ("0, 1", "clamp") if as_moments else ("0", "clamp_min")
@@ -58,7 +59,8 @@ def events(
     {aggregate} by ({labels}) (
       sum_over_time(
         {clamp}(
-          {series} - (last_over_time({series}[{bridge}] offset {step}) or 0 * {series}),
+          last_over_time({series}[{bridge}])
+          - (last_over_time({series}[{bridge}] offset {step}) or 0 * {series}),
           {bounds}
         )[{over}:{step}]
       )
@@ -106,21 +108,8 @@ _SIZES: list[tuple[Metric, str]] = [
     ),
     (
         recorded.SERVERS_UP,
-        """
-          count by (cluster, region) (outrider:server_up == 1)
-        or
-          0 * outrider:servers_expected
-        """,
-    ),
-    # appliedIndex is on every server of a real Nomad, with and without a leader.
-    (
-        recorded.SERVERS_BLIND,
-        """
-          count by (cluster, region) (
-            (outrider:server_up == 1)
-            unless on (cluster, region, instance) nomad_raft_appliedIndex
-            unless on (cluster, region, instance) outrider_server_has_leader
-          )
+        f"""
+          count by (cluster, region) ({current("outrider:server_up")} == 1)
         or
           0 * outrider:servers_expected
         """,
@@ -128,15 +117,32 @@ _SIZES: list[tuple[Metric, str]] = [
 ]
 
 _OWN: list[tuple[Metric, str]] = [
-    # An exporter that was removed together with its whole job leaves no marker of staleness, as `up` above.
+    # "No leader" overrules the counters, so it must expire before NomadNoLeader runs out of patience.
     (
         recorded.OWN_HAS_LEADER,
-        own("outrider_server_has_leader and present_over_time(outrider_server_has_leader[$window])"),
+        own(current("outrider_server_has_leader", "$bridge")),
     ),
-    (recorded.OWN_IS_LEADER, own("outrider_server_is_leader")),
+    (recorded.OWN_IS_LEADER, own(current("outrider_server_is_leader"))),
     (recorded.OWN_CONTACT, own("outrider_raft_last_contact_seconds")),
     (recorded.OWN_VOTERS, own("outrider_raft_voters")),
-    (recorded.OWN_VOTERS_HEALTHY, own("outrider_raft_voters_healthy")),
+    (recorded.OWN_VOTERS_HEALTHY, own(current("outrider_raft_voters_healthy"))),
+    # appliedIndex is on every server of a real Nomad, with and without a leader.
+    (
+        recorded.SERVERS_BLIND,
+        f"""
+          count by (cluster, region) (
+            {current("outrider:server_up")} == 1
+            unless on (cluster, region, instance) (
+              ({current("nomad_raft_appliedIndex")} or {current("outrider_server_has_leader")})
+              unless on (cluster, region, instance) (
+                {nested(UNCOUNTED_LEADER, 16)}
+              )
+            )
+          )
+        or
+          0 * outrider:servers_expected
+        """,
+    ),
 ]
 
 # Signs of a live leader, taken from servers that answer now. A follower counts heartbeats, a leader counts contacts and
@@ -148,7 +154,7 @@ _OWN: list[tuple[Metric, str]] = [
 _LEADERSHIP: list[tuple[Metric, str]] = [
     (
         recorded.LEADER_HEARD,
-        """
+        f"""
         group by (cluster, region, instance) (
           (
               irate(nomad_raft_rpc_processHeartbeat_count[$window]) > 0
@@ -158,17 +164,17 @@ _LEADERSHIP: list[tuple[Metric, str]] = [
               irate(nomad_nomad_eval_dequeue_count[$window]) > 0
           )
           unless on (cluster, region, instance)
-            outrider:own_has_leader == 0
+            {current("outrider:own_has_leader", "$bridge")} == 0
           and on (cluster, region, instance)
             outrider:server_up == 1
           or on (cluster, region, instance)
-            (outrider:own_has_leader == 1 and on (cluster, region, instance) outrider:server_up)
+            ({current("outrider:own_has_leader")} == 1 and on (cluster, region, instance) outrider:server_up)
         )
         """,
     ),
     (
         recorded.LEADER,
-        """
+        f"""
         group by (cluster, region, instance) (
           (
               irate(nomad_raft_leader_lastContact_count[$window]) > 0
@@ -176,14 +182,14 @@ _LEADERSHIP: list[tuple[Metric, str]] = [
               irate(nomad_nomad_eval_dequeue_count[$window]) > 0
             or on (cluster, region, instance)
               (
-                nomad_raft_leader_lastContact_count
+                {current("nomad_raft_leader_lastContact_count")}
                 unless last_over_time(nomad_raft_leader_lastContact_count[$window] offset $scrape)
               )
             or on (cluster, region, instance)
-              outrider:own_is_leader == 1
+              {current("outrider:own_is_leader")} == 1
           )
           unless on (cluster, region, instance)
-            outrider:own_is_leader == 0
+            {current("outrider:own_is_leader")} == 0
           and on (cluster, region, instance)
             outrider:server_up == 1
         )
@@ -191,19 +197,20 @@ _LEADERSHIP: list[tuple[Metric, str]] = [
     ),
     (
         recorded.LEADER_SIGNALS,
-        """
-          count by (cluster, region) (outrider:leader_heard)
+        f"""
+          count by (cluster, region) {current("outrider:leader_heard")}
         or
           0 * outrider:servers_expected
         """,
     ),
-    # The hour is for a Prometheus that was away itself: the leader may have been lost meanwhile.
+    # The hour is for a Prometheus that was away itself: the leader may have been lost meanwhile, and a gap two
+    # minutes ago must not resolve an open page.
     (
         recorded.REGION_FORMS,
         """
         group by (cluster, region) (
           max_over_time(outrider:leader_signals[1h]) == 0
-          unless outrider:leader_signals offset $forming
+          unless present_over_time(outrider:leader_signals[1h] offset $forming)
         )
         """,
     ),
@@ -244,11 +251,11 @@ _VOTERS: list[tuple[Metric, str]] = [
     (
         recorded.VOTERS_HEALTHY,
         lesser(
-            "max by (cluster, region) (outrider:own_voters_healthy and on (cluster, region, instance) outrider:leader)",
-            """
+            f"max by (cluster, region) ({current('outrider:own_voters_healthy')} {OF_THE_LEADER})",
+            f"""
             1 + count by (cluster, region) (
               irate(nomad_raft_replication_heartbeat_count[$window]) > 0
-              and on (cluster, region, instance) outrider:leader
+              {OF_THE_LEADER}
             )
             - on (cluster, region) outrider:voters_stuck
             """,
@@ -259,17 +266,17 @@ _VOTERS: list[tuple[Metric, str]] = [
     (
         recorded.FAILURE_TOLERANCE,
         lesser(
-            """
+            f"""
             clamp_min(
               outrider:voters_healthy
               - floor(
                 (
-                    max by (cluster, region) (outrider:own_voters and on (cluster, region, instance) outrider:leader)
+                    max by (cluster, region) (outrider:own_voters {OF_THE_LEADER})
                   or
-                    max by (cluster, region) (nomad_raft_peers and on (cluster, region, instance) outrider:leader)
+                    max by (cluster, region) (nomad_raft_peers {OF_THE_LEADER})
                   or
                     1 + count by (cluster, region) (
-                      nomad_raft_replication_heartbeat_count and on (cluster, region, instance) outrider:leader
+                      nomad_raft_replication_heartbeat_count {OF_THE_LEADER}
                     )
                 ) / 2
               )
@@ -277,9 +284,9 @@ _VOTERS: list[tuple[Metric, str]] = [
               0
             )
             """,
-            """
+            f"""
             max by (cluster, region) (
-              nomad_nomad_autopilot_failure_tolerance and on (cluster, region, instance) outrider:leader
+              nomad_nomad_autopilot_failure_tolerance {OF_THE_LEADER}
             )
             """,
         ),
@@ -287,10 +294,10 @@ _VOTERS: list[tuple[Metric, str]] = [
     # A real Nomad does not say how many voters it has. Those that may be lost are the healthy ones beyond its majority.
     (
         recorded.VOTERS_QUORUM,
-        """
+        f"""
           floor(
             max by (cluster, region) (
-              outrider:own_voters and on (cluster, region, instance) outrider:leader
+              outrider:own_voters {OF_THE_LEADER}
             ) / 2
           ) + 1
         or
@@ -299,9 +306,9 @@ _VOTERS: list[tuple[Metric, str]] = [
     ),
     (
         recorded.AUTOPILOT_HEALTHY,
-        """
+        f"""
         max by (cluster, region) (
-          nomad_nomad_autopilot_healthy and on (cluster, region, instance) outrider:leader
+          nomad_nomad_autopilot_healthy {OF_THE_LEADER}
         )
         """,
     ),
@@ -328,19 +335,19 @@ _RAFT: list[tuple[Metric, str]] = [
     # Sums and counts, never quantiles: those are NaN after ten idle seconds, and a comparison with NaN is never true.
     (
         recorded.COMMIT_MILLISECONDS,
-        """
+        f"""
         max by (cluster, region) (
           rate(nomad_raft_commitTime_sum[$mean]) / (rate(nomad_raft_commitTime_count[$mean]) > 0)
-          and on (cluster, region, instance) outrider:leader
+          {OF_THE_LEADER}
         )
         """,
     ),
     (
         recorded.CONTACT_MILLISECONDS,
-        """
+        f"""
         max by (cluster, region) (
           rate(nomad_raft_leader_lastContact_sum[$mean]) / (rate(nomad_raft_leader_lastContact_count[$mean]) > 0)
-          and on (cluster, region, instance) outrider:leader
+          {OF_THE_LEADER}
         )
         """,
     ),
@@ -395,7 +402,7 @@ UNLESS_OUT_OF_SERVICE = """unless on (cluster, region, instance)
 _CLIENTS: list[tuple[Metric, str]] = [
     # Prometheus loads every series that a selector matches, even if a filter drops it. So rules and panels read the
     # next three series, which are few, instead of `up` of all clients.
-    (recorded.CLIENT_TARGET_DOWN, 'up{role="client"} == 0'),
+    (recorded.CLIENT_TARGET_DOWN, current('up{role="client"}') + " == 0"),
     (recorded.ZONE_CLIENTS, 'count by (cluster, region, datacenter) (up{role="client"})'),
     (recorded.CLIENT_SILENT, "group by (cluster, region, instance) (outrider:client_target_down)"),
     (
@@ -409,7 +416,7 @@ _CLIENTS: list[tuple[Metric, str]] = [
     (
         recorded.CLIENTS_DOWN,
         f"""
-          count by (cluster, region) (outrider:client_target_down {UNLESS_OUT_OF_SERVICE})
+          count by (cluster, region) ({current("outrider:client_target_down")} {UNLESS_OUT_OF_SERVICE})
         or
           0 * outrider:servers_expected
         """,
@@ -435,9 +442,9 @@ _CLIENTS: list[tuple[Metric, str]] = [
     ),
     (
         recorded.HEARTBEATS_ACTIVE,
-        """
+        f"""
         max by (cluster, region) (
-          nomad_nomad_heartbeat_active and on (cluster, region, instance) outrider:leader
+          nomad_nomad_heartbeat_active {OF_THE_LEADER}
         )
         """,
     ),
@@ -464,8 +471,8 @@ _CLIENTS: list[tuple[Metric, str]] = [
         + events(
             "nomad_nomad_heartbeat_invalidate_count", "$recent", "cluster, region, instance", step="$fine"
         ).rstrip()
-        + """
-          and on (cluster, region, instance) outrider:leader
+        + f"""
+          {OF_THE_LEADER}
           unless on (cluster, region, instance) min_over_time(outrider:server_up[$window]) == 0
         )
         """,

@@ -48,7 +48,10 @@ SERVER_UP = _recorded(
     present=Presence.WHEN_CONFIGURED,
 )
 SERVERS_UP = _recorded("outrider:servers_up", "Servers whose last scrape succeeded.")
-SERVERS_BLIND = _recorded("outrider:servers_blind", "Servers that answer scrapes without a single series about Raft.")
+SERVERS_BLIND = _recorded(
+    "outrider:servers_blind",
+    "Servers that answer scrapes without series about Raft, or lead without the counters that show it.",
+)
 
 # What our agent and our exporter say, once for each server although both may say it.
 

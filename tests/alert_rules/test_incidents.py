@@ -8,6 +8,7 @@ import pytest
 from alert_rules.rule_set import rule_files
 from alert_rules.settings import ExpectedRegion, RuleSettings, Times
 from tests.alert_rules.asking import Question, ask
+from tests.alert_rules.gaps import WRITTEN_NOW, recorded_until, started_at
 from tests.tools import find_or_explain
 
 PROMTOOLS, ABSENT = find_or_explain("promtool")
@@ -21,6 +22,7 @@ SETTINGS = RuleSettings(
 STEP = 5
 HOLD = 20
 PLACE = {"cluster": "demo", "region": "global", "instance": "server-1"}
+JOB = {"cluster": "demo", "region": "global", "namespace": "prod", "exported_job": "web", "task_group": "app"}
 
 
 @pytest.fixture(params=PROMTOOLS, ids=str)
@@ -32,9 +34,8 @@ def rules_about(condition, alert, settings):
     """Return the shipped rules that number the incidents of *alert*, which fires while *condition* is above 0."""
     [file] = rule_files(settings).values()
     group, _ = file["groups"]
-    documents = [
-        each for each in group["rules"] if {"outrider:incident", alert} & {each.get("record"), each.get("alert")}
-    ]
+    names = {"outrider:servers_expected", "outrider:incident", alert}
+    documents = [each for each in group["rules"] if names & {each.get("record"), each.get("alert")}]
     documents[-1] |= {"expr": f"{condition} > 0", "for": f"{HOLD}s"}
     documents[-1].pop("keep_firing_for", None)
     return {"groups": [group | {"rules": documents}]}
@@ -98,6 +99,26 @@ def test_a_short_interruption_is_the_same_incident(promtool):
 
     assert {"first"} == {incident for answer in seen for _, incident in answer}
     assert [1] * 6 == [len(answer) for answer in seen]
+
+
+@pytest.mark.parametrize("away", [30, 290, 900])
+@pytest.mark.parametrize(("alert", "hold"), [("NomadServerDown", "20s"), ("NomadJobDown", "0s")])
+def test_an_incident_keeps_its_number_when_prometheus_restarts(alert, hold, away):
+    """Another label would be another alert, and the open one would be notified as resolved."""
+    stop, back = 400, 400 + away
+    place = PLACE if alert == "NomadServerDown" else JOB
+    labels = ",".join(f'{name}="{value}"' for name, value in place.items())
+    # The second incident begins at 300 s. After the restart, the first scrape comes two evaluations late.
+    series = {f"broken{{{labels}}}": f"0x11 1x11 0x35 1x19 _x{away // STEP + 2} 1x80"}
+    rules = rules_about("broken", alert, SETTINGS)
+    rules["groups"][0]["rules"][-1]["for"] = hold
+    series |= recorded_until(PROMTOOLS[0], rules, series, {"global": stop})
+    questions = [Question(f"ALERTS and {WRITTEN_NOW}", at) for at in range(back, back + 360, STEP)]
+
+    answers = ask(PROMTOOLS[0], [started_at(rules, back)], series, STEP, questions)
+
+    assert {"2"} == {sample.labels["incident"] for answer in answers for sample in answer}
+    assert ["firing"] == [sample.labels["alertstate"] for sample in answers[-1]]
 
 
 def test_a_condition_that_never_fires_is_no_incident(promtool):

@@ -17,23 +17,14 @@ groups:
       )
   - record: outrider:servers_up
     expr: |-
-      count by (cluster, region) (outrider:server_up{cluster="demo"} == 1)
-      or
-        0 * outrider:servers_expected{cluster="demo"}
-  - record: outrider:servers_blind
-    expr: |-
-      count by (cluster, region) (
-          (outrider:server_up{cluster="demo"} == 1)
-          unless on (cluster, region, instance) nomad_raft_appliedIndex{cluster="demo"}
-          unless on (cluster, region, instance) outrider_server_has_leader{cluster="demo"}
-        )
+      count by (cluster, region) ((outrider:server_up{cluster="demo"} and present_over_time(outrider:server_up{cluster="demo"}[22s])) == 1)
       or
         0 * outrider:servers_expected{cluster="demo"}
   - record: outrider:own_has_leader
     expr: |-
       max by (cluster, region, instance) (
         label_replace(
-          max by (cluster, region, server) (outrider_server_has_leader{cluster="demo"} and present_over_time(outrider_server_has_leader{cluster="demo"}[22s])),
+          max by (cluster, region, server) ((outrider_server_has_leader{cluster="demo"} and present_over_time(outrider_server_has_leader{cluster="demo"}[12s]))),
           "instance", "$1", "server", "(.+)"
         )
       )
@@ -41,7 +32,7 @@ groups:
     expr: |-
       max by (cluster, region, instance) (
         label_replace(
-          max by (cluster, region, server) (outrider_server_is_leader{cluster="demo"}),
+          max by (cluster, region, server) ((outrider_server_is_leader{cluster="demo"} and present_over_time(outrider_server_is_leader{cluster="demo"}[22s]))),
           "instance", "$1", "server", "(.+)"
         )
       )
@@ -65,10 +56,29 @@ groups:
     expr: |-
       max by (cluster, region, instance) (
         label_replace(
-          max by (cluster, region, server) (outrider_raft_voters_healthy{cluster="demo"}),
+          max by (cluster, region, server) ((outrider_raft_voters_healthy{cluster="demo"} and present_over_time(outrider_raft_voters_healthy{cluster="demo"}[22s]))),
           "instance", "$1", "server", "(.+)"
         )
       )
+  - record: outrider:servers_blind
+    expr: |-
+      count by (cluster, region) (
+          (outrider:server_up{cluster="demo"} and present_over_time(outrider:server_up{cluster="demo"}[22s])) == 1
+          unless on (cluster, region, instance) (
+            ((nomad_raft_appliedIndex{cluster="demo"} and present_over_time(nomad_raft_appliedIndex{cluster="demo"}[22s])) or (outrider_server_has_leader{cluster="demo"} and present_over_time(outrider_server_has_leader{cluster="demo"}[22s])))
+            unless on (cluster, region, instance) (
+              (
+                present_over_time(nomad_nomad_autopilot_healthy{cluster="demo"}[22s])
+                or present_over_time(nomad_nomad_autopilot_failure_tolerance{cluster="demo"}[22s])
+              )
+              unless on (cluster, region, instance) present_over_time(nomad_raft_leader_lastContact_count{cluster="demo"}[22s])
+              unless on (cluster, region, instance) present_over_time(nomad_nomad_eval_dequeue_count{cluster="demo"}[22s])
+              unless on (cluster, region, instance) present_over_time(outrider:own_has_leader{cluster="demo"}[22s])
+            )
+          )
+        )
+      or
+        0 * outrider:servers_expected{cluster="demo"}
   - record: outrider:leader_heard
     expr: |-
       group by (cluster, region, instance) (
@@ -80,11 +90,11 @@ groups:
             irate(nomad_nomad_eval_dequeue_count{cluster="demo"}[22s]) > 0
         )
         unless on (cluster, region, instance)
-          outrider:own_has_leader{cluster="demo"} == 0
+          (outrider:own_has_leader{cluster="demo"} and present_over_time(outrider:own_has_leader{cluster="demo"}[12s])) == 0
         and on (cluster, region, instance)
           outrider:server_up{cluster="demo"} == 1
         or on (cluster, region, instance)
-          (outrider:own_has_leader{cluster="demo"} == 1 and on (cluster, region, instance) outrider:server_up{cluster="demo"})
+          ((outrider:own_has_leader{cluster="demo"} and present_over_time(outrider:own_has_leader{cluster="demo"}[22s])) == 1 and on (cluster, region, instance) outrider:server_up{cluster="demo"})
       )
   - record: outrider:leader
     expr: |-
@@ -95,27 +105,27 @@ groups:
             irate(nomad_nomad_eval_dequeue_count{cluster="demo"}[22s]) > 0
           or on (cluster, region, instance)
             (
-              nomad_raft_leader_lastContact_count{cluster="demo"}
+              (nomad_raft_leader_lastContact_count{cluster="demo"} and present_over_time(nomad_raft_leader_lastContact_count{cluster="demo"}[22s]))
               unless last_over_time(nomad_raft_leader_lastContact_count{cluster="demo"}[22s] offset 5s)
             )
           or on (cluster, region, instance)
-            outrider:own_is_leader{cluster="demo"} == 1
+            (outrider:own_is_leader{cluster="demo"} and present_over_time(outrider:own_is_leader{cluster="demo"}[22s])) == 1
         )
         unless on (cluster, region, instance)
-          outrider:own_is_leader{cluster="demo"} == 0
+          (outrider:own_is_leader{cluster="demo"} and present_over_time(outrider:own_is_leader{cluster="demo"}[22s])) == 0
         and on (cluster, region, instance)
           outrider:server_up{cluster="demo"} == 1
       )
   - record: outrider:leader_signals
     expr: |-
-      count by (cluster, region) (outrider:leader_heard{cluster="demo"})
+      count by (cluster, region) (outrider:leader_heard{cluster="demo"} and present_over_time(outrider:leader_heard{cluster="demo"}[22s]))
       or
         0 * outrider:servers_expected{cluster="demo"}
   - record: outrider:region_forms
     expr: |-
       group by (cluster, region) (
         max_over_time(outrider:leader_signals{cluster="demo"}[1h]) == 0
-        unless outrider:leader_signals{cluster="demo"} offset 2m
+        unless present_over_time(outrider:leader_signals{cluster="demo"}[1h] offset 2m)
       )
   - record: outrider:leaderless_seconds
     expr: |-
@@ -129,7 +139,8 @@ groups:
       sum by (cluster, region) (
         sum_over_time(
           clamp_min(
-            nomad_raft_state_leader{cluster="demo"} - (last_over_time(nomad_raft_state_leader{cluster="demo"}[12s] offset 5s) or 0 * nomad_raft_state_leader{cluster="demo"}),
+            last_over_time(nomad_raft_state_leader{cluster="demo"}[12s])
+            - (last_over_time(nomad_raft_state_leader{cluster="demo"}[12s] offset 5s) or 0 * nomad_raft_state_leader{cluster="demo"}),
             0
           )[10m:5s]
         )
@@ -139,7 +150,8 @@ groups:
       sum by (cluster, region) (
         sum_over_time(
           clamp_min(
-            nomad_raft_transition_leader_lease_timeout{cluster="demo"} - (last_over_time(nomad_raft_transition_leader_lease_timeout{cluster="demo"}[12s] offset 5s) or 0 * nomad_raft_transition_leader_lease_timeout{cluster="demo"}),
+            last_over_time(nomad_raft_transition_leader_lease_timeout{cluster="demo"}[12s])
+            - (last_over_time(nomad_raft_transition_leader_lease_timeout{cluster="demo"}[12s] offset 5s) or 0 * nomad_raft_transition_leader_lease_timeout{cluster="demo"}),
             0
           )[10m:5s]
         )
@@ -157,21 +169,21 @@ groups:
         0 * outrider:servers_expected{cluster="demo"}
   - record: outrider:voters_healthy
     expr: |-
-      (max by (cluster, region) (outrider:own_voters_healthy{cluster="demo"} and on (cluster, region, instance) outrider:leader{cluster="demo"})) <= (
+      (max by (cluster, region) ((outrider:own_voters_healthy{cluster="demo"} and present_over_time(outrider:own_voters_healthy{cluster="demo"}[22s])) and on (cluster, region, instance) (outrider:leader{cluster="demo"} and present_over_time(outrider:leader{cluster="demo"}[22s])))) <= (
               1 + count by (cluster, region) (
                 irate(nomad_raft_replication_heartbeat_count{cluster="demo"}[22s]) > 0
-                and on (cluster, region, instance) outrider:leader{cluster="demo"}
+                and on (cluster, region, instance) (outrider:leader{cluster="demo"} and present_over_time(outrider:leader{cluster="demo"}[22s]))
               )
               - on (cluster, region) outrider:voters_stuck{cluster="demo"}
               )
       or (
               1 + count by (cluster, region) (
                 irate(nomad_raft_replication_heartbeat_count{cluster="demo"}[22s]) > 0
-                and on (cluster, region, instance) outrider:leader{cluster="demo"}
+                and on (cluster, region, instance) (outrider:leader{cluster="demo"} and present_over_time(outrider:leader{cluster="demo"}[22s]))
               )
               - on (cluster, region) outrider:voters_stuck{cluster="demo"}
               )
-      or (max by (cluster, region) (outrider:own_voters_healthy{cluster="demo"} and on (cluster, region, instance) outrider:leader{cluster="demo"}))
+      or (max by (cluster, region) ((outrider:own_voters_healthy{cluster="demo"} and present_over_time(outrider:own_voters_healthy{cluster="demo"}[22s])) and on (cluster, region, instance) (outrider:leader{cluster="demo"} and present_over_time(outrider:leader{cluster="demo"}[22s]))))
   - record: outrider:failure_tolerance
     expr: |-
       (
@@ -179,12 +191,12 @@ groups:
                 outrider:voters_healthy{cluster="demo"}
                 - floor(
                   (
-                      max by (cluster, region) (outrider:own_voters{cluster="demo"} and on (cluster, region, instance) outrider:leader{cluster="demo"})
+                      max by (cluster, region) (outrider:own_voters{cluster="demo"} and on (cluster, region, instance) (outrider:leader{cluster="demo"} and present_over_time(outrider:leader{cluster="demo"}[22s])))
                     or
-                      max by (cluster, region) (nomad_raft_peers{cluster="demo"} and on (cluster, region, instance) outrider:leader{cluster="demo"})
+                      max by (cluster, region) (nomad_raft_peers{cluster="demo"} and on (cluster, region, instance) (outrider:leader{cluster="demo"} and present_over_time(outrider:leader{cluster="demo"}[22s])))
                     or
                       1 + count by (cluster, region) (
-                        nomad_raft_replication_heartbeat_count{cluster="demo"} and on (cluster, region, instance) outrider:leader{cluster="demo"}
+                        nomad_raft_replication_heartbeat_count{cluster="demo"} and on (cluster, region, instance) (outrider:leader{cluster="demo"} and present_over_time(outrider:leader{cluster="demo"}[22s]))
                       )
                   ) / 2
                 )
@@ -193,12 +205,12 @@ groups:
               )
               ) <= (
               max by (cluster, region) (
-                nomad_nomad_autopilot_failure_tolerance{cluster="demo"} and on (cluster, region, instance) outrider:leader{cluster="demo"}
+                nomad_nomad_autopilot_failure_tolerance{cluster="demo"} and on (cluster, region, instance) (outrider:leader{cluster="demo"} and present_over_time(outrider:leader{cluster="demo"}[22s]))
               )
               )
       or (
               max by (cluster, region) (
-                nomad_nomad_autopilot_failure_tolerance{cluster="demo"} and on (cluster, region, instance) outrider:leader{cluster="demo"}
+                nomad_nomad_autopilot_failure_tolerance{cluster="demo"} and on (cluster, region, instance) (outrider:leader{cluster="demo"} and present_over_time(outrider:leader{cluster="demo"}[22s]))
               )
               )
       or (
@@ -206,12 +218,12 @@ groups:
                 outrider:voters_healthy{cluster="demo"}
                 - floor(
                   (
-                      max by (cluster, region) (outrider:own_voters{cluster="demo"} and on (cluster, region, instance) outrider:leader{cluster="demo"})
+                      max by (cluster, region) (outrider:own_voters{cluster="demo"} and on (cluster, region, instance) (outrider:leader{cluster="demo"} and present_over_time(outrider:leader{cluster="demo"}[22s])))
                     or
-                      max by (cluster, region) (nomad_raft_peers{cluster="demo"} and on (cluster, region, instance) outrider:leader{cluster="demo"})
+                      max by (cluster, region) (nomad_raft_peers{cluster="demo"} and on (cluster, region, instance) (outrider:leader{cluster="demo"} and present_over_time(outrider:leader{cluster="demo"}[22s])))
                     or
                       1 + count by (cluster, region) (
-                        nomad_raft_replication_heartbeat_count{cluster="demo"} and on (cluster, region, instance) outrider:leader{cluster="demo"}
+                        nomad_raft_replication_heartbeat_count{cluster="demo"} and on (cluster, region, instance) (outrider:leader{cluster="demo"} and present_over_time(outrider:leader{cluster="demo"}[22s]))
                       )
                   ) / 2
                 )
@@ -223,7 +235,7 @@ groups:
     expr: |-
       floor(
           max by (cluster, region) (
-            outrider:own_voters{cluster="demo"} and on (cluster, region, instance) outrider:leader{cluster="demo"}
+            outrider:own_voters{cluster="demo"} and on (cluster, region, instance) (outrider:leader{cluster="demo"} and present_over_time(outrider:leader{cluster="demo"}[22s]))
           ) / 2
         ) + 1
       or
@@ -231,7 +243,7 @@ groups:
   - record: outrider:autopilot_healthy
     expr: |-
       max by (cluster, region) (
-        nomad_nomad_autopilot_healthy{cluster="demo"} and on (cluster, region, instance) outrider:leader{cluster="demo"}
+        nomad_nomad_autopilot_healthy{cluster="demo"} and on (cluster, region, instance) (outrider:leader{cluster="demo"} and present_over_time(outrider:leader{cluster="demo"}[22s]))
       )
   - record: outrider:server_left
     expr: |-
@@ -249,13 +261,13 @@ groups:
     expr: |-
       max by (cluster, region) (
         rate(nomad_raft_commitTime_sum{cluster="demo"}[1m]) / (rate(nomad_raft_commitTime_count{cluster="demo"}[1m]) > 0)
-        and on (cluster, region, instance) outrider:leader{cluster="demo"}
+        and on (cluster, region, instance) (outrider:leader{cluster="demo"} and present_over_time(outrider:leader{cluster="demo"}[22s]))
       )
   - record: outrider:contact_milliseconds
     expr: |-
       max by (cluster, region) (
         rate(nomad_raft_leader_lastContact_sum{cluster="demo"}[1m]) / (rate(nomad_raft_leader_lastContact_count{cluster="demo"}[1m]) > 0)
-        and on (cluster, region, instance) outrider:leader{cluster="demo"}
+        and on (cluster, region, instance) (outrider:leader{cluster="demo"} and present_over_time(outrider:leader{cluster="demo"}[22s]))
       )
   - record: outrider:raft_busy_ratio
     expr: |-
@@ -286,7 +298,7 @@ groups:
       or
         0 * outrider:servers_expected{cluster="demo"}
   - record: outrider:client_target_down
-    expr: up{cluster="demo", role="client"} == 0
+    expr: (up{cluster="demo", role="client"} and present_over_time(up{cluster="demo", role="client"}[22s])) == 0
   - record: outrider:zone_clients
     expr: count by (cluster, region, datacenter) (up{cluster="demo", role="client"})
   - record: outrider:client_silent
@@ -298,7 +310,7 @@ groups:
         0 * outrider:servers_expected{cluster="demo"}
   - record: outrider:clients_down
     expr: |-
-      count by (cluster, region) (outrider:client_target_down{cluster="demo"} unless on (cluster, region, instance)
+      count by (cluster, region) ((outrider:client_target_down{cluster="demo"} and present_over_time(outrider:client_target_down{cluster="demo"}[22s])) unless on (cluster, region, instance)
       last_over_time(nomad_client_allocations_running{cluster="demo", node_scheduling_eligibility="ineligible"}[5m]))
         or
           0 * outrider:servers_expected{cluster="demo"}
@@ -319,7 +331,7 @@ groups:
   - record: outrider:heartbeats_active
     expr: |-
       max by (cluster, region) (
-        nomad_nomad_heartbeat_active{cluster="demo"} and on (cluster, region, instance) outrider:leader{cluster="demo"}
+        nomad_nomad_heartbeat_active{cluster="demo"} and on (cluster, region, instance) (outrider:leader{cluster="demo"} and present_over_time(outrider:leader{cluster="demo"}[22s]))
       )
   - record: outrider:clients_unheard
     expr: |-
@@ -338,12 +350,13 @@ groups:
           sum by (cluster, region, instance) (
             sum_over_time(
               clamp_min(
-                nomad_nomad_heartbeat_invalidate_count{cluster="demo"} - (last_over_time(nomad_nomad_heartbeat_invalidate_count{cluster="demo"}[12s] offset 1s) or 0 * nomad_nomad_heartbeat_invalidate_count{cluster="demo"}),
+                last_over_time(nomad_nomad_heartbeat_invalidate_count{cluster="demo"}[12s])
+                - (last_over_time(nomad_nomad_heartbeat_invalidate_count{cluster="demo"}[12s] offset 1s) or 0 * nomad_nomad_heartbeat_invalidate_count{cluster="demo"}),
                 0
               )[5m:1s]
             )
           )
-                and on (cluster, region, instance) outrider:leader{cluster="demo"}
+                and on (cluster, region, instance) (outrider:leader{cluster="demo"} and present_over_time(outrider:leader{cluster="demo"}[22s]))
                 unless on (cluster, region, instance) min_over_time(outrider:server_up{cluster="demo"}[22s]) == 0
               )
   - record: outrider:clients_connected
@@ -424,13 +437,20 @@ groups:
         max by (alertname, cluster, region, instance, node_id, scheduler, namespace, exported_job, disk) (last_over_time(ALERTS{cluster=~"demo|", alertname=~"(Nomad|Outrider).+"}[1m5s]))
       )
       or
+      (
+        last_over_time(outrider:incident{cluster=~"demo|"}[4h])
+        unless on ()
+        present_over_time(outrider:servers_expected{cluster="demo"}[1m5s] offset 1m)
+      )
+      or
       ceil(outrider:incident{cluster=~"demo|"}) > min_over_time(outrider:incident{cluster=~"demo|"}[4h])
   - alert: NomadQuorumLost
     expr: |-
       outrider:servers_up{cluster="demo"} < outrider:servers_quorum{cluster="demo"}
       and outrider:leader_signals{cluster="demo"} == 0
       and on (cluster, region) outrider:server_up{cluster="demo"}
-      unless outrider:region_forms{cluster="demo"}
+      and on (cluster, region) count_over_time(up{cluster="demo", role="server"}[22s]) > 2
+      unless (outrider:region_forms{cluster="demo"} and present_over_time(outrider:region_forms{cluster="demo"}[22s]))
       unless (outrider:servers_up{cluster="demo"} == 0 and outrider:clients_connected{cluster="demo"} > 0)
       and (
           outrider:servers_expected{cluster="demo"} > 2
@@ -457,8 +477,19 @@ groups:
       (
         outrider:leader_signals{cluster="demo"} == 0
         and on (cluster, region) outrider:server_up{cluster="demo"}
-        unless outrider:region_forms{cluster="demo"}
+        and on (cluster, region) count_over_time(up{cluster="demo", role="server"}[22s]) > 2
+        unless (outrider:region_forms{cluster="demo"} and present_over_time(outrider:region_forms{cluster="demo"}[22s]))
         unless (outrider:servers_blind{cluster="demo"} > 0 and outrider:servers_blind{cluster="demo"} == outrider:servers_up{cluster="demo"})
+        unless on (cluster, region) (
+          (
+            present_over_time(nomad_nomad_autopilot_healthy{cluster="demo"}[22s])
+            or present_over_time(nomad_nomad_autopilot_failure_tolerance{cluster="demo"}[22s])
+          )
+          unless on (cluster, region, instance) present_over_time(nomad_raft_leader_lastContact_count{cluster="demo"}[22s])
+          unless on (cluster, region, instance) present_over_time(nomad_nomad_eval_dequeue_count{cluster="demo"}[22s])
+          unless on (cluster, region, instance) present_over_time(outrider:own_has_leader{cluster="demo"}[22s])
+          unless on (cluster, region) present_over_time(nomad_raft_rpc_processHeartbeat_count{cluster="demo"}[22s])
+        )
         unless (outrider:servers_up{cluster="demo"} == 0 and outrider:clients_connected{cluster="demo"} > 0)
         and (
             (outrider:leaderless_seconds{cluster="demo"} >= 4 and outrider:servers_expected{cluster="demo"} > 2)
@@ -469,17 +500,17 @@ groups:
         )
       )
       unless on (cluster, region)
-        ALERTS{cluster="demo", alertname=~"NomadQuorumLost", alertstate="firing"}
+        timestamp(ALERTS{cluster="demo", alertname=~"NomadQuorumLost", alertstate="firing"}) > time() - 22
       or
       (
         max without (alertname, alertstate, severity, incident) (
           ALERTS{cluster="demo", alertname="NomadNoLeader", alertstate="firing"}
         )
         and on (cluster, region)
-          ALERTS{cluster="demo", alertname=~"NomadQuorumLost", alertstate="firing"}
+          timestamp(ALERTS{cluster="demo", alertname=~"NomadQuorumLost", alertstate="firing"}) > time() - 22
       )
     for: 5s
-    keep_firing_for: 10s
+    keep_firing_for: 20s
     labels:
       severity: critical
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadNoLeader'', cluster=%q, region=%q}) > 1"
@@ -495,7 +526,8 @@ groups:
       __dashboardUid__: outrider-cluster
       __panelId__: '178990'
   - alert: NomadTwoLeaders
-    expr: count by (cluster, region) (outrider:leader{cluster="demo"}) > 1
+    expr: count by (cluster, region) (outrider:leader{cluster="demo"} and present_over_time(outrider:leader{cluster="demo"}[22s]))
+      > 1
     for: 20s
     labels:
       severity: critical
@@ -894,7 +926,8 @@ groups:
       sum by (cluster, region, node_id) (
         sum_over_time(
           clamp_min(
-            nomad_nomad_plan_node_rejected{cluster="demo"} - (last_over_time(nomad_nomad_plan_node_rejected{cluster="demo"}[12s] offset 5s) or 0 * nomad_nomad_plan_node_rejected{cluster="demo"}),
+            last_over_time(nomad_nomad_plan_node_rejected{cluster="demo"}[12s])
+            - (last_over_time(nomad_nomad_plan_node_rejected{cluster="demo"}[12s] offset 5s) or 0 * nomad_nomad_plan_node_rejected{cluster="demo"}),
             0
           )[10m:5s]
         )
@@ -920,7 +953,8 @@ groups:
       sum by (cluster, region) (
             sum_over_time(
               clamp_min(
-                nomad_nomad_broker_wait_time_count{cluster="demo", triggered_by="failed-follow-up"} - (last_over_time(nomad_nomad_broker_wait_time_count{cluster="demo", triggered_by="failed-follow-up"}[12s] offset 5s) or 0 * nomad_nomad_broker_wait_time_count{cluster="demo", triggered_by="failed-follow-up"}),
+                last_over_time(nomad_nomad_broker_wait_time_count{cluster="demo", triggered_by="failed-follow-up"}[12s])
+                - (last_over_time(nomad_nomad_broker_wait_time_count{cluster="demo", triggered_by="failed-follow-up"}[12s] offset 5s) or 0 * nomad_nomad_broker_wait_time_count{cluster="demo", triggered_by="failed-follow-up"}),
                 0
               )[10m:5s]
             )
@@ -942,7 +976,7 @@ groups:
     expr: |-
       count by (cluster, region, datacenter) (up{cluster="demo", role="server", datacenter!=""} or outrider:client_target_down{cluster="demo", datacenter!=""}) > 1
       and max by (cluster, region, datacenter) (up{cluster="demo", role="server"}) == 0
-      and count by (cluster, region, datacenter) (outrider:client_target_down{cluster="demo"}) == outrider:zone_clients{cluster="demo"}
+      and count by (cluster, region, datacenter) (outrider:client_target_down{cluster="demo"} and present_over_time(outrider:client_target_down{cluster="demo"}[22s])) == outrider:zone_clients{cluster="demo"}
       and on (cluster, region) (
         outrider:servers_up{cluster="demo"} >= outrider:servers_quorum{cluster="demo"}
         or ALERTS{cluster="demo", alertname="NomadZoneDown", alertstate="firing"}
@@ -1054,14 +1088,14 @@ groups:
         and outrider:clients_down{cluster="demo"} / outrider:clients_targeted{cluster="demo"} >= 0.2
       )
       unless on (cluster, region)
-        ALERTS{cluster="demo", alertname=~"NomadZoneDown", alertstate="firing"}
+        timestamp(ALERTS{cluster="demo", alertname=~"NomadZoneDown", alertstate="firing"}) > time() - 22
       or
       (
         max without (alertname, alertstate, severity, incident) (
           ALERTS{cluster="demo", alertname="NomadManyClientsDown", alertstate="firing"}
         )
         and on (cluster, region)
-          ALERTS{cluster="demo", alertname=~"NomadZoneDown", alertstate="firing"}
+          timestamp(ALERTS{cluster="demo", alertname=~"NomadZoneDown", alertstate="firing"}) > time() - 22
       )
     for: 20s
     keep_firing_for: 10s
@@ -1081,7 +1115,7 @@ groups:
   - alert: NomadClientDown
     expr: |-
       (
-        up{cluster="demo", role="client"} == 0 unless on (cluster, region, instance)
+        (up{cluster="demo", role="client"} and present_over_time(up{cluster="demo", role="client"}[22s])) == 0 unless on (cluster, region, instance)
               last_over_time(nomad_client_allocations_running{cluster="demo", node_scheduling_eligibility="ineligible"}[5m])
       )
       unless on (cluster, region)
@@ -1117,7 +1151,8 @@ groups:
             max by (cluster, region, instance) (
               sum_over_time(
                 clamp(
-                  nomad_serf_member_flap{cluster="demo"} - (last_over_time(nomad_serf_member_flap{cluster="demo"}[12s] offset 5s) or 0 * nomad_serf_member_flap{cluster="demo"}),
+                  last_over_time(nomad_serf_member_flap{cluster="demo"}[12s])
+                  - (last_over_time(nomad_serf_member_flap{cluster="demo"}[12s] offset 5s) or 0 * nomad_serf_member_flap{cluster="demo"}),
                   0, 1
                 )[10m:5s]
               )
@@ -1239,13 +1274,13 @@ groups:
     expr: |-
       (outrider:servers_up{cluster="demo"} - outrider:servers_blind{cluster="demo"})
       and (
-          (outrider:servers_expected{cluster="demo"} unless on (cluster, region) outrider:server_up{cluster="demo"})
+          (outrider:servers_expected{cluster="demo"} unless on (cluster, region) count_over_time(up{cluster="demo", role="server"}[22s]) > 2)
         or
           (outrider:clients_connected{cluster="demo"} > 0 and outrider:servers_up{cluster="demo"} == 0)
         or
           outrider:servers_blind{cluster="demo"} > 0
         or
-          outrider:servers_up{cluster="demo"} < outrider:voters_healthy{cluster="demo"}
+          outrider:servers_up{cluster="demo"} < (outrider:voters_healthy{cluster="demo"} and present_over_time(outrider:voters_healthy{cluster="demo"}[22s]))
         or
           (
             outrider:servers_up{cluster="demo"} < outrider:servers_quorum{cluster="demo"}
@@ -1261,8 +1296,8 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Metrics of Nomad cluster {{ $labels.cluster }} are missing in region {{ $labels.region }}.
-      description: '{{ $value }} servers deliver metrics. More of them are alive, or Prometheus has lost its targets. The
-        cluster may be healthy, but an outage would be noticed late or not at all.'
+      description: '{{ $value }} servers deliver the metrics that show a leader. Prometheus does not scrape the others, or
+        a filter drops these metrics. The cluster may be healthy, but an outage would be noticed late or not at all.'
       runbook_url: http://127.0.0.1:9095/runbooks/NomadMetricsMissing.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=256574
       __dashboardUid__: outrider-telemetry
@@ -1270,7 +1305,7 @@ groups:
   - alert: NomadServerDown
     expr: |-
       (
-        up{cluster="demo", role="server"} == 0
+        (up{cluster="demo", role="server"} and present_over_time(up{cluster="demo", role="server"}[22s])) == 0
         unless on (cluster, region, instance) outrider:server_left{cluster="demo"}
       )
       unless on (cluster, region)
@@ -1406,7 +1441,8 @@ groups:
         max by (cluster, region) (
           sum_over_time(
             clamp_min(
-              nomad_serf_member_failed{cluster="demo"} - (last_over_time(nomad_serf_member_failed{cluster="demo"}[12s] offset 5s) or 0 * nomad_serf_member_failed{cluster="demo"}),
+              last_over_time(nomad_serf_member_failed{cluster="demo"}[12s])
+              - (last_over_time(nomad_serf_member_failed{cluster="demo"}[12s] offset 5s) or 0 * nomad_serf_member_failed{cluster="demo"}),
               0
             )[10m:5s]
           )

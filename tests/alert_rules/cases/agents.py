@@ -99,9 +99,9 @@ CASES = (
                 for name in ("s1", "s2", "s3")
             },
         },
-        # The window of 22 s slides past the last scrape at 60 s.
-        fires=(fires(140.0, value=0), fires(300.0, value=0)),
-        silent=(55.0, 120.0),
+        # The last scrape is at 60 s. From 75 s on, the window of 22 s has fewer than three.
+        fires=(fires(125.0, value=0), fires(300.0, value=0)),
+        silent=(55.0, 115.0),
     ),
     Case(
         alert="NomadQuorumLost",

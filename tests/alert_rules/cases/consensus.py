@@ -81,9 +81,9 @@ NO_LEADER = (
     no_leader(
         "none hears a leader for longer than a fail-over",
         {SIGNALS: "3x5 0x20 1x30"},
-        # The last sign of 25 s is out of sight of 12 s at 40 s; held for 5 s, and kept for 10 s after 130 s.
-        fires=(fires(50.0, value=0), fires(120.0), fires(135.0)),
-        silent=(35.0, 40.0, 150.0),
+        # The last sign of 25 s is out of sight of 12 s at 40 s; held for 5 s, and kept for 20 s after 135 s.
+        fires=(fires(50.0, value=0), fires(120.0), fires(150.0)),
+        silent=(35.0, 40.0, 160.0),
     ),
     no_leader(
         "some servers tell nothing, the others hear no leader",

@@ -1,0 +1,31 @@
+"""PromQL that keeps an old sample from counting as current, and a missing series from counting as proof.
+
+Prometheus marks a series stale when a scrape or a rule stops yielding it. After a restart it does not know what they
+yielded before, so the last sample of such a series, scraped or recorded, answers queries for five more minutes.
+"""
+
+
+def current(series: str, age: str = "$window") -> str:
+    """Return PromQL for *series* without the samples that are older than *age*, by default four scrapes."""
+    return f"({series} and present_over_time({series}[{age}]))"
+
+
+def nested(expr: str, spaces: int) -> str:
+    """Return *expr* for a place that is indented by so many *spaces*."""
+    return expr.replace("\n", "\n" + " " * spaces)
+
+
+OF_THE_LEADER = f"and on (cluster, region, instance) {current('outrider:leader')}"
+"""Keeps the series of the server that leads now."""
+
+SCRAPED = 'count_over_time(up{role="server"}[$window]) > 2'
+"""Servers with three recent scrapes, failed or not. By then every other server has the two that show a counter grow."""
+
+UNCOUNTED_LEADER = """(
+  present_over_time(nomad_nomad_autopilot_healthy[$window])
+  or present_over_time(nomad_nomad_autopilot_failure_tolerance[$window])
+)
+unless on (cluster, region, instance) present_over_time(nomad_raft_leader_lastContact_count[$window])
+unless on (cluster, region, instance) present_over_time(nomad_nomad_eval_dequeue_count[$window])
+unless on (cluster, region, instance) present_over_time(outrider:own_has_leader[$window])"""
+"""Servers with a leader's gauges and without its counters. Nomad lets both expire together, so a filter drops these."""

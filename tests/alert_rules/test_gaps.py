@@ -1,0 +1,42 @@
+"""The rules while Prometheus restarts or drops series: a sample of what `make rules-gaps` tries."""
+
+import os
+import random
+import zlib
+
+import pytest
+
+from tests.alert_rules.gap_cases import COUNTERS, all_gaps
+from tests.alert_rules.gaps import problems
+from tests.alert_rules.timeline import settings
+from tests.alert_rules.trial import files_of
+from tests.tools import find_or_explain
+
+PROMTOOLS, ABSENT = find_or_explain("promtool")
+pytestmark = [pytest.mark.skipif(not PROMTOOLS, reason=ABSENT), pytest.mark.timeout(300)]
+
+ALWAYS = {
+    "the leader restarts (nomad, away 30 s)",
+    "the leader has just changed (nomad, away 120 s)",
+    "a follower is dead (nomad, away 330 s)",
+    "clients are removed (nomad, away 30 s)",
+    "quorum lost meanwhile (nomad, away 30 s)",
+    "leader lost for hours (nomad, away 390 s)",
+    "the servers are back without a leader (nomad, away 30 s)",
+    "the leader restarts, and the exporter stays away (exporter, away 30 s)",
+    f"never any {COUNTERS} (nomad, away 0 s)",
+    f"leader lost, never any {COUNTERS} (nomad, away 0 s)",
+}
+"""One gap for each way in which a rule can take an old sample as current, or a missing series as proof."""
+
+
+def test_a_gap_causes_no_false_alert_and_delays_no_page():
+    """The rules choose the sample, so that a change of them tries other gaps. `OUTRIDER_GAPS_SEED` replays one."""
+    seed = int(os.environ.get("OUTRIDER_GAPS_SEED") or zlib.crc32(repr(files_of(settings())).encode()))
+    always = [gap for gap in all_gaps() if str(gap) in ALWAYS]
+    drawn = random.Random(seed).sample(all_gaps(), 10)
+
+    found = list(problems(PROMTOOLS[0], [*always, *drawn]))
+
+    assert len(ALWAYS) == len(always)
+    assert [] == found, f"seed {seed}"
