@@ -9,15 +9,13 @@ from alert_rules.spec import AlertSpec, Number
 from alert_rules.views import TELEMETRY
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
+from telemetry.exporting.sight import STALE_SECONDS
 from telemetry.exporting.source import LIST_SECONDS
-
-NOTICE_SECONDS = 10.0
-"""How long an exporter takes at most to notice that it cannot see."""
 
 RESTART_SECONDS = 60.0
 """An exporter that sees again within this time is no event."""
 
-_NOTICED = Onset(scrapes=1, seconds=NOTICE_SECONDS)
+_NOTICED = Onset(scrapes=1, seconds=STALE_SECONDS)
 _EXPORTER = "cluster, region, instance"
 _NAMED = "{{ $labels.instance }} of Nomad cluster {{ $labels.cluster }}"
 _SIGHT = "Jobs seen by the exporter"

@@ -7,6 +7,7 @@ import pytest
 
 from alert_rules.rule_set import rule_set
 from alert_rules.settings import SHIPPED
+from telemetry.exporting.sight import Blindness
 from tests.alert_rules.case import Case
 from tests.tools import find_or_explain
 
@@ -134,3 +135,11 @@ def test_a_description_begins_with_what_is_known(name, tmp_path):
     text = description(PROMTOOLS[list(TEXTS).index(name) % len(PROMTOOLS)], tmp_path, alert, series)
 
     assert beginning == text[: len(beginning)]
+
+
+@pytest.mark.parametrize("reason", Blindness)
+def test_every_reason_for_blindness_has_a_remedy(reason):
+    """A reason that the exporter gains needs a sentence in the warning."""
+    text = RULES.alert("OutriderJobsUnwatched").document(SHIPPED.links)["annotations"]["description"]
+
+    assert f'if eq .Labels.reason "{reason.value}"' in text

@@ -1,0 +1,72 @@
+"""The five promises about pages with their limits, as ALERTS.md states them. The numbers are those of the code."""
+
+from alert_rules.alerts import blindness
+from alert_rules.budget import PROMISE_SECONDS_MAX
+from alert_rules.rule_set import rule_set
+from alert_rules.settings import RuleSettings, Severity
+from alert_rules.sight import MEMORY_SECONDS
+from telemetry.exporting.group_series import TOGETHER_JOBS, TOGETHER_SECONDS
+from telemetry.exporting.job_bodies import STEADY_SECONDS
+from telemetry.exporting.members import LOST_SECONDS, RECOVERED_SECONDS
+from telemetry.exporting.owner import DOWN_AFTER_SECONDS
+from telemetry.exporting.sight import SETTLE_SECONDS
+
+_PAGE_SECONDS = PROMISE_SECONDS_MAX[Severity.CRITICAL]
+_HOURS = MEMORY_SECONDS / 3_600
+_EXPIRY_MINUTES = 3
+"""Prometheus repeats an alert once a minute, and each time makes it valid for four."""
+
+_TEXT = f"""\
+## Promises
+
+The promises about jobs need `outrider exporter`. They use these terms:
+
+- An allocation *serves* while all its main tasks run, which are those without `lifecycle`.
+- A service group *serves* while one of its allocations does, and each service whose checks once passed passes on some
+  serving allocation. It *has served* after {STEADY_SECONDS:g} s of that, counted from when the job was created, started after a stop,
+  or scaled up from zero. System and batch jobs get warnings, not NomadJobDown.
+- An *outage* begins when a group that has served stops serving. It ends when the group has served for {RECOVERED_SECONDS:g} s without a
+  break. A shorter run that fails again does not count.
+- NomadJobDown is *due* once an outage has lasted {DOWN_AFTER_SECONDS:g} s (`outrider_down_after`), at a moment when nothing serves.
+
+1. **No missed page.** NomadJobDown is received within {_PAGE_SECONDS:g} s of the start of an outage. For a failing check, the check's
+   own interval comes on top.
+   - Time in which Outrider is blind comes on top: without the exporter, its token, Prometheus, Alertmanager or a
+     leader, and up to {SETTLE_SECONDS:g} s after a leader is back.
+   - A healthy group gets a grace when a deployment, a drain or `alloc stop` stops it and Nomad places a replacement.
+     The {DOWN_AFTER_SECONDS:g} s then start when the replacement fails, or at its `healthy_deadline`. Without a placed replacement there is
+     no grace. A grace never ends an open page.
+   - Allocations on a disconnected client are unknown. They open no page, and an open page stays open.
+   - An allocation that Nomad marks lost counts as not serving from {LOST_SECONDS:g} s before that, even if its process lives on.
+     Nomad needs 10 to 30 s to notice a lost client.
+2. **No false "resolved".** The page ends only after the group has served for {RECOVERED_SECONDS:g} s, or was stopped, purged, scaled to
+   zero, removed from the job or had its alerts turned off.
+   - It stays open through up to {_HOURS:g} hours of blindness, and across a restart of Prometheus.
+   - When Prometheus cannot reach Alertmanager for over {_EXPIRY_MINUTES} minutes, Alertmanager ends all alerts itself.
+   - The other alerts about jobs also stay open through {_HOURS:g} hours without a seeing exporter. A restart of Prometheus
+     starts their `for` again, and that time counts towards the {_EXPIRY_MINUTES} minutes.
+3. **No false page.** NomadJobDown does not fire without such an outage. No page about the leader or the quorum fires
+   while writes succeed.
+4. **Never blind in silence.** A warning is received within {{warned:g}} s: OutriderExporterDown if the exporter is dead or its
+   target is gone, OutriderJobsUnwatched if it runs and cannot see. OutriderBlind pages after {{paged:g}} minutes in which no
+   exporter of the region sees.
+   - While the servers that the exporter asks have no leader, the alerts about the leader and the quorum report it
+     instead. While no server answers Prometheus, they or NomadMetricsMissing replace OutriderJobsUnwatched.
+   - A target that is gone is reported for {_HOURS:g} hours. A target that Prometheus never had is not reported.
+   - If the only Prometheus or Alertmanager is dead, only the dead-man's switch, Watchdog, shows it.
+5. **The notification names what broke.** The job is in the title. Namespace, group and cause are in the text, and the
+   silence link covers that job alone.
+   - If more than {TOGETHER_JOBS} jobs go down within {TOGETHER_SECONDS:g} s of a job, its page has the label `together="yes"` until it ends.
+     Operators get those pages in one notification that lists them. Receivers with `teams` still get one for each job.
+   - While the exporter is dead, a repeated notification says so and has no cause.
+"""
+
+
+def promises(settings: RuleSettings) -> str:
+    """Return the section of the page, in Markdown."""
+    rules = rule_set(settings)
+    warnings = (blindness.EXPORTER_DOWN, blindness.JOBS_UNWATCHED)
+    return _TEXT.format(
+        warned=max(rules.alert(spec.alert).promised_seconds(settings.times) for spec in warnings),
+        paged=rules.alert(blindness.BLIND.alert).hold_seconds / 60,
+    )
