@@ -51,6 +51,7 @@ CASES = (
         name="only other jobs have a usual duration",
         series={
             _of(_BLOCKED): flat(5_000, _LONG),
+            _of(_USUAL, region="other"): flat(7_200, _LONG),
             _of(_USUAL, namespace="other"): flat(7_200, _LONG),
             _of(_USUAL, exported_job="other"): flat(7_200, _LONG),
         },
