@@ -5,10 +5,8 @@ from dataclasses import replace
 from alert_rules.dialect import INCIDENT
 from alert_rules.owners import SEEING
 from alert_rules.rule_types import AlertRule, indented
+from telemetry.exporting.pages import MEMORY_SECONDS
 from telemetry.scrape.duration import format_duration
-
-MEMORY_SECONDS = 86_400.0
-"""How long an alert about a job stays open while no exporter sees. A person has been paged about that long before."""
 
 _UNSEEN = """
     No exporter sees the jobs of this region now, so it is unknown whether this is still true. The alert stays open

@@ -4,11 +4,11 @@ from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.owners import BLINDNESS, DENIED, REGION_BLINDNESS, SEEING
 from alert_rules.settings import Severity
-from alert_rules.sight import MEMORY_SECONDS
 from alert_rules.spec import AlertSpec, Number
 from alert_rules.views import TELEMETRY
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
+from telemetry.exporting.pages import MEMORY_SECONDS
 from telemetry.exporting.sight import STALE_SECONDS
 from telemetry.exporting.source import LIST_SECONDS
 

@@ -12,11 +12,11 @@ from dataclasses import replace
 from alert_rules.budget import Onset
 from alert_rules.owners import CAUSE, REASON, REVERTED, SERVICE, SIDECAR, UNPLACED, UNSEEN, shell_word
 from alert_rules.settings import Severity
-from alert_rules.sight import MEMORY_SECONDS
 from alert_rules.spec import AlertSpec, Number
 from alert_rules.views import JOB, JOBS, Also
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.owner import DOWN_AFTER_SECONDS
+from telemetry.exporting.pages import MEMORY_SECONDS
 
 EVENT_SECONDS = 1.0
 """From a change on a client to the exporter: clients tell their servers at once, or a fifth of a second later."""
@@ -79,12 +79,12 @@ def _alone(alert: str, expr: str) -> str:
 
 DOWN = AlertSpec(
     alert="NomadJobDown",
-    # The page is open while the newest view of the namespace has the outage. The latest page decides `together`:
-    # max_over_time, because a restarted exporter says 0. The last line is for an exporter that has none of these series,
-    # and for two whose clocks differ.
+    # The page is open while the newest view of the namespace has the outage. The exporter that opened it decides
+    # `together`, and 0 says that it has ended. The last line is for an exporter that has none of these series, and for
+    # two whose clocks differ.
     expr=f"""
     topk by ({OF_A_GROUP}) (
-      1, max by ({OF_A_GROUP}, together) (max_over_time(outrider_job_paged_seconds[$memory]))
+      1, max by ({OF_A_GROUP}, together) (last_over_time(outrider_job_paged_seconds[$memory])) > 0
     )
     and on ({OF_A_GROUP}) (
       last_over_time(outrider_job_outage_seen_seconds[$memory])

@@ -4,11 +4,10 @@ from alert_rules.alerts import blindness
 from alert_rules.budget import PROMISE_SECONDS_MAX
 from alert_rules.rule_set import rule_set
 from alert_rules.settings import RuleSettings, Severity
-from alert_rules.sight import MEMORY_SECONDS
-from telemetry.exporting.group_series import TOGETHER_JOBS, TOGETHER_SECONDS
 from telemetry.exporting.job_bodies import STEADY_SECONDS
 from telemetry.exporting.members import LOST_SECONDS, RECOVERED_SECONDS
 from telemetry.exporting.owner import DOWN_AFTER_SECONDS
+from telemetry.exporting.pages import MEMORY_SECONDS, TOGETHER_JOBS, TOGETHER_SECONDS
 from telemetry.exporting.sight import SETTLE_SECONDS
 
 _PAGE_SECONDS = PROMISE_SECONDS_MAX[Severity.CRITICAL]

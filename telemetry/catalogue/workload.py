@@ -116,16 +116,16 @@ DOWN = _trouble(
 PAGED = _trouble(
     "outrider_job_paged_seconds",
     Unit.UNIX_SECONDS,
-    "When the page about a group that is down became due; below 1 if that was before the exporter started. The highest"
-    " value decides the label `together` of the page, so that a restart of the exporter does not change it.",
+    "When the page about a group became due; between 0 and 1 if an earlier exporter may have opened it. The highest value"
+    " decides the label `together` of the page. 0 for some minutes after a page has ended, or may have.",
     *_GROUP,
     "together",
 )
 OUTAGE_SEEN = _trouble(
     "outrider_job_outage_seen_seconds",
     Unit.UNIX_SECONDS,
-    "The time of this scrape, while a page about the group must stay open: it is down, or it does not serve and Nomad no"
-    " longer knows for how long.",
+    "The time of this scrape, while a page about the group must stay open: it is down, or it has not served for 30 s since"
+    " the exporter started.",
     *_GROUP,
 )
 UNKNOWN = _trouble(

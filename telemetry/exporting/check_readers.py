@@ -8,8 +8,8 @@ from collections import deque
 
 from telemetry.exporting.bodies import BodyError
 from telemetry.exporting.consul import ConsulChecks
-from telemetry.exporting.group_series import GroupKey
 from telemetry.exporting.job_bodies import decode_checks
+from telemetry.exporting.pages import GroupKey
 from telemetry.exporting.readers import Reading
 from telemetry.exporting.service_checks import READ_SECONDS
 from telemetry.exporting.settings import ConsulSettings, ExporterSettings

@@ -1,86 +1,23 @@
 """The series of a task group that is changing or in trouble, and the words for what broke. Pure."""
 
-from bisect import bisect_left, bisect_right
 from collections import Counter
-from collections.abc import Iterator, Mapping
-from dataclasses import dataclass
+from collections.abc import Iterator
 
 from telemetry.catalogue import workload as series
 from telemetry.exporting.groups import Group
 from telemetry.exporting.job_bodies import NANOSECONDS
 from telemetry.exporting.outages import State
 from telemetry.exporting.owner import Owner
+from telemetry.exporting.pages import GroupKey
 from telemetry.registry import Sampled
 
-TOGETHER_JOBS = 10
-"""More jobs than this that go down at about the same time are one notification for operators."""
-TOGETHER_SECONDS = 30.0
 LETTERS_MAX = 300
 NAMES_MAX = 3
 """Sidecars and services of one group that get a series."""
 
-GroupKey = tuple[str, str, str]
-"""Namespace, job and group."""
-
-
-@dataclass(frozen=True, slots=True)
-class Page:
-    """What is decided once about a page. See `outrider_job_paged_seconds` for *rank*."""
-
-    due_at: float
-    rank: float
-    together: str
-
-
-def pages_of(
-    groups: Mapping[GroupKey, Group], pages: Mapping[GroupKey, Page], watched_at: float
-) -> dict[GroupKey, Page]:
-    """Return the page of each of *groups* that is down: the one it has in *pages*, or a new one.
-
-    *watched_at* is when the exporter first saw the jobs.
-    """
-    outages = sorted(
-        (group.verdict.due_at - group.down_after_seconds, key[:2])
-        for key, group in groups.items()
-        if group.verdict.state.is_paged or group.verdict.state is State.INTERRUPTED
-    )
-    starts = [start for start, _ in outages]
-    found = {}
-    for key, group in groups.items():
-        due_at = group.verdict.due_at
-        if not group.verdict.state.is_paged:
-            continue
-        if key in pages and pages[key].due_at == due_at:
-            found[key] = pages[key]
-            continue
-        start = due_at - group.down_after_seconds
-        jobs = set()
-        for place in range(
-            bisect_left(starts, start - TOGETHER_SECONDS), bisect_right(starts, start + TOGETHER_SECONDS)
-        ):
-            jobs.add(outages[place][1])
-            if len(jobs) > TOGETHER_JOBS:
-                break
-        is_witnessed = due_at > watched_at and group.past.doubted_at is None
-        found[key] = Page(
-            due_at, due_at if is_witnessed else 1 / watched_at, "yes" if len(jobs) > TOGETHER_JOBS else ""
-        )
-    return found
-
-
-def outage_samples(key: GroupKey, group: Group, owner: Owner, page: Page | None, now: float) -> Iterator[Sampled]:
-    """Yield what opens the page about a group and keeps it open. *now* is the time of the scrape."""
-    if page is not None:
-        yield Sampled(series.DOWN, float(group.wanted), (*key, page.together, *owner.labels))
-        yield Sampled(series.PAGED, page.rank, (*key, page.together, *owner.labels))
-    elif group.verdict.state is State.INTERRUPTED:
-        yield Sampled(series.DOWN, 0.0, (*key, "", *owner.labels))
-    if page is not None or group.is_in_doubt(now):
-        yield Sampled(series.OUTAGE_SEEN, now, (*key, *owner.labels))
-
 
 def group_samples(key: GroupKey, group: Group, owner: Owner, now: float) -> Iterator[Sampled]:
-    """Yield all else about a group, as it was at *now*."""
+    """Yield the series of a group as it was at *now*, apart from those of its page."""
     change = group.change(now)
     if change is not None:
         yield Sampled(series.CHANGE_DEADLINE, change.deadline, (*key, change.kind))

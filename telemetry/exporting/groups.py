@@ -55,8 +55,8 @@ class Past:
 
     *floor* is the Raft index at which the group was last registered anew, stopped or scaled to zero; allocations that ended
     before do not count. *ended* is how many allocations ever ended, and *was_stable* that a version after *floor* was
-    deployed with success. *is_inherited* holds until the exporter has seen the group serve; *doubted_at* is the last
-    time at which it may have been in an outage whose start Nomad has forgotten.
+    deployed with success. *is_inherited* holds until the exporter has seen the group serve for 30 s, and *is_in_doubt*
+    says that it has seen something else, so a page may be open. *failed_at* is when an inherited check last failed.
     """
 
     floor: int = 0
@@ -65,7 +65,8 @@ class Past:
     has_versions: bool = False
     began_at: float = OPEN
     is_inherited: bool = False
-    doubted_at: float | None = None
+    is_in_doubt: bool = False
+    failed_at: float = 0.0
 
 
 @dataclass(slots=True)
@@ -130,7 +131,7 @@ class Group:
         """Whether there is nothing to say but the counts, until something changes."""
         if self.streaks or self.ooms or self.deployment or self.at_maximum_since is not None:
             return False
-        is_settled = self.verdict.state is State.SERVING and self.past.doubted_at is None
+        is_settled = self.verdict.state is State.SERVING and not self.past.is_in_doubt
         return (
             (is_settled or self.is_system or not self.wanted)
             and not (self.queued and self.unplaced)
@@ -191,7 +192,7 @@ class Group:
                 is_copied = is_copied and job.Stable
                 was_stable = was_stable or (job.Stable and not is_copied)
         if floor > self.past.floor:
-            self.past.floor, self.past.ended, self.past.began_at = floor, 0, OPEN
+            self.past.floor, self.past.began_at = floor, OPEN
             self.verdict = Verdict(State.STARTING)
         self.past.was_stable, self.past.has_versions = was_stable, True
 
@@ -250,10 +251,6 @@ class Group:
         if any(each.is_collected for each in self.members.values()):
             self._forget_collected()
 
-    def is_in_doubt(self, now: float) -> bool:
-        """Say whether a page that was open before the exporter started must stay open, although none is due."""
-        return self.past.doubted_at is not None and now - self.past.doubted_at < RECOVERED_SECONDS
-
     def change(self, now: float) -> Change | None:
         """Return what is under way and within its deadline."""
         if self.deployment is not None:
@@ -310,16 +307,17 @@ class Group:
         )
         self.verdict = advance(self.verdict, history, now)
         serves = bool(served) and served[-1].end > now
-        before = last_service(served[:-1] if serves else served)
+        before = last_service(served[:-1] if serves else served, members)
         if self.verdict.state is State.SERVING and before is not None:
             was_page = self.verdict.since - before >= self.down_after_seconds
             self._forgiven_at = self.verdict.since if was_page else self._forgiven_at
         if past.is_inherited:
-            is_forgotten = is_incomplete and before is None and self.verdict.state is not State.SERVING
-            if is_forgotten or self.checks.inherited & self.checks.failing(self.members).keys():
-                past.doubted_at = now
-            elif self.verdict.state is State.SERVING and not self.is_in_doubt(now):
-                past.doubted_at, past.is_inherited = None, bool(self.checks.unread)
+            if self.checks.inherited & self.checks.failing(self.members).keys():
+                past.failed_at = now
+            is_steady = now - max(self.verdict.since, past.failed_at) >= RECOVERED_SECONDS
+            is_well = self.verdict.state is State.SERVING and is_steady
+            past.is_in_doubt = not is_well or (past.is_in_doubt and bool(self.checks.unread))
+            past.is_inherited = not is_well or bool(self.checks.unread)
 
     def _forget_collected(self) -> None:
         """Forget collected allocations, unless they tell how a present trouble began."""

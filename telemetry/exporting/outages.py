@@ -73,7 +73,7 @@ def advance(last: Verdict, history: History, now: float) -> Verdict:
         return Verdict(State.SERVING, running_since)
     if last.state.is_paged:
         return Verdict(State.DOWN if running_since is None else State.RECOVERING, last.since, last.due_at)
-    since = last_service(served)
+    since = last_service(served, history.members)
     if since is None and not history.has_served:
         if running_since is not None and now - running_since >= STEADY_SECONDS:
             return Verdict(State.SERVING, running_since)
@@ -93,12 +93,19 @@ def advance(last: Verdict, history: History, now: float) -> Verdict:
     )
 
 
-def last_service(served: list[Span]) -> float | None:
-    """Return the end of the last span that was service, and no short run between two failures."""
-    end = None
+def last_service(served: list[Span], members: Collection[Member]) -> float | None:
+    """Return the end of the last span that counts as service.
+
+    Of several short runs in a row only the first counts, if it lasted 10 s: two failures are not yet a crash loop. Such a
+    run also counts if it did not fail, but was stopped on purpose or lost with its client.
+    """
+    end, is_first = None, True
     for span in served:
-        if span.end - span.start >= (STEADY_SECONDS if end is None else RECOVERED_SECONDS):
+        seconds = span.end - span.start
+        is_spared = is_first or end is None or any(each.was_ended_at(span.end) for each in members)
+        if seconds >= (STEADY_SECONDS if is_spared else RECOVERED_SECONDS):
             end = span.end
+        is_first = seconds >= RECOVERED_SECONDS
     return end
 
 

@@ -75,7 +75,7 @@ class Checks:
         *key* is the allocation and the provider.
         """
         results = self._results.setdefault(key, _Results())
-        results.asked_at = now
+        asked_before, results.asked_at = results.asked_at, now
         if not passes:
             results.unreadable_since = min(results.unreadable_since, now)
             return True
@@ -86,9 +86,13 @@ class Checks:
             spans = results.failing.setdefault(service, [])
             is_failing = bool(spans) and spans[-1].end == OPEN
             if passes.get(service, True) and is_failing:
-                spans[-1] = Span(spans[-1].start, now)
+                # While another allocation passed, this one was not asked.
+                spans[-1] = Span(spans[-1].start, min(now, asked_before + 2 * READ_SECONDS))
             elif not passes.get(service, True) and not is_failing:
-                is_young = service not in results.passes and now - member.standing.started_at < YOUNG_SECONDS
+                is_young = (
+                    not (service in results.passes or member.was_healthy)
+                    and now - member.standing.started_at < YOUNG_SECONDS
+                )
                 spans.append(Span(member.standing.started_at if is_young else now, OPEN))
                 del spans[:-HISTORY_MAX]
             if passes.get(service):

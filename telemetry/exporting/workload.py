@@ -10,11 +10,11 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 from telemetry import exposition
 from telemetry.catalogue import workload as series
 from telemetry.exporting.deployments import ROLLED_BACK_SECONDS, Progress
-from telemetry.exporting.group_series import GroupKey, Page, outage_samples, pages_of
 from telemetry.exporting.groups import Group
 from telemetry.exporting.job_bodies import Allocation, Deployment, Evaluation, Event, Job, JobStub
 from telemetry.exporting.jobs import COUNTS, PROBLEM_LETTERS_MAX, JobKey, Known, line_of
 from telemetry.exporting.owner import Default, Owner
+from telemetry.exporting.pages import GroupKey, Owned, Pages
 from telemetry.exporting.runs import Runs, lineage
 from telemetry.exporting.service_checks import UNREADABLE
 from telemetry.exporting.sight import Blindness, Sight
@@ -40,9 +40,8 @@ class Workload:
         self._left_out: set[JobKey] = set()
         self._size = 0
         self._loaded: set[str] = set()
-        self._loaded_at = 0.0
         self._checked: dict[GroupKey, Group] = {}
-        self._pages: dict[GroupKey, Page] = {}
+        self._pages = Pages()
 
     def configure(self, defaults: tuple[Default, ...], *, has_consul: bool) -> None:
         """Take in the settings, at the start and after a reload."""
@@ -116,7 +115,7 @@ class Workload:
             self._collect(is_listed, listed, allocation_ids, {each.ID for each in ordered}, now)
             news.update(each.ID for each in ordered if self._deployed(each, now))
             self._loaded.update(namespaces or (stub.Namespace for stub in listed))
-            self._loaded_at = self._loaded_at or now
+            self._pages.started_at = self._pages.started_at or now
         return news
 
     def without_versions(self, now: float) -> list[JobKey]:
@@ -222,7 +221,7 @@ class Workload:
 
     def _troubles(self, now: float, sight: Sight | None) -> list[Sampled]:
         found: list[Sampled] = []
-        groups: dict[GroupKey, Group] = {}
+        groups: dict[GroupKey, Owned] = {}
         for key in list(self._restless):
             known = self._jobs[key]
             is_seen = sight is None or sight.sees(key[0], now)
@@ -232,13 +231,19 @@ class Workload:
                 self._restless.discard(key)
             elif sight is None or is_seen or key[0] in sight.seen_at:
                 found += known.troubles(key, now if sight is None or is_seen else sight.seen_at[key[0]])
-                groups.update(((*key, name), group) for name, group in known.groups.items() if known.owner.alerts)
-        self._pages = pages_of(groups, self._pages, self._loaded_at or 1.0)
-        for name, group in groups.items():
-            found += outage_samples(name, group, self._jobs[name[:2]].owner, self._pages.get(name), now)
+                groups.update(
+                    ((*key, name), (group, known.owner)) for name, group in known.groups.items() if known.owner.alerts
+                )
+        found += self._pages.samples(groups, self._owned, now)
         if sight is None or sight.confirmed_at:
             found.append(Sampled(series.LEFT_OUT, float(len(self._left_out))))
         return found if sight is None else [*found, *self._sight_samples(now, sight)]
+
+    def _owned(self, key: GroupKey) -> Owned | None:
+        known = self._jobs.get(key[:2])
+        if known is None or key[2] not in known.groups or not known.owner.alerts:
+            return None
+        return known.groups[key[2]], known.owner
 
     def _sight_samples(self, now: float, sight: Sight) -> Iterator[Sampled]:
         # Until its checks are read, a group that looks healthy may have an open page.
@@ -319,6 +324,8 @@ class Workload:
         for name, group in known.groups.items():
             if is_new and not is_followed and job.Namespace not in self._loaded:
                 group.inherit(self._providers)
+                if not group.is_system:
+                    self._pages.inherit((*key, name), known.owner)
             if group.checks.services:
                 self._checked[*key, name] = group
         self._touch(key)

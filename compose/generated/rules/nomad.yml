@@ -1835,7 +1835,7 @@ groups:
   - alert: NomadJobDown
     expr: |-
       topk by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (
-        1, max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook, together) (max_over_time(outrider_job_paged_seconds{cluster="demo"}[1d]))
+        1, max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook, together) (last_over_time(outrider_job_paged_seconds{cluster="demo"}[1d])) > 0
       )
       and on (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (
         last_over_time(outrider_job_outage_seen_seconds{cluster="demo"}[1d])

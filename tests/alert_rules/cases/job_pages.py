@@ -35,6 +35,12 @@ def _page(start: int, end: int, due: float, seen_until: int = 0, together: str =
     )
 
 
+def _ended(start: int, end: int, together: str = "") -> dict[str, str]:
+    """Return what an exporter says after a page has ended."""
+    group = {"namespace": "default", "exported_job": "web", "task_group": "g"}
+    return _series("outrider_job_paged_seconds", [(start, end)], 0, together=together, **group)
+
+
 def _joined(*parts: dict[str, str]) -> dict[str, str]:
     """Return *parts* as one; where two have the same series, the samples of the later one follow."""
     found: dict[str, list[str]] = {}
@@ -121,7 +127,7 @@ _PAGES = (
             _sees((0, 200), (300, _END)),
             _page(20, 50, 20),
             _page(100, 200, 100, together="yes"),
-            _page(300, 400, 0),
+            _page(300, 400, 0.5),
         ),
         fires=tuple(fires(at, value=100, together="yes") for at in (105, 205, 305, 395)),
         silent=(95, 405),
@@ -133,10 +139,27 @@ _PAGES = (
         series=_joined(
             _sees((0, 200), (300, _END)),
             _page(20, 50, 20, together="yes"),
+            _ended(50, 90, together="yes"),
             _page(100, 200, 100),
-            _page(300, 400, 0),
+            _page(300, 400, 0.5),
         ),
-        fires=tuple(fires(at, value=100) for at in (105, 205, 305, 395)),
+        fires=(*(fires(at, value=100) for at in (105, 205)), *(fires(at, value=0.5) for at in (305, 395))),
+    ),
+    _down(
+        "a page has ended, and a restarted exporter finds the group in a deployment",
+        _sees((0, 200), (300, _END)),
+        _page(20, 50, 20),
+        _ended(50, 90),
+        _series(
+            "outrider_job_outage_seen_seconds",
+            [(300, 400)],
+            None,
+            namespace="default",
+            exported_job="web",
+            task_group="g",
+        ),
+        open_at=(45,),
+        silent=(55, 205, 305, 395),
     ),
     Case(
         alert="NomadJobDown",

@@ -2,6 +2,7 @@
 
 from datetime import UTC, datetime
 
+from telemetry.catalogue.workload import PAGED
 from telemetry.exporting.job_bodies import (
     Allocation,
     AllocationHealth,
@@ -93,6 +94,8 @@ class Life:
         """Return every series by its name without the beginning: the value, or values by the labels behind the group."""
         found = {}
         for metric, value, labels in self.workload.samples(START + at):
+            if metric is PAGED and not value:
+                continue  # the end of a page
             extra = tuple(label for label in labels[2:] if label not in {"", "g"})
             name = metric.name.removeprefix("outrider_job_")
             found[name] = {**found.get(name, {}), extra: value} if extra else value

@@ -1,0 +1,203 @@
+"""The five promises about jobs, held against the exporter's state machine under seeded operations and faults.
+
+A failure names its seed. More seeds: OUTRIDER_PROMISE_SEEDS=5000 pytest tests/telemetry/exporting/test_promises.py
+"""
+
+import os
+from collections import Counter
+from random import Random
+
+import pytest
+
+from telemetry.catalogue import workload as series
+from telemetry.exporting.sight import Blindness, Sight
+from telemetry.exporting.workload import Workload
+from tests.telemetry.exporting.simulated_group import DEADLINE, NEVER, START, SimulatedGroup
+
+SEEDS = int(os.environ.get("OUTRIDER_PROMISE_SEEDS", "60"))
+SECONDS = 1_200
+KEY = ("default", "web", "g")
+KINDS = ["crash", "crash", "break", "heal", "heal", "heal", "deploy", "deploy", "drain", "lose", "disconnect", "check", "sidecar", "stop", "zero", "collect", "restart", "restart", "blind"]
+NAMESPACES = frozenset({"default"})
+
+
+class Watcher:
+    """An exporter that may be dead or blind, and the rule NomadJobDown on its scrapes."""
+
+    def __init__(self, nomad):
+        self.nomad = nomad
+        self.paged = self.outage_seen = self.namespace_seen = None
+        self.dead_until = self.blind_until = 0
+        self.start()
+
+    def start(self):
+        self.workload, self.sight, self.compare_at = Workload(), Sight(), 0
+        self.started = self.nomad.now
+
+    @property
+    def sees(self):
+        return self.nomad.now >= max(self.dead_until, self.blind_until)
+
+    def tick(self):
+        """Return the series of this second's scrape, by metric."""
+        nomad, now = self.nomad, START + self.nomad.now
+        events, nomad.events = nomad.events, []
+        if nomad.now < self.dead_until:
+            self.start()
+            return {}
+        if nomad.now < self.blind_until:
+            self.sight.lose(Blindness.DENIED)
+            self.compare_at = 0
+        else:
+            self.workload.apply(events if self.compare_at else (), now)
+            if nomad.now >= self.compare_at:
+                self.compare()
+            while due := self.workload.next_check(KEY, now):
+                self.workload.checked(KEY, due[0], {"web": nomad.check_passes}, now)
+            self.sight.confirm(NAMESPACES, now)
+        samples = sorted(self.workload.samples(now, self.sight), key=lambda sample: sample.value)
+        return {sample.metric: sample for sample in samples}
+
+    def compare(self):
+        nomad, now = self.nomad, START + self.nomad.now
+        stubs = [nomad.stub()]
+        jobs = [nomad.versions[-1] for _ in self.workload.changed(stubs)]
+        self.workload.load(jobs, stubs, map(nomad.body, nomad.allocations), [], now, NAMESPACES)
+        for key in self.workload.without_versions(now):
+            self.workload.versions(key, nomad.versions)
+        self.compare_at = nomad.now + 30
+
+    def fires(self, said):
+        if series.PAGED in said:
+            self.paged = said[series.PAGED].value > 0
+        if series.OUTAGE_SEEN in said:
+            self.outage_seen = said[series.OUTAGE_SEEN].value
+        if series.NAMESPACE_SEEN in said:
+            self.namespace_seen = said[series.NAMESPACE_SEEN].value
+        is_held = self.paged and self.namespace_seen and self.outage_seen >= self.namespace_seen
+        return bool(is_held or (series.DOWN in said and said[series.DOWN].value))
+
+
+class Truth:
+    """What happened, by the simulation alone. Each field is the last second at which something held."""
+
+    def __init__(self, nomad):
+        self.nomad = nomad
+        self.streak = 0
+        self.has_served = self.may_have_served = False
+        self.served = self.steady = self.certain = self.unwanted = self.excused = self.blind = self.lost = (
+            self.unknown
+        ) = -NEVER
+        self.replaced, self.was_healthy, self.graced = None, False, -NEVER
+
+    def tick(self, watcher):
+        nomad, now = self.nomad, self.nomad.now
+        self.streak = self.streak + 1 if nomad.serves else 0
+        if nomad.is_stopped or not nomad.wanted:
+            self.unwanted, self.has_served, self.may_have_served, self.streak = now, False, False, 0
+        # What a blind exporter has not seen serve, Nomad may have forgotten.
+        self.has_served |= self.streak >= 20 and now - self.blind > 20
+        self.may_have_served |= self.streak >= 9 or any(each.runs for each in nomad.allocations)
+        self.served = now if nomad.serves else self.served
+        self.steady = now if self.streak >= 26 else self.steady
+        self.certain = now if self.streak >= 36 else self.certain
+        self.unknown = now if nomad.is_unknown else self.unknown
+        self.blind = self.blind if watcher.sees else now
+        if self.replaced is not None:
+            has_failed = any(each.has_failed for each in nomad.allocations if each.created >= self.replaced)
+            if has_failed or now > self.replaced + DEADLINE or self.streak > 35 or self.unwanted == now:
+                self.replaced = None
+        if nomad.is_unknown or (self.replaced is not None and nomad.live()):
+            self.excused = now
+        if (
+            self.replaced is not None
+            and self.was_healthy
+            and any(each.created == self.replaced for each in nomad.live())
+        ):
+            self.graced = now
+
+    @property
+    def must_page(self):
+        return self.has_served and self.nomad.now - max(self.served, self.excused, self.blind) > 36
+
+
+def disturb(random, nomad, watcher, truth):
+    """Do one thing that operators, tasks, clients or the exporter do; return its name."""
+    live, now = nomad.live(), nomad.now
+    one = random.choice(live) if live else None
+    kind = random.choice(KINDS)
+    match kind:
+        case "crash" | "sidecar" if one:
+            nomad.crash(one, "sidecar" if kind == "sidecar" else random.choice(nomad.mains))
+        case "break":
+            nomad.lifetime = random.choice((1, 1, 5, 20))
+        case "heal":
+            nomad.lifetime, nomad.start_seconds, nomad.has_room, nomad.check_passes = NEVER, 1, True, True
+            nomad.reconnect()
+            if nomad.is_stopped or not nomad.wanted:
+                nomad.want(nomad.count)
+        case "deploy" | "drain" if nomad.wanted and not nomad.is_stopped:
+            nomad.start_seconds = random.choice((1, 1, 70, NEVER))
+            nomad.has_room = kind == "deploy" or random.random() < 0.7
+            # A group that broke within seconds may still be taken for healthy.
+            truth.replaced = now if now - truth.served < 6 else truth.replaced
+            truth.was_healthy = truth.streak >= 36 and not nomad.is_unknown
+            nomad.replace(is_drain=kind == "drain")
+        case "lose" if one:
+            nomad.lose(one)
+            truth.lost = now
+        case "disconnect" if one:
+            nomad.disconnect(one)
+        case "check":
+            nomad.check_passes = False
+        case "stop" | "zero":
+            nomad.want(0 if kind == "zero" else nomad.count, is_stopped=kind == "stop")
+        case "collect":
+            nomad.collect()
+        case "restart":
+            watcher.dead_until = now + random.choice((2, 2, 60))
+        case "blind":
+            watcher.blind_until = now + random.choice((10, 100))
+    return kind
+
+
+def live_through(seed):
+    """Return how often each thing was judged in the life of *seed*; fails at the first broken promise."""
+    random = Random(seed)
+    nomad = SimulatedGroup(random)
+    watcher, truth = Watcher(nomad), Truth(nomad)
+    log, judged, opened = [], Counter(), None
+    for _ in range(SECONDS):
+        if random.random() < 1 / 35:
+            log.append((nomad.now, disturb(random, nomad, watcher, truth)))
+        nomad.tick()
+        truth.tick(watcher)
+        said, now = watcher.tick(), nomad.now
+        fires, place = watcher.fires(said), f"seed {seed}, second {now}, after {log[-9:]}"
+        assert fires or not truth.must_page, f"missed page: {place}"
+        assert watcher.sees or not said or series.BLIND in said, f"blind in silence: {place}"
+        if fires and opened is None:
+            opened = now
+            judged["pages"] += 1
+            is_outage = now - truth.certain >= (15 if now - truth.lost < 60 else 28)
+            assert truth.may_have_served, f"page for a group that never served: {place}"
+            # A healthy group gets its grace. A blind exporter may not have seen that it was healthy.
+            assert truth.graced < now or truth.blind > truth.replaced - 40, f"page during the grace: {place}"
+            assert is_outage, f"false page: {place}"
+            assert said[series.STATE_SECONDS].labels[4].endswith("."), f"no cause: {place}"
+        elif opened is not None and not fires:
+            judged["ends"] += 1
+            has_returned = nomad.serves and now - truth.unknown < 30  # its tasks ran on without a client
+            assert has_returned or max(truth.steady, truth.unwanted) >= opened, f"false resolved: {place}"
+            opened = None
+        assert not (fires and truth.streak > 70 and now - truth.blind > 70), f"page does not end: {place}"
+        judged["must"] += truth.must_page
+    return judged
+
+
+@pytest.mark.parametrize("part", range(3))
+def test_every_page_is_true(part):
+    """None is missed, false or resolved too early, and the seeds have enough outages to show it."""
+    judged = sum((live_through(seed) for seed in range(part, SEEDS, 3)), Counter())
+
+    assert min(judged["pages"], judged["ends"]) >= SEEDS // 3
