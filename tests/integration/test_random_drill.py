@@ -15,7 +15,8 @@ from tests.ports import lane
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 
-SEED = 1
+SEED = 18
+"""Ten jobs break early enough to page, beside a drain and a restart of the exporter."""
 
 
 def test_three_random_minutes_keep_the_promises(tmp_path, prometheus_tools):

@@ -49,9 +49,9 @@ _SECONDS: dict[Kind, tuple[float, float]] = {
     Kind.CLIENT_PAUSED: (15, 90),
     Kind.LEADER_KILLED: (10, 40),
     Kind.QUORUM_LOST: (30, 100),
-    Kind.TOKEN_REVOKED: (70, 120),
-    Kind.TOKEN_STRIPPED: (70, 120),
-    Kind.EXPORTER_KILLED: (70, 120),
+    Kind.TOKEN_REVOKED: (92, 115),
+    Kind.TOKEN_STRIPPED: (92, 115),
+    Kind.EXPORTER_KILLED: (92, 115),
     Kind.PROMETHEUS_RESTARTED: (0, 60),
     Kind.ALERTMANAGER_RESTARTED: (0, 30),
 }

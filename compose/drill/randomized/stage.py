@@ -29,6 +29,8 @@ _RETRY_SECONDS = 240.0
 """Longer than any loss of the quorum."""
 _NO_LEADER = ("leader", "rpc error", "eof", "timed out", "timeout", "not ready", "no path to region", "shutdown")
 """Words of an error that passes with an election. Nomad answers 500 to a wrong request, too."""
+_DONE = ("not found", "cannot find", "current version")
+"""Words of an error which says that an earlier attempt, whose answer was lost, took effect."""
 
 Ask = Callable[[NomadApi], Any]
 
@@ -113,17 +115,21 @@ class Stage:
         with self._lock:
             self._cluster.stop()
 
-    def ask(self, request: Ask) -> Any:
+    def ask(self, request: Ask, seconds: float = _RETRY_SECONDS) -> Any:
         """Return the answer of any server, and try again while there is no leader. Raises ApiFailure or Stopped."""
-        deadline = self._clock.monotonic() + _RETRY_SECONDS
+        deadline = self._clock.monotonic() + seconds
+        is_repeated = False
         while True:
             for server in self.servers.values():
                 try:
                     with NomadApi(server) as api:
                         return request(api).value
                 except ApiFailure as error:
+                    if is_repeated and _is_done(error):
+                        return None
                     if not _passes(error) or self._clock.monotonic() > deadline:
                         raise
+                    is_repeated = True
             self._pause(1.0)
 
     def create_namespace(self, name: str) -> None:
@@ -180,4 +186,13 @@ class Stage:
 def _passes(error: ApiFailure) -> bool:
     if not isinstance(error, ApiError):
         return True
-    return error.status >= 500 and any(words in error.body.lower() for words in _NO_LEADER)
+    # A server that has just restarted may not know the token yet.
+    return _is_denied(error) or (error.status >= 500 and any(words in error.body.lower() for words in _NO_LEADER))
+
+
+def _is_done(error: ApiFailure) -> bool:
+    return isinstance(error, ApiError) and not _is_denied(error) and any(words in error.body.lower() for words in _DONE)
+
+
+def _is_denied(error: ApiError) -> bool:
+    return error.status == 403 or "ACL token not found" in error.body

@@ -20,12 +20,15 @@ from compose.drill.randomized.record import PRESTART, Act, Job, Kind, Step
 from compose.drill.randomized.stage import EXPORTER, Stage
 from compose.drill.randomized.witness import Witness
 from compose.local.settings import LocalRole
+from telemetry.nomad_api import ApiFailure
 
 NEVER = 1e9
 """The time of what has not happened yet."""
 _DRAIN_NANOSECONDS = 60 * 10**9
 _REPAIR_SECONDS = 25.0
 """After a fault, a person deploys a job that has not come back in this time."""
+_ALLOCATION_SECONDS = 10.0
+"""For retries of a request about one allocation, whose client may be away for minutes."""
 _MASS = 13
 
 Change = Callable[[Step], AbstractContextManager[object]]
@@ -126,10 +129,14 @@ class Steps:
             kind=step.kind, target=step.target, group=step.group, part=step.part,
             began=self._now(), made=NEVER, undoing=NEVER, ended=NEVER,
         )  # fmt: skip
-        with change(step):
-            note("made")
-            self._pause(step.seconds)
-            note("undoing")
+        try:
+            with change(step):
+                note("made")
+                self._pause(step.seconds)
+                note("undoing")
+        except ApiFailure:
+            note("ended")
+            raise
         note("ended")
 
     def _repair(self, keys: list[str]) -> None:
@@ -196,8 +203,8 @@ class Steps:
     def _end_allocation(self, step: Step) -> Iterator[None]:
         path = "/v1/client/allocation/{}/restart" if step.kind is Kind.RESTART else "/v1/allocation/{}/stop"
         params = {"namespace": self._jobs[step.target].namespace}
-        for alloc in self._witness.allocations(step.target, step.group)[:1]:
-            self._stage.ask(lambda api, alloc=alloc: api.put(path.format(alloc), {}, params))  # type: ignore[misc]
+        if allocs := self._witness.allocations(step.target, step.group):
+            self._stage.ask(lambda api: api.put(path.format(allocs[0]), {}, params), _ALLOCATION_SECONDS)
         yield
 
     @contextmanager
