@@ -149,6 +149,14 @@ def node_counts(items: Iterable[Any]) -> NodeCounts:
     return NodeCounts(zeros | counts, draining)
 
 
+def decode_statuses(body: bytes) -> Any:
+    """Return a page of a list with only the fields that `statuses` and paging need, which is several times faster."""
+    try:
+        return msgspec.json.decode(body, type=list[_WithStatus])
+    except msgspec.ValidationError:
+        return msgspec.json.decode(body)  # `statuses` then names the wrong field
+
+
 def statuses(items: Iterable[Any], known: tuple[str, ...]) -> dict[str, int]:
     """Return how many *items* of a list have each of the *known* statuses, or another."""
     counts = Counter(_known(_convert(item, _WithStatus).Status, known) for item in items)
@@ -274,6 +282,8 @@ class _Node(msgspec.Struct, frozen=True):
 
 class _WithStatus(msgspec.Struct, frozen=True):
     Status: str
+    ID: str | None = None
+    Namespace: str | None = None
 
 
 class _Plugin(msgspec.Struct, frozen=True):

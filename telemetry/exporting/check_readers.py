@@ -58,6 +58,8 @@ class NomadChecksReader:
             return TICK_SECONDS
         if not self._round:
             self._begin_round(workload, began)
+        if not self._round:
+            return READ_SECONDS  # no group has such checks, and finding that out looks at all groups
         self._urgent = self._urgent or deque(workload.checked_groups(in_trouble=True))
         reads = 0
         while (self._round or self._urgent) and reads < self._settings.checks_per_second * TICK_SECONDS:

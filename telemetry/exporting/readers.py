@@ -5,6 +5,7 @@ All reads but autopilot's are stale: a server without a leader answers them at o
 other read would hang for 5 s. Source: measured on Nomad 2.0.5.
 """
 
+import json
 import threading
 from collections.abc import Callable
 from typing import Any, TypeVar
@@ -251,7 +252,8 @@ class ListsReader:
         known = self._known.get(source)
         if known is not None and index and known[:2] == (name, index):
             return known[2]
-        found = _understand(source, api.pages(source.path, {**params, "stale": ""}, per_page=PAGE_ITEMS))
+        decode = json.loads if source is Source.NODES else bodies.decode_statuses
+        found = _understand(source, api.pages(source.path, {**params, "stale": ""}, per_page=PAGE_ITEMS, decode=decode))
         self._known[source] = (name, index, found)
         return found
 
