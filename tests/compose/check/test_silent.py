@@ -7,6 +7,7 @@ from compose.check.silent import silent_alerts
 from tests.compose.check.world import healthy, target, with_body, with_prometheus
 
 OF_JOBS = {spec.alert for spec in SPECS if spec.is_owned} - {"NomadJobOutOfMemory"}
+OF_THE_EXPORTER = {"OutriderExporterDenied", "OutriderNamespacesUnwatched"}
 
 
 def running(version, *, has_exporter):
@@ -24,7 +25,7 @@ def running(version, *, has_exporter):
     ("version", "has_exporter", "expected"),
     [
         ("1.11.3", True, set()),
-        ("1.11.3", False, {"NomadDrainStuck", "NomadCsiUnhealthy", *OF_JOBS}),
+        ("1.11.3", False, {"NomadDrainStuck", "NomadCsiUnhealthy", *OF_JOBS, *OF_THE_EXPORTER}),
         ("1.9.7", True, set()),
         (
             "1.9.7",
@@ -35,6 +36,7 @@ def running(version, *, has_exporter):
                 "NomadCertificateExpiring",
                 "NomadCertificateAlmostExpired",
                 *OF_JOBS,
+                *OF_THE_EXPORTER,
             },
         ),
         ("1.3.14", True, {"NomadEvaluationsFailing", "NomadMemberFailed", "NomadMembersDisagree"}),
