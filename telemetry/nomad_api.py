@@ -247,7 +247,8 @@ class NomadApi:
         Raises ApiFailure, also while being read, and when nothing came for *silence_seconds*.
         """
         with self._transfer("GET", path, dict(params or {}), None, silence_seconds) as response:
-            while part := response.raw.read1(answer_time.PART_BYTES):
+            # Nomad compresses a stream whose first part is large.
+            while part := response.raw.read1(answer_time.PART_BYTES, decode_content=True):
                 yield part
 
     def upload(self, path: str, file: BinaryIO) -> None:

@@ -5,6 +5,7 @@ import copy
 import json
 import socket
 import threading
+import zlib
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from urllib.parse import parse_qs, unquote, urlsplit
@@ -208,10 +209,15 @@ class _Handler(BaseHTTPRequestHandler):
         """Send events as they come, and heartbeats, as a Nomad does that frames nothing."""
         self.close_connection = True
         self.wfile.write(fake.stream_status + b"\r\nContent-Type: application/json\r\n\r\n")
+        packer = zlib.compressobj(wbits=31) if b"gzip" in fake.stream_status else None
+
+        def send(line):
+            self.wfile.write(packer.compress(line) + packer.flush(zlib.Z_SYNC_FLUSH) if packer else line)
+
         if fake.streams_silently(parse_qs(urlsplit(self.path).query)["namespace"][0]):
             fake.wait_released()
             return
-        self.wfile.write(b"{}\n")
+        send(b"{}\n")
         sent = 0
         while not fake.is_released():
             lines = fake.events[sent:]
@@ -219,9 +225,9 @@ class _Handler(BaseHTTPRequestHandler):
             for line in lines:
                 if line is None:
                     return
-                self.wfile.write(json.dumps(line).encode() + b"\n")
+                send(json.dumps(line).encode() + b"\n")
             if not lines:
-                self.wfile.write(b"{}\n")
+                send(b"{}\n")
 
     def log_message(self, *args):
         pass

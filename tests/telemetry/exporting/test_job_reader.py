@@ -87,9 +87,11 @@ def add_job(nomad, namespace, name):
     nomad.jobs[name] = JOB | stub
 
 
-@pytest.mark.parametrize("status", [b"HTTP/1.1 200 OK", b"HTTP/0.0 200 OK"])
+@pytest.mark.parametrize(
+    "status", [b"HTTP/1.1 200 OK", b"HTTP/0.0 200 OK", b"HTTP/1.1 200 OK\r\nContent-Encoding: gzip"]
+)
 def test_events_change_what_the_lists_said(nomad, world, reader, status):
-    """Also from a build of Nomad that answers the stream with a version of HTTP that there is not."""
+    """Also from a build of Nomad that answers the stream with a version of HTTP that there is not, or compresses it."""
     nomad.stream_status = status
     reader.step()
     assert {("default", "a/b", "g"): 1} == running(world)
