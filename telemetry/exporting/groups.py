@@ -307,7 +307,7 @@ class Group:
         )
         self.verdict = advance(self.verdict, history, now)
         serves = bool(served) and served[-1].end > now
-        before = last_service(served[:-1] if serves else served, members)
+        before = last_service(served[:-1] if serves else served, history)
         if self.verdict.state is State.SERVING and before is not None:
             was_page = self.verdict.since - before >= self.down_after_seconds
             self._forgiven_at = self.verdict.since if was_page else self._forgiven_at

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 
 from telemetry.exporting.event_stream import LINES_MAX, SILENCE_SECONDS, TOPICS, Stream
 from telemetry.exporting.job_bodies import Event, decode_events
-from telemetry.exporting.job_lists import ANY_NAMESPACE, PAGE_ITEMS, JobLists, NoLeader
+from telemetry.exporting.job_lists import ANY_NAMESPACE, PAGE_ITEMS, JobLists, NoLeader, T
 from telemetry.exporting.jobs import JobKey
 from telemetry.exporting.journal import DENIED, Trouble, is_denied
 from telemetry.exporting.readers import AVOIDED_SECONDS, Reading
@@ -21,7 +21,7 @@ from telemetry.exporting.source import Source
 from telemetry.exporting.workload import Workload
 from telemetry.nomad_api import ApiError, ApiUnreachable, NomadApi
 
-__all__ = ["LINES_MAX", "PAGE_ITEMS", "SILENCE_SECONDS", "TOPICS", "JobsReader"]
+__all__ = ["LINES_MAX", "PAGE_ITEMS", "SILENCE_SECONDS", "TOPICS", "JobsReader", "T"]
 
 log = logging.getLogger(__name__)
 

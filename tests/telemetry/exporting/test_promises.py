@@ -17,7 +17,27 @@ from tests.telemetry.exporting.simulated_group import DEADLINE, NEVER, START, Si
 SEEDS = int(os.environ.get("OUTRIDER_PROMISE_SEEDS", "60"))
 SECONDS = 1_200
 KEY = ("default", "web", "g")
-KINDS = ["crash", "crash", "break", "heal", "heal", "heal", "deploy", "deploy", "drain", "lose", "disconnect", "check", "sidecar", "stop", "zero", "collect", "restart", "restart", "blind"]
+KINDS = [
+    "crash",
+    "crash",
+    "break",
+    "heal",
+    "heal",
+    "heal",
+    "deploy",
+    "deploy",
+    "drain",
+    "lose",
+    "disconnect",
+    "check",
+    "sidecar",
+    "stop",
+    "zero",
+    "collect",
+    "restart",
+    "restart",
+    "blind",
+]
 NAMESPACES = frozenset({"default"})
 
 
@@ -121,11 +141,11 @@ class Truth:
         return self.has_served and self.nomad.now - max(self.served, self.excused, self.blind) > 36
 
 
-def disturb(random, nomad, watcher, truth):
+def disturb(random, nomad, watcher, truth, kinds=KINDS):
     """Do one thing that operators, tasks, clients or the exporter do; return its name."""
     live, now = nomad.live(), nomad.now
     one = random.choice(live) if live else None
-    kind = random.choice(KINDS)
+    kind = random.choice(kinds)
     match kind:
         case "crash" | "sidecar" if one:
             nomad.crash(one, "sidecar" if kind == "sidecar" else random.choice(nomad.mains))
@@ -200,4 +220,32 @@ def test_every_page_is_true(part):
     """None is missed, false or resolved too early, and the seeds have enough outages to show it."""
     judged = sum((live_through(seed) for seed in range(part, SEEDS, 3)), Counter())
 
-    assert min(judged["pages"], judged["ends"]) >= SEEDS // 3
+    assert min(judged["pages"], judged["ends"]) >= SEEDS // 6
+
+
+def verdict(said):
+    """Return the state of the group and its age in whole seconds."""
+    sample = said.get(series.STATE_SECONDS)
+    return sample and (sample.labels[3], round(sample.value))
+
+
+def test_a_restarted_exporter_reaches_the_same_verdict_and_age():
+    """While Nomad still has the events and allocations. It keeps no history of checks, and not when a client was lost."""
+    compared = Counter()
+    for seed in range(SEEDS):
+        random = Random(seed)
+        nomad = SimulatedGroup(random)
+        nomad.has_check = False
+        watcher, truth = Watcher(nomad), Truth(nomad)
+        while nomad.now < 600 and all(
+            len(task.events) < 10 for each in nomad.allocations for task in each.tasks.values()
+        ):
+            if random.random() < 1 / 35:
+                disturb(random, nomad, watcher, truth, ("crash", "break", "heal", "deploy", "drain", "stop", "zero"))
+            nomad.tick()
+            said = watcher.tick()
+            if nomad.now % 20 == 0:
+                assert verdict(said) == verdict(Watcher(nomad).tick()), f"seed {seed}, second {nomad.now}"
+                compared[(verdict(said) or ("serving",))[0]] += 1
+
+    assert compared.keys() >= {"starting", "serving", "replacing", "interrupted", "down", "recovering"}

@@ -42,7 +42,7 @@ class Life:
             JobModifyIndex=self.index,
             SubmitTime=int((START + at) * 1e9),
             Meta=meta,
-            TaskGroups=[TaskGroup("g", count, scaling)],
+            TaskGroups=more.pop("TaskGroups", [TaskGroup("g", count, scaling)]),
             **more,
         )
         self._apply(at, Payload(job=job), "JobDeregistered" if stop else "JobRegistered")

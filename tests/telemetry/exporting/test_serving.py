@@ -1,0 +1,253 @@
+"""Whether a group serves, case by case: sidecars, checks, graces and pages of many jobs."""
+
+from random import Random
+
+import pytest
+
+from telemetry.catalogue import workload as series
+from telemetry.exporting import job_bodies as bodies
+from telemetry.exporting.workload import Workload
+from tests.telemetry.exporting.simulated_group import DEADLINE, NEVER, START, SimulatedGroup
+from tests.telemetry.exporting.test_promises import KEY, Watcher
+from tests.telemetry.exporting.workload_life import Life, moment
+
+
+class Stage:
+    """A group of the given shape that has served for a minute, and its exporter."""
+
+    def __init__(self, **shape):
+        self.nomad = nomad = SimulatedGroup(Random(0))
+        plain = {"count": 1, "mains": ["main"], "others": [], "has_check": False, "restart_delay": 1_000, "attempts": 9}
+        vars(nomad).update(plain | shape)
+        nomad.want(nomad.count)
+        self.watcher = Watcher(nomad)
+        self.after(60)
+
+    def after(self, seconds):
+        """Let time pass; return the last series by metric."""
+        for _ in range(seconds):
+            self.nomad.tick()
+            self.said = self.watcher.tick()
+        return self.said
+
+    def state_after(self, seconds):
+        """Return the state and the cause."""
+        sample = self.after(seconds).get(series.STATE_SECONDS)
+        return sample.labels[3:5] if sample else ("serving",)
+
+    def crash(self, task="main"):
+        self.nomad.crash(self.nomad.live()[0], task)
+
+
+def test_a_sidecar_does_not_hide_a_dead_main_task():
+    """Nomad calls the allocation running."""
+    stage = Stage(others=["sidecar"])
+    stage.crash()
+
+    assert ("down", "Task main failed: exit code 1.") == stage.state_after(31)
+    assert ("running", 0) == (stage.nomad.live()[0].status, stage.said[series.RUNNING].value)
+
+
+def test_a_dead_sidecar_is_named_and_pages_nobody():
+    """The main task goes on."""
+    stage = Stage(others=["sidecar"])
+    stage.crash("sidecar")
+
+    assert ("serving",) == stage.state_after(100)
+    assert "sidecar" == stage.said[series.SIDECARS_DOWN].labels[3]
+
+
+def test_a_prestart_task_that_hangs_is_named_when_the_grace_ends():
+    """The allocation counts as pending although Nomad calls it running."""
+    stage = Stage(others=["prestart"])
+    stage.nomad.start_seconds = NEVER
+    stage.nomad.replace(is_drain=False)
+
+    assert "replacing" == stage.state_after(DEADLINE - 1)[0]
+    assert (
+        "down",
+        "Nomad stopped it for an update. Task main waits for the prestart task prestart.",
+    ) == stage.state_after(32)
+    assert 1 == stage.said[series.PENDING].value
+
+
+def test_the_grace_ends_when_the_replacement_fails():
+    """A bad deployment pages half a minute later, not at its deadline."""
+    stage = Stage()
+    stage.nomad.lifetime = 1
+    stage.nomad.replace(is_drain=False)
+
+    assert ["interrupted", "down"] == [stage.state_after(seconds)[0] for seconds in (30, 3)]
+
+
+def test_a_drain_without_another_client_gets_no_grace():
+    """Nothing is placed, so nothing is being replaced."""
+    stage = Stage()
+    stage.nomad.has_room = False
+    stage.nomad.replace(is_drain=True)
+
+    assert "down" == stage.state_after(31)[0]
+
+
+@pytest.mark.parametrize("is_drain", [False, True])
+def test_a_deployment_or_drain_does_not_end_a_page(is_drain):
+    """Only half a minute of service does."""
+    stage = Stage()
+    stage.crash()
+    stage.after(40)
+    stage.nomad.start_seconds = 70
+    stage.nomad.replace(is_drain=is_drain)
+
+    assert ["down", "recovering", "serving"] == [stage.state_after(seconds)[0] for seconds in (69, 29, 3)]
+
+
+def test_an_allocation_on_a_disconnected_client_is_unknown():
+    """It is neither down nor missing."""
+    stage = Stage()
+    stage.nomad.disconnect(stage.nomad.live()[0])
+
+    assert ("unknown", "Its client is disconnected.") == stage.state_after(400)
+    assert (1, set()) == (stage.said[series.UNKNOWN].value, stage.said.keys() & {series.DOWN, series.MISSING})
+
+
+def test_a_service_whose_checks_pass_no_more_is_down():
+    """All allocations are asked before it counts as failing."""
+    stage = Stage(count=3, has_check=True)
+    stage.nomad.check_passes = False
+
+    assert ("down", "The checks of service web pass on no allocation.") == stage.state_after(36)
+
+
+def test_a_service_whose_checks_never_passed_is_a_warning():
+    """It has not served, so it cannot be down."""
+    stage = Stage(has_check=True, check_passes=False)
+
+    assert ("serving",) == stage.state_after(100)
+    assert "web" == stage.said[series.SERVICE_FAILING].labels[3]
+
+
+@pytest.mark.parametrize("provider", ["nomad", "consul"])
+def test_each_service_of_a_primary_and_a_replica_is_judged_by_itself(provider):
+    """Each allocation fails one check, which is healthy until no allocation is the primary."""
+    life = Life()
+    life.workload.configure((), has_consul=True)
+    services = [bodies.Service(name, provider, [bodies.Check("ignore")]) for name in ("primary", "replica")]
+    life.job(TaskGroups=[bodies.TaskGroup("g", 2, Services=services)])
+    life.allocation(1.0, "running")
+    life.allocation(1.0, "running", name="a2", slot=1)
+
+    def read(at, primary):
+        results = {name: {"primary": name == primary, "replica": name != primary} for name in ("a1", "a2")}
+        if provider == "consul":
+            life.workload.checked_in_consul(results, START + at)
+        while due := life.workload.next_check(KEY, START + at) if provider == "nomad" else None:
+            life.workload.checked(KEY, due[0], results[due[0]], START + at)
+        return life.said(at).get("down")
+
+    assert [None, None, None, None] == [read(5.0, "a1"), read(100.0, "a1"), read(105.0, "a2"), read(200.0, "a2")]
+    assert [0.0, 2.0] == [read(205.0, "nobody"), read(236.0, "nobody")]
+
+
+@pytest.mark.parametrize(("jobs", "together"), [(10, ""), (11, "yes")])
+def test_more_than_ten_jobs_that_go_down_together_say_so_until_each_is_back(jobs, together):
+    """The label stays when the others recover, and a job that fails later does not get it."""
+    life = Life()
+    names = [f"job-{number}" for number in range(jobs)]
+    for name in (*names, "later"):
+        life.job(name=name)
+        life.allocation(1.0, "running", name=name, job=name)
+    for place, name in enumerate(names):
+        life.allocation(100.0 + place, "failed", name=name, job=name)
+    life.allocation(200.0, "failed", name="later", job="later")
+
+    def down(at):
+        return {
+            labels[1]: labels[3]
+            for metric, value, labels in life.workload.samples(START + at)
+            if metric is series.DOWN and value
+        }
+
+    assert dict.fromkeys(names, together) | {"later": ""} == down(231.0)
+    for name in names[1:]:
+        life.job(240.0, name=name, stop=True)
+    assert {names[0]: together, "later": ""} == down(250.0)
+
+
+def test_the_labels_of_an_open_page_do_not_change():
+    """With another team, the first one would be told "resolved"."""
+    life = Life()
+    life.job(meta={"outrider_team": "shop"})
+    life.allocation(1.0, "running")
+    life.allocation(100.0, "failed")
+    life.said(131.0)
+
+    life.job(140.0, meta={"outrider_team": "blog"})
+
+    assert {("shop",): 1.0} == life.said(150.0)["down"]
+
+
+def test_a_system_job_is_not_missing_after_its_failed_allocation_was_collected():
+    """No event tells of that; the lists do."""
+    life = Life()
+    life.job(kind="system")
+    life.allocation(2.0, "failed", NodeID="n1")
+    assert "missing" in life.said(3.0)
+
+    life.workload.load([], [bodies.JobStub("web")], [], [], START + 30.0)
+
+    assert {"outrider_jobs_left_out": 0.0, "wanted": 0, "running": 0, "pending": 0} == life.said(31.0)
+
+
+def test_a_job_that_cannot_be_placed_has_nomads_reason():
+    """Until an evaluation places everything."""
+    life = Life()
+    life.job()
+    failure = bodies.PlacementFailure(1, DimensionExhausted={"memory": 1})
+
+    life.workload.take([bodies.Evaluation("default", "web", "complete", {"g": 1}, {"g": failure})], START)
+    assert {("memory exhausted",): 1.0} == life.said(1.0)["unplaced"]
+
+    life.workload.take([bodies.Evaluation("default", "web", "complete", {"g": 0})], START)
+    assert "unplaced" not in life.said(2.0)
+
+
+@pytest.mark.parametrize(("deadline", "age"), [(None, 500.0), (moment(800.0), 300.0)])
+def test_a_deployment_keeps_its_age_when_the_exporter_restarts(deadline, age):
+    """Nomad lists it without `ModifyTime`: the age is that of its creation, or of the step that moved its deadline."""
+    spec = bodies.TaskGroup("g", Update=bodies.Strategy(ProgressDeadline=600 * 10**9))
+    job = bodies.Job("web", "default", "service", JobModifyIndex=1, TaskGroups=[spec])
+    groups = {"g": bodies.DeploymentGroup(1, RequireProgressBy=deadline)}
+    listed = bodies.Deployment("d", "default", "web", "running", TaskGroups=groups, CreateTime=START * 10**9)
+    workload = Workload()
+
+    workload.load([job], [bodies.JobStub("web")], [], [listed], START + 490.0)
+
+    assert [age] == [
+        value for metric, value, _ in workload.samples(START + 500.0) if metric is series.DEPLOYMENT_SECONDS
+    ]
+
+
+def test_a_poststop_task_of_an_earlier_version_is_no_main_task():
+    """A restarted exporter learns that from the versions of the job."""
+    tasks = [bodies.Task("t"), bodies.Task("cleanup", bodies.TaskLifecycle("poststop"))]
+    old, new = (
+        bodies.Job(
+            "web",
+            "default",
+            "service",
+            JobModifyIndex=1 + version,
+            Version=version,
+            TaskGroups=[bodies.TaskGroup("g", Tasks=its)],
+        )
+        for version, its in enumerate((tasks, tasks[:1]))
+    )
+    states = {"t": bodies.TaskState("running", moment(-500.0)), "cleanup": bodies.TaskState("pending")}
+    allocation = bodies.Allocation("a", "default", "web", "g", "web.g[0]", "running", "run", TaskStates=states)
+    life = Life()
+    life.workload.load([new], [bodies.JobStub("web")], [allocation], [], START)
+
+    assert [KEY[:2]] == life.workload.without_versions(START)
+    assert life.workload.versions(KEY[:2], [new, old])
+    life.workload.take([allocation], START)
+
+    assert {"outrider_jobs_left_out": 0.0, "wanted": 1, "running": 1, "pending": 0} == life.said(1.0)
