@@ -8,10 +8,13 @@ from telemetry.exporting.job_bodies import STEADY_SECONDS
 from telemetry.exporting.members import LOST_SECONDS, RECOVERED_SECONDS
 from telemetry.exporting.owner import DOWN_AFTER_SECONDS
 from telemetry.exporting.pages import MEMORY_SECONDS, TOGETHER_JOBS, TOGETHER_SECONDS
+from telemetry.exporting.service_checks import READ_SECONDS
+from telemetry.exporting.settings import CHECKS_PER_SECOND
 from telemetry.exporting.sight import SETTLE_SECONDS
 
 _PAGE_SECONDS = PROMISE_SECONDS_MAX[Severity.CRITICAL]
 _HOURS = MEMORY_SECONDS / 3_600
+_CHECKED_GROUPS = CHECKS_PER_SECOND * (READ_SECONDS + 1)
 _EXPIRY_MINUTES = 3
 """Prometheus repeats an alert once a minute, and each time makes it valid for four."""
 
@@ -25,7 +28,7 @@ The promises about jobs need `outrider exporter`. They use these terms:
   serving allocation. It *has served* after {STEADY_SECONDS:g} s of that, counted from when the job was created, started after a stop,
   or scaled up from zero. System and batch jobs get warnings, not NomadJobDown.
 - An *outage* begins when a group that has served stops serving. It ends when the group has served for {RECOVERED_SECONDS:g} s without a
-  break. A shorter run that fails again does not count.
+  break. A shorter run that fails again does not count, except a first one of {STEADY_SECONDS:g} s or more before a page is due.
 - NomadJobDown is *due* once an outage has lasted {DOWN_AFTER_SECONDS:g} s (`outrider_down_after`), at a moment when nothing serves.
 
 1. **No missed page.** NomadJobDown is received within {_PAGE_SECONDS:g} s of the start of an outage. For a failing check, the check's
@@ -37,10 +40,15 @@ The promises about jobs need `outrider exporter`. They use these terms:
      no grace. A grace never ends an open page.
    - Allocations on a disconnected client are unknown. They open no page, and an open page stays open.
    - An allocation that Nomad marks lost counts as not serving from {LOST_SECONDS:g} s before that, even if its process lives on.
-     Nomad needs 10 to 30 s to notice a lost client.
+     Nomad needs 10 to 30 s to notice a lost client, longer with over 500 clients, and `failover_heartbeat_ttl` (5 minutes)
+     if a leader is elected meanwhile. That time comes on top; NomadClientDown warns sooner.
+   - The exporter reads Nomad's checks of {_CHECKED_GROUPS:g} groups in time. For more, raise its `-checks-per-second`.
+   - Nomad keeps no history of checks. If a check begins to fail while the exporter is dead, and deployments do not wait for
+     it (`on_update = "ignore"`, `health_check = "task_states"`), only NomadJobServiceFailing warns.
 2. **No false "resolved".** The page ends only after the group has served for {RECOVERED_SECONDS:g} s, or was stopped, purged, scaled to
    zero, removed from the job or had its alerts turned off.
    - It stays open through up to {_HOURS:g} hours of blindness, and across a restart of Prometheus.
+   - A new team, severity or runbook applies from the next page. If the exporter restarts first, the page is replaced.
    - When Prometheus cannot reach Alertmanager for over {_EXPIRY_MINUTES} minutes, Alertmanager ends all alerts itself.
    - The other alerts about jobs also stay open through {_HOURS:g} hours without a seeing exporter. A restart of Prometheus
      starts their `for` again, and that time counts towards the {_EXPIRY_MINUTES} minutes.
