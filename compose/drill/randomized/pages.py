@@ -76,7 +76,8 @@ class Reader:
             listed = [key for key in self._open(job) if key in self._in_list]
             self._set(listed or self._open(job), message, is_firing=False)
         titled = self._named(words(message.title))
-        listed_jobs = [] if titled else self._named("\n".join(rest))
+        # The title of a short list names its jobs, too.
+        listed_jobs = [] if len(titled) == 1 else self._named("\n".join(rest))
         for job in listed_jobs:
             self._list(job, message)
         # A page whose title lacks the job still reaches a person, if its text has the job.

@@ -268,6 +268,22 @@ def test_many_jobs_come_in_one_list():
     assert [Promise.NAMES_WHAT_BROKE] == broken(lives, singles, mass, jobs=jobs)
 
 
+def test_a_list_is_read_as_a_person_reads_it():
+    """Two jobs in a title are a list, and a line `Over` is false while the job has another page open."""
+    other = replace(WEB, name="other")
+    lives = [*OUTAGE, *(replace(each, job=other.key) for each in OUTAGE)]
+    both = f"{WEB.key}, {other.key}"
+    title = f"NomadJobDown 2 jobs ({both})"
+    listed = [Message(142, OPERATORS, f"CRITICAL: {title}", f"Jobs: {both}")]
+    listed.append(Message(240, OPERATORS, f"RESOLVED: {title}", f"Over: {both}"))
+    stale = replace(page(170, job=other), text=f"{page(170, job=other).text}\nOver: {WEB.key}")
+
+    assert [] == broken(lives, listed, jobs=(WEB, other))
+    assert [RESOLVED] == broken(
+        lives, [page(142), page(142, job=other), stale, over(240, job=other)], jobs=(WEB, other)
+    )
+
+
 @pytest.mark.parametrize(
     ("judged", "code", "line"),
     [
