@@ -21,11 +21,11 @@ import requests
 from compose.local.settings import default_agent_command
 from tests.bench.figures import figure
 from tests.bench.large_cluster import ALLOCATIONS_EACH, JOBS, serve
-from tests.integration.watch import free_ports, wait_until
+from tests.integration.watch import free_ports
 
 AIM_PERCENT, AIM_SCRAPE_MS = 5.0, 200.0
 SCRAPE_SECONDS = 5.0
-CYCLE_SECONDS_MAX = 900.0
+WAIT_SECONDS_MAX = 900.0
 CHECKS, LISTS = 0, 1
 """Places in the counts of the faked servers."""
 
@@ -33,7 +33,9 @@ CHECKS, LISTS = 0, 1
 def measure(name: str, process: subprocess.Popen, port: int, counts) -> None:
     """Let the exporter read everything, and look at its process for one cycle."""
     began = time.monotonic()
-    wait_until(lambda: "outrider_job_running{" in _scraped(port)[0], 300, "the jobs are read")
+    while "outrider_job_running{" not in _scraped(port)[0]:
+        assert time.monotonic() - began < WAIT_SECONDS_MAX, "the exporter does not read the jobs"
+        time.sleep(1.0)
     print(figure(f"{name}.start", time.monotonic() - began, "s"))
     # The pause after a comparison grows with its duration, and the first one also reads every job. Start with a second.
     process.send_signal(signal.SIGHUP)
@@ -61,7 +63,7 @@ def measure(name: str, process: subprocess.Popen, port: int, counts) -> None:
 
 def _until_compared(port: int, counts) -> tuple[str, list[float]]:
     """Scrape until one interval after the lists were read again; return the last body and how long each scrape took."""
-    lists, deadline, scrapes, is_last = counts[LISTS], time.monotonic() + CYCLE_SECONDS_MAX, [], False
+    lists, deadline, scrapes, is_last = counts[LISTS], time.monotonic() + WAIT_SECONDS_MAX, [], False
     while not is_last:
         assert time.monotonic() < deadline, "the exporter does not compare the lists"
         is_last = counts[LISTS] > lists
