@@ -247,3 +247,15 @@ inhibit_rules:
   - namespace
   - exported_job
   - disk
+- source_matchers:
+  - alertname="NomadJobDown"
+  - together=""
+  target_matchers:
+  - alertname="NomadJobDown"
+  - together="yes"
+  equal:
+  - cluster
+  - region
+  - namespace
+  - exported_job
+  - task_group
