@@ -28,13 +28,14 @@ The promises about jobs need `outrider exporter`. They use these terms:
   serving allocation. It *has served* after {STEADY_SECONDS:g} s of that, counted from when the job was created, started after a stop,
   or scaled up from zero. System and batch jobs get warnings, not NomadJobDown.
 - An *outage* begins when a group that has served stops serving. It ends when the group has served for {RECOVERED_SECONDS:g} s without a
-  break. A shorter run that fails again does not count, except a first one of {STEADY_SECONDS:g} s or more before a page is due.
+  break. A shorter run does not count.
 - NomadJobDown is *due* once an outage has lasted {DOWN_AFTER_SECONDS:g} s (`outrider_down_after`), at a moment when nothing serves.
 
 1. **No missed page.** NomadJobDown is received within {_PAGE_SECONDS:g} s of the start of an outage. For a failing check, the check's
    own interval comes on top.
    - Time in which Outrider is blind comes on top: without the exporter, its token, Prometheus, Alertmanager or a
-     leader, and up to {SETTLE_SECONDS:g} s after a leader is back.
+     leader, and up to {SETTLE_SECONDS:g} s after one of them is back. After Alertmanager is back it is up to 65 s, because
+     Prometheus repeats an alert that it could not deliver after a minute.
    - A healthy group gets a grace when a deployment, a drain or `alloc stop` stops it and Nomad places a replacement.
      The {DOWN_AFTER_SECONDS:g} s then start when the replacement fails, or at its `healthy_deadline`. Without a placed replacement there is
      no grace. A grace never ends an open page.
@@ -43,6 +44,8 @@ The promises about jobs need `outrider exporter`. They use these terms:
      Nomad needs 10 to 30 s to notice a lost client, longer with over 500 clients, and `failover_heartbeat_ttl` (5 minutes)
      if a leader is elected meanwhile. That time comes on top; NomadClientDown warns sooner.
    - The exporter reads Nomad's checks of {_CHECKED_GROUPS:g} groups in time. For more, raise its `-checks-per-second`.
+   - If the exporter restarts before a page is due, and Nomad has neither the allocation that served nor a stable version
+     of the job, the group counts as never having served. Only warnings fire.
    - Nomad keeps no history of checks. If a check begins to fail while the exporter is dead, and deployments do not wait for
      it (`on_update = "ignore"`, `health_check = "task_states"`), only NomadJobServiceFailing warns.
 2. **No false "resolved".** The page ends only after the group has served for {RECOVERED_SECONDS:g} s, or was stopped, purged, scaled to

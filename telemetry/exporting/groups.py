@@ -292,6 +292,8 @@ class Group:
         served = union(span for each in members for span in each.spans)
         if dark := self.checks.dark(self.members):
             served = without(served, union(span for spans in dark.values() for span in spans))
+        was_healthy = any(each.was_healthy for each in members)
+        # Where Nomad still has all allocations and events, their times decide: it may call a group healthy after a second.
         is_incomplete = any(each.has_forgotten for each in members)
         is_incomplete = is_incomplete or past.ended > sum(not each.is_wanted for each in self.members.values())
         signs = (each.failed_at if each.has_forgotten else each.standing.created_at for each in members)
@@ -299,7 +301,7 @@ class Group:
         history = History(
             served=served,
             members=members,
-            has_served=is_incomplete and (past.was_stable or any(each.was_healthy for each in members)),
+            has_served=is_incomplete if was_healthy else past.was_stable,
             began_at=past.began_at,
             down_after_seconds=self.down_after_seconds,
             update_deadline_seconds=_deadline(self.spec.Update),
@@ -307,7 +309,7 @@ class Group:
         )
         self.verdict = advance(self.verdict, history, now)
         serves = bool(served) and served[-1].end > now
-        before = last_service(served[:-1] if serves else served, history)
+        before = last_service(served[:-1] if serves else served)
         if self.verdict.state is State.SERVING and before is not None:
             was_page = self.verdict.since - before >= self.down_after_seconds
             self._forgiven_at = self.verdict.since if was_page else self._forgiven_at

@@ -91,11 +91,6 @@ class Member:
         has_crashed = bool(self.failures) and self.failures[-1].at / NANOSECONDS >= moment
         return bool(self.spans) and self.spans[-1].end == moment and not has_crashed
 
-    def was_ended_at(self, moment: float) -> bool:
-        """Say whether it served until *moment*, and was then stopped or lost through no fault of its tasks."""
-        is_lost = self.client_status == "lost" and bool(self.spans) and self.spans[-1].end == moment
-        return is_lost or self.was_stopped_at(moment)
-
     def take(self, allocation: Allocation, roles: Mapping[str, Role]) -> None:
         """Take in a newer state; *roles* has the tasks with a `lifecycle`."""
         if (allocation.ClientStatus, allocation.DesiredStatus) != (self.client_status, self.desired):

@@ -73,7 +73,7 @@ def advance(last: Verdict, history: History, now: float) -> Verdict:
         return Verdict(State.SERVING, running_since)
     if last.state.is_paged:
         return Verdict(State.DOWN if running_since is None else State.RECOVERING, last.since, last.due_at)
-    since = last_service(served, history)
+    since = last_service(served)
     if since is None and not history.has_served:
         if running_since is not None and now - running_since >= STEADY_SECONDS:
             return Verdict(State.SERVING, running_since)
@@ -93,22 +93,12 @@ def advance(last: Verdict, history: History, now: float) -> Verdict:
     )
 
 
-def last_service(served: list[Span], history: History) -> float | None:
-    """Return the end of the last of the spans *served* that counts as service.
-
-    A run of 10 to 30 s counts only if no page was due when it began, and it is not part of a crash loop: it is the first
-    short run, or it was stopped on purpose or lost with its client.
-    """
-    end, is_first = None, True
+def last_service(served: list[Span]) -> float | None:
+    """Return the end of the last span that was service, and no short run within an outage."""
+    end = None
     for span in served:
-        seconds = span.end - span.start
-        if seconds >= RECOVERED_SECONDS or (end is None and seconds >= STEADY_SECONDS):
+        if span.end - span.start >= (STEADY_SECONDS if end is None else RECOVERED_SECONDS):
             end = span.end
-        elif end is not None and seconds >= STEADY_SECONDS:
-            is_in_time = span.start < max(end, _grace_until(history, end)) + history.down_after_seconds
-            if is_in_time and (is_first or any(each.was_ended_at(span.end) for each in history.members)):
-                end = span.end
-        is_first = seconds >= RECOVERED_SECONDS
     return end
 
 

@@ -105,7 +105,7 @@ class Truth:
         self.nomad = nomad
         self.streak = 0
         self.has_served = self.may_have_served = False
-        self.served = self.steady = self.certain = self.unwanted = self.excused = self.blind = self.lost = (
+        self.served = self.steady = self.certain = self.long = self.unwanted = self.excused = self.blind = self.lost = (
             self.unknown
         ) = -NEVER
         self.replaced, self.was_healthy, self.graced = None, False, -NEVER
@@ -121,6 +121,7 @@ class Truth:
         self.served = now if nomad.serves else self.served
         self.steady = now if self.streak >= 26 else self.steady
         self.certain = now if self.streak >= 36 else self.certain
+        self.long = now if self.streak >= 51 else self.long
         self.unknown = now if nomad.is_unknown else self.unknown
         self.blind = self.blind if watcher.sees else now
         if self.replaced is not None:
@@ -199,7 +200,8 @@ def live_through(seed):
         if fires and opened is None:
             opened = now
             judged["pages"] += 1
-            is_outage = now - truth.certain >= (15 if now - truth.lost < 60 else 28)
+            # A lost allocation is dated back by 15 s, which shortens both the wait and the run before it.
+            is_outage = now - truth.certain >= 28 if now - truth.lost > 90 else now - truth.long >= 15
             assert truth.may_have_served, f"page for a group that never served: {place}"
             # A healthy group gets its grace. A blind exporter may not have seen that it was healthy.
             assert truth.graced < now or truth.blind > truth.replaced - 40, f"page during the grace: {place}"
