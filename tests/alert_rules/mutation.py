@@ -68,6 +68,8 @@ assert set(OTHER_SEVERITIES) == {severity.value for severity in Severity}
 _HOLDS = ("for", "keep_firing_for")
 _NO_OTHER = "the same as another that is tried, or no PromQL"
 _SAME_HOLD = "a hold of as many evaluations"
+_SHARED_IN = "NomadJobAllocationsUnknown"
+_SHARED = f"the clause that keeps every alert about a job open while blind, which is tried in {_SHARED_IN}"
 _SMALL = 5
 """Whole numbers up to this are moved by one, others doubled and halved."""
 
@@ -123,9 +125,14 @@ def mutants_of_rule(document: Document, ordinal: int, facts: Facts, skipped: Cou
     """Yield the mutants of one rule; count in *skipped* what was left out."""
     changes = dict(_expression_changes(parse(document["expr"])))
     tried = {str(parse(document["expr"]))}
+    has_shared_clause = (
+        "present_over_time(outrider_jobs_left_out[1d])" in document["expr"] and name_of(document) != _SHARED_IN
+    )
     for key, text, wrong in _wrong(document):
         reason = None
-        if key in changes:
+        if has_shared_clause and key.startswith((":", "right")):
+            reason = _SHARED
+        elif key in changes:
             reason = reason_to_skip(changes[key], facts)
             if reason is None and (wrong["expr"] in tried or not is_valid(wrong["expr"])):
                 reason = _NO_OTHER

@@ -8,6 +8,9 @@ from tests.alert_rules.nomad_series import values_text
 
 _END = 1_000
 _OWNER = {"team": "shop", "severity": "critical", "runbook": "https://shop/web"}
+_GROUP = {"namespace": "default", "exported_job": "web", "task_group": "g"}
+_NEIGHBOURS = ({"namespace": "other"}, {"exported_job": "api"}, {"task_group": "h"})
+_ONE_LABEL = (*_NEIGHBOURS, {"team": "shop"}, {"severity": "warning"}, {"runbook": "https://shop/web"})
 _Spans = Iterable[tuple[int, int]]
 
 
@@ -27,7 +30,7 @@ def _sees(*spans: tuple[int, int], namespace: str = "default", **labels: str) ->
 
 def _page(start: int, end: int, due: float, seen_until: int = 0, together: str = "", **labels: str) -> dict[str, str]:
     """Return what an exporter says of a group that is down; it is blind from *seen_until* on, if that is given."""
-    group = {"namespace": "default", "exported_job": "web", "task_group": "g"} | labels
+    group = _GROUP | labels
     return (
         _series("outrider_job_down", [(start, end)], 2, together=together, **group)
         | _series("outrider_job_paged_seconds", [(start, end)], due, together=together, **group)
@@ -163,24 +166,40 @@ _PAGES = (
     ),
     Case(
         alert="NomadJobDown",
-        name="the exporter dies while several groups are down and others have recovered",
+        name="the exporter dies while groups are down that differ in one label",
         severity="critical",
         series=_joined(
             _sees((0, 200)),
             _sees((0, 200), namespace="other"),
-            _page(100, 200, 100, **_OWNER),
-            _page(110, 200, 110, task_group="h"),
-            _page(120, 200, 120, exported_job="api"),
-            _page(130, 200, 130, namespace="other"),
-            _page(20, 50, 20, exported_job="api", namespace="other"),
-            *(_page(20, 50, 20, **_OWNER | {label: "before"}) for label in _OWNER),
+            _page(100, 200, 100),
+            *(_page(110, 200, 110, **labels) for labels in _ONE_LABEL),
         ),
-        fires=(
-            fires(395, value=100, **_OWNER),
-            fires(395, value=110, task_group="h"),
-            fires(395, value=120, exported_job="api"),
-            fires(395, value=130, namespace="other", exported_job="web"),
+        fires=(*(fires(395, value=110, **labels) for labels in _ONE_LABEL), fires(395)),
+    ),
+    Case(
+        alert="NomadJobDown",
+        name="groups that differ in one label have recovered",
+        severity="critical",
+        series=_joined(
+            _sees((0, 200)),
+            _sees((0, 200), namespace="other"),
+            _page(100, 200, 100, together="yes"),
+            _page(105, 200, 105, together="yes", instance="e2"),
+            _sees((0, 200), instance="e2"),
+            *(_page(20, 50, 20, **labels) for labels in _ONE_LABEL),
         ),
+        fires=(fires(395, value=105, together="yes"),),
+    ),
+    Case(
+        alert="NomadJobDown",
+        name="only an older exporter knows of groups that differ in one label",
+        severity="critical",
+        series=_joined(
+            _sees((0, 200)),
+            _page(100, 200, 100),
+            *(_series("outrider_job_down", [(0, _END)], 1, together="yes", **_GROUP | labels) for labels in _ONE_LABEL),
+        ),
+        fires=(*(fires(395, together="yes", **labels) for labels in _ONE_LABEL), fires(395)),
     ),
 )
 
@@ -233,7 +252,50 @@ def _outlasting(alert: str, name: str, value: float, labels: dict[str, str]) -> 
     )
 
 
-CASES = (*_PAGES, *(case for alert, trouble in _TROUBLE.items() for case in _outlasting(alert, *trouble)))
+def _unknown(start: int, end: int, **labels: str) -> dict[str, str]:
+    group = _GROUP | labels
+    return _series("outrider_job_unknown", [(start, end)], 2, **group)
+
+
+_REASONS = ("starting", "denied", "unreachable", "no leader", "unreadable")
+_UNKNOWN = 'outrider_job_unknown{instance="e1",namespace="default",exported_job="web",task_group="g"}'
+
+_SHARED_CLAUSE = (
+    Case(
+        alert="NomadJobAllocationsUnknown",
+        name="only what fired stays open, for every reason, beside the last verdicts of a blind exporter",
+        series=_joined(
+            _unknown(0, 100),
+            _unknown(80, 100, exported_job="pending"),
+            *(_unknown(0, _END, instance="e2", **labels) for labels in _NEIGHBOURS),
+            _series("outrider_jobs_left_out", [(0, _END)], 0),
+            *(
+                _series("outrider_jobs_blind", [(100 + 20 * number, 120 + 20 * number)], 1, reason=reason)
+                for number, reason in enumerate(_REASONS)
+            ),
+            _series("outrider_jobs_blind", [(0, _END)], 1, reason="denied", instance="e2"),
+            _series("ALERTS", [(0, _END)], 1, instance="", alertname="NomadClientDown", alertstate="firing"),
+        ),
+        fires=(
+            *(fires(at, **labels) for at in (195, 205) for labels in _NEIGHBOURS),
+            fires(195, value=-1, namespace="default", exported_job="web", task_group="g"),
+        ),
+    ),
+    Case(
+        alert="NomadJobAllocationsUnknown",
+        name="open for a day without an exporter",
+        interval=240.0,
+        series={_UNKNOWN: "1x3 stale", 'outrider_jobs_left_out{instance="e1"}': "0x3 stale"},
+        fires=(fires(86_400.0),),
+        silent=(87_600.0,),
+    ),
+)
+
+CASES = (
+    *_SHARED_CLAUSE,
+    *_PAGES,
+    *(case for alert, trouble in _TROUBLE.items() for case in _outlasting(alert, *trouble)),
+)
 
 NUMBERS = {"NomadJobDown": {"memory": 600.0}}
 """The numbers of the alerts for which these cases are written, so that they hold at any default."""
