@@ -10,7 +10,7 @@ import signal
 import socket
 import subprocess
 import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -176,6 +176,11 @@ class LocalCluster:
             if nomad is not None:
                 command = tuple(str(nomad) if word == str(self.settings.nomad) else word for word in command)
             self._table.restart(name, command)
+
+    def restart_with(self, name: str, words: Mapping[str, str]) -> None:
+        """Start *name* again with these *words* of its command replaced; the new command stays."""
+        with self._locked():
+            self._table.restart(name, tuple(words.get(word, word) for word in self._table.get(name).command))
 
     def leader(self, region: str | None = None) -> str | None:
         """Return the name of the server that leads *region*, asking those that run; None while there is none."""

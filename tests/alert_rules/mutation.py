@@ -68,8 +68,12 @@ assert set(OTHER_SEVERITIES) == {severity.value for severity in Severity}
 _HOLDS = ("for", "keep_firing_for")
 _NO_OTHER = "the same as another that is tried, or no PromQL"
 _SAME_HOLD = "a hold of as many evaluations"
-_SHARED_IN = "NomadJobAllocationsUnknown"
-_SHARED = f"the clause that keeps every alert about a job open while blind, which is tried in {_SHARED_IN}"
+_SHARED = "a clause that many alerts about jobs share, and that is tried in one of them"
+_SHARED_CLAUSES = (
+    ("present_over_time(outrider_jobs_left_out[1d])", (":", "right"), "NomadJobAllocationsUnknown"),
+    ('alertname=~"NomadJobSidecarDown|', ("left:", "left.right"), "NomadSystemJobMissing"),
+)
+"""For each such clause: a text that shows it, how the keys of its changes begin, and the alert in which it is tried."""
 _SMALL = 5
 """Whole numbers up to this are moved by one, others doubled and halved."""
 
@@ -125,12 +129,15 @@ def mutants_of_rule(document: Document, ordinal: int, facts: Facts, skipped: Cou
     """Yield the mutants of one rule; count in *skipped* what was left out."""
     changes = dict(_expression_changes(parse(document["expr"])))
     tried = {str(parse(document["expr"]))}
-    has_shared_clause = (
-        "present_over_time(outrider_jobs_left_out[1d])" in document["expr"] and name_of(document) != _SHARED_IN
+    shared = tuple(
+        start
+        for text, starts, alert in _SHARED_CLAUSES
+        if text in document["expr"] and name_of(document) != alert
+        for start in starts
     )
     for key, text, wrong in _wrong(document):
         reason = None
-        if has_shared_clause and key.startswith((":", "right")):
+        if key.startswith(shared):
             reason = _SHARED
         elif key in changes:
             reason = reason_to_skip(changes[key], facts)

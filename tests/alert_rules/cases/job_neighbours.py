@@ -70,7 +70,11 @@ def _neighbours(
         series |= _told(other, "pending", exported_job="soon")
         # It comes when the alert fires already, and does not end it.
         series |= dict.fromkeys(_told(other, exported_job="soon"), "_x60 1x60")
-    series |= _series(name, most, exported_job="soon", **labels)
+    series |= _series(name, most, exported_job="soon", **labels) | _told("NomadJobAtMaximum", exported_job="soon")
+    # A precise warning alone explains a job whose namesakes fire, here and in the second case.
+    series |= _series(name, most, exported_job="api", namespace="third", **labels)
+    series |= _series(name, most, exported_job="soon", namespace="third", **labels)
+    series |= _told("NomadJobSidecarDown", exported_job="soon", namespace="third")
     if limit is not None:
         series |= _series(name, limit, exported_job="limit", **labels)
     group = {} if "Deployment" in alert else {"task_group": "g"}
@@ -82,6 +86,7 @@ def _neighbours(
             fires=(
                 fires(500.0, value=most, **_WEB, **group, **_OWNER),
                 fires(500.0, value=most, exported_job="soon"),
+                fires(500.0, value=most, exported_job="api", namespace="third"),
                 *also,
             ),
         ),
@@ -90,6 +95,9 @@ def _neighbours(
             name="jobs of the same names that are down and told of",
             series=_explained(alert, name, most, **labels)
             | _explained(alert, name, most, exported_job="soon", **labels)
+            | _series(name, most, exported_job="api", namespace="third", **labels)
+            | _told("NomadJobSidecarDown", exported_job="api", namespace="third")
+            | _told("NomadJobAtMaximum")
             | dict(elsewhere or {}),
             silent=(500.0,),
         ),
