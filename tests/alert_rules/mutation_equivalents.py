@@ -110,7 +110,9 @@ def _value_unread(change: Change, facts: Facts) -> bool:
                 change.kind.startswith("function") and change.node.function in {*_OVER_TIME, "sum_over_time"}
             )
         case Binary():
-            same = _labels(change.node.left) == _labels(change.node.right)
+            # A plain `or` gives the same label sets in either order.
+            is_union = change.node.operator == "or" and not change.node.matching
+            same = is_union or _labels(change.node.left) == _labels(change.node.right)
             return change.kind.startswith("arithmetic") or (change.kind == "swapped" and same)
         case Number():
             return True
@@ -202,7 +204,9 @@ def _one_side_at_a_time(change: Change, facts: Facts) -> bool:
 def _rule_writes_it(change: Change, facts: Facts) -> bool:
     """An alert's name, severity and incident are written over what its expression gives; nothing is there twice for it."""
     node = change.node
-    if not isinstance(node, Aggregation) or not _is_what_fires_of_an_alert(node) or not _gives_way(change.root):
+    if not isinstance(node, Aggregation) or not _is_what_fires_of_an_alert(node):
+        return False
+    if not _gives_way(change.root) and not isinstance(change.parent, Negative):
         return False
     return change.kind in {"without label alertname", "without label severity", "without label incident"}
 
@@ -211,6 +215,14 @@ def _zero_times(change: Change, facts: Facts) -> bool:
     """0 times a number is 0, and 0 divided by one that is not 0 as well."""
     node = change.node
     return isinstance(node, Binary) and node.left == Number(0.0) and change.kind == "arithmetic /"
+
+
+def _time_of_the_scrape(change: Change, facts: Facts) -> bool:
+    """Of a series whose value is the time of its scrape, the last sample is the largest."""
+    node = change.node
+    if not isinstance(node, Call) or node.function != "last_over_time" or not change.kind.startswith("function"):
+        return False
+    return isinstance(node.arguments[0], Selector) and node.arguments[0].name.endswith("_seen_seconds")
 
 
 def _born_above_zero(change: Change, facts: Facts) -> bool:
@@ -226,6 +238,7 @@ def _born_above_zero(change: Change, facts: Facts) -> bool:
 
 REASONS: dict[str, Callable[[Change, Facts], bool]] = {
     "nobody reads the value there": _value_unread,
+    "the last time is the largest": _time_of_the_scrape,
     "all values are 1": _all_are_one,
     "one series in each group": _one_in_a_group,
     "never below 0": _never_negative,

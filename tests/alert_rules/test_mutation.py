@@ -136,6 +136,11 @@ def test_holds_and_labels_are_made_wrong():
         ),
         ('nomad_raft_peers{role="server"}', "only agents of that role have the series", 'up{role="server"}'),
         ("0 * up", "0 times anything is 0", "3 * up"),
+        (
+            "last_over_time(outrider_namespace_seen_seconds[1h])",
+            "the last time is the largest",
+            "last_over_time(outrider_job_paged_seconds[1h])",
+        ),
         ("up and nomad_serf_member_left > 0", "born above 0", "up and scrape_samples_scraped > 0"),
     ],
 )

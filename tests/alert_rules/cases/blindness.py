@@ -76,8 +76,8 @@ _UNWATCHED = (
     ),
     Case(
         alert="OutriderJobsUnwatched",
-        name="an older exporter is denied",
-        series=_SERVERS | _up("1x300") | _denied("workload"),
+        name="only the source is denied at first, as with an older exporter",
+        series=_SERVERS | _up("1x300") | _denied("workload") | _blind("denied", 20),
         fires=(fires(125.0, instance="e1", value=1),),
         silent=(115.0,),
     ),
@@ -134,8 +134,8 @@ _BLIND = (
         alert="OutriderBlind",
         name="an older exporter is denied",
         severity="critical",
-        series=_runs("0x11 stale") | _denied("workload"),
-        fires=(fires(965.0),),
+        series=_runs("0x11 stale") | _denied("workload") | _up("0x300", "e2"),
+        fires=(fires(965.0, value=1),),
     ),
     Case(
         alert="OutriderBlind",
@@ -150,6 +150,13 @@ _BLIND = (
         severity="critical",
         series=_runs() | _blind("no leader", 12),
         silent=(965.0, 1_095.0),
+    ),
+    Case(
+        alert="OutriderBlind",
+        name="a minute without a leader is reported by the page about the leader",
+        severity="critical",
+        series=_runs() | _blind("denied", 12, 59) | _blind("no leader", 60, 71) | _blind("starting", 72),
+        silent=(965.0,),
     ),
     Case(
         alert="OutriderBlind",

@@ -98,6 +98,14 @@ _PAGES = (
         silent=(405,),
     ),
     _down(
+        "a group stays in doubt for longer than the memory",
+        _sees((0, _END)),
+        _page(100, 200, 100),
+        _series("outrider_job_outage_seen_seconds", [(195, _END)], None, **_GROUP),
+        open_at=(790,),
+        silent=(805,),
+    ),
+    _down(
         "one exporter dies, and a second one sees the group serve",
         _sees((0, 200)),
         _page(100, 200, 100),
@@ -280,6 +288,21 @@ _SHARED_CLAUSE = (
             *(fires(at, **labels) for at in (195, 205) for labels in _NEIGHBOURS),
             fires(195, value=-1, namespace="default", exported_job="web", task_group="g"),
         ),
+    ),
+    Case(
+        alert="NomadJobAllocationsUnknown",
+        name="it ends while the exporter sees",
+        series=_unknown(0, 100)
+        | _series("outrider_jobs_left_out", [(0, _END)], 0)
+        | _series("ALERTS", [(0, _END)], 1, instance="", alertname="NomadClientDown", alertstate="firing"),
+        silent=(195,),
+    ),
+    Case(
+        alert="NomadJobAllocationsUnknown",
+        name="not open beside regions that had an exporter",
+        interval=240.0,
+        series={_UNKNOWN: "1x3 stale"},
+        silent=(86_400.0,),
     ),
     Case(
         alert="NomadJobAllocationsUnknown",

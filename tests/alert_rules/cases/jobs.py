@@ -194,9 +194,29 @@ CASES = (
             f'outrider_job_deployment_seconds{{{_WEB},status="running"}}': "0+5x120",
             f"outrider_job_unplaced{{{_GROUP.replace('web', 'report')}}}": flat(1, _LONG),
             f"outrider_job_unplaced{{{_GROUP.replace('default', 'other')}}}": flat(1, _LONG),
+            'ALERTS{alertname="NomadZoneDown",alertstate="firing"}': flat(1, _LONG),
         },
         fires=(fires(130.0, value=2, namespace="default", exported_job="web"),),
         silent=(110.0,),
+    ),
+    Case(
+        alert="NomadJobAllocationsMissing",
+        name="a zone is down, and a batch job waits whose namesake elsewhere has a deployment",
+        series={
+            f"outrider_job_unplaced{{{_GROUP}}}": flat(1, _LONG),
+            f'outrider_job_missing{{{_GROUP},type="service",cause="client"}}': flat(1, _LONG),
+            'ALERTS{alertname="NomadZoneDown",alertstate="firing"}': flat(1, _LONG),
+        },
+        silent=(130.0,),
+    ),
+    Case(
+        alert="NomadSystemJobMissing",
+        name="its client is reported as disconnected while it is pending",
+        series={
+            f'outrider_job_missing{{{_GROUP},type="system"}}': flat(1, _LONG),
+            **dict.fromkeys(_firing("NomadJobAllocationsUnknown"), "_x6 1x100"),
+        },
+        silent=(70.0,),
     ),
     Case(
         alert="NomadJobSidecarDown",
@@ -224,10 +244,10 @@ CASES = (
         alert="NomadJobServiceFailing",
         name="one service never passes, and one starts slowly",
         series={
-            f'outrider_job_service_failing{{{_GROUP},service="web"}}': flat(2, _LONG),
+            f'outrider_job_service_failing{{{_GROUP},service="web"}}': flat(1, _LONG),
             f"outrider_job_service_failing{{{_GROUP.replace('web', 'api')}}}": "1x55 stale",
         },
-        fires=(fires(305.0, value=2, exported_job="web"),),
+        fires=(fires(305.0, value=1, exported_job="web"),),
         silent=(270.0, 295.0),
     ),
     Case(
