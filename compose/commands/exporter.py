@@ -1,5 +1,6 @@
 """`outrider exporter`: reads from Nomad's API what its metrics lack, and serves it to Prometheus."""
 
+import gc
 import logging
 import os
 import signal
@@ -26,6 +27,9 @@ from telemetry.nomad_api import ApiSettings, with_overrides
 from telemetry.scrape.description import Region, Target
 
 DEFAULT_LISTEN = "127.0.0.1:4650"
+GC_OBJECTS = 50_000
+"""New objects between two garbage collections. At Python's 700, each scrape and each read of a large cluster's checks
+causes dozens, and often a full one."""
 
 log = logging.getLogger("outrider.exporter")
 
@@ -210,6 +214,7 @@ def exporter_command(
     host, port = exporter.address
     names = ",".join(server.name for server in settings.servers)
     log.info("watching servers=%s; metrics at http://%s:%d/metrics", names, host, port)
+    gc.set_threshold(GC_OBJECTS)
     exporter.run()
     log.info("ended")
 

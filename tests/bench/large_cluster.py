@@ -95,6 +95,8 @@ class LargeNomad(FakeNomad):
                     "Timestamp": int(time.time()),
                 }
                 return 200, {}, json.dumps({result["ID"]: result}).encode()
+            case ["allocations"]:
+                return self._allocations(query)
             case ["job", job, "versions"]:
                 return 200, {}, json.dumps({"Versions": [self.jobs[unquote(job)]]}).encode()
             case ["job", _, "evaluations"]:
@@ -102,9 +104,8 @@ class LargeNomad(FakeNomad):
             case _:
                 return super().answer(path, query)
 
-    def _page(self, items, query):
-        if items is not self.lists["/v1/allocations"]:
-            return super()._page(items, query)
+    def _allocations(self, query):
+        items = self.lists["/v1/allocations"]
         start = bisect_left(items, query.get("next_token", [""])[0], key=lambda item: item["ID"])
         end = start + int(query.get("per_page", [len(items)])[0])
         self.lists_read += end >= len(items)
