@@ -307,6 +307,8 @@ class Group:
             update_deadline_seconds=_deadline(self.spec.Update),
             migrate_deadline_seconds=_deadline(self.spec.Migrate),
         )
+        if self.verdict.state.is_paged or any(spans[-1].end == OPEN for spans in dark.values()):
+            now = min(now, self.checks.known_until(self.members))  # Old results neither open a page nor end one.
         self.verdict = advance(self.verdict, history, now)
         serves = bool(served) and served[-1].end > now
         before = last_service(served[:-1] if serves else served)

@@ -130,20 +130,24 @@ class JobsReader:
         self._find_allowed(connection)
         index = max(probes.indexes())
         is_partial = not probes.allows(ANY_NAMESPACE) or not connection.listed <= connection.allowed
-        if not is_partial:
-            stream = Stream(self._api(LIST_TIMEOUT_SECONDS), "*", index)
-            connection.stream = stream if stream.open() else None
+        connection.stream = None if is_partial else self._open("*", index)
         if not is_partial and connection.stream is None:
-            # A namespace that is denied by name is not listed, and only shows by the refused stream for all.
-            stream = Stream(self._api(LIST_TIMEOUT_SECONDS), min(connection.listed & connection.allowed), index)
-            is_partial = stream.open()
-            stream.close()
+            one = self._open(min(connection.listed & connection.allowed), index)
+            if one is not None:
+                # Either the server was slow, or a namespace is denied by name, which no list shows.
+                one.close()
+                connection.stream = self._open("*", index)
+                is_partial = connection.stream is None
         self._compare(connection)
         if not self._reading.is_over:
             self._sight.is_partial = is_partial
             self._reading.board.workload = self._workload
             self._tell(connection, is_partial=is_partial)
         self._confirm(connection)
+
+    def _open(self, namespace: str, index: int) -> Stream | None:
+        stream = Stream(self._api(LIST_TIMEOUT_SECONDS), namespace, index)
+        return stream if stream.open() else None
 
     def _find_allowed(self, connection: _Connection) -> None:
         now = self._reading.clock.monotonic()

@@ -15,6 +15,8 @@ from telemetry.exporting.spans import OPEN, Span, union, without
 
 READ_SECONDS = 4.0
 """The least time between two reads of an allocation's checks."""
+HOLDS_SECONDS = 2 * READ_SECONDS
+"""How long a result holds."""
 UNREADABLE_SECONDS = 60.0
 """How long reads may fail before the services count as not watched; a dead client is marked lost sooner."""
 YOUNG_SECONDS = 60.0
@@ -87,7 +89,7 @@ class Checks:
             is_failing = bool(spans) and spans[-1].end == OPEN
             if passes.get(service, True) and is_failing:
                 # While another allocation passed, this one was not asked.
-                spans[-1] = Span(spans[-1].start, min(now, asked_before + 2 * READ_SECONDS))
+                spans[-1] = Span(spans[-1].start, min(now, asked_before + HOLDS_SECONDS))
             elif not passes.get(service, True) and not is_failing:
                 is_young = (
                     not (service in results.passes or member.was_healthy)
@@ -134,6 +136,15 @@ class Checks:
                 fails.update(service for service, is_passing in results.passes.items() if not is_passing)
                 passes.update(service for service, is_passing in results.passes.items() if is_passing)
         return {service: count for service, count in fails.items() if service not in passes}
+
+    def known_until(self, members: Mapping[str, Member]) -> float:
+        """Return until when the results of the serving allocations hold without another read."""
+        read = (
+            min(results.asked_at, results.unreadable_since)
+            for (name, _), results in self._results.items()
+            if results.passes and members[name].serves
+        )
+        return max(read, default=OPEN) + HOLDS_SECONDS
 
     def next_read(self, members: Mapping[str, Member], now: float) -> str | None:
         """Return an allocation whose Nomad checks should be read now.

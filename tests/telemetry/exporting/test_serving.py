@@ -118,6 +118,17 @@ def test_a_service_whose_checks_pass_no_more_is_down():
     assert ("down", "The checks of service web pass on no allocation.") == stage.state_after(36)
 
 
+def test_an_old_result_of_a_check_opens_no_page():
+    """The check failed, the exporter was blind, and the first scrape afterwards comes before the next read."""
+    stage = Stage(has_check=True)
+    stage.nomad.check_passes = False
+    stage.after(10)
+
+    late = {sample.metric: sample.value for sample in stage.watcher.workload.samples(START + stage.nomad.now + 100)}
+
+    assert 0.0 == late[series.DOWN]
+
+
 def test_a_service_whose_checks_never_passed_is_a_warning():
     """It has not served, so it cannot be down."""
     stage = Stage(has_check=True, check_passes=False)
