@@ -46,7 +46,7 @@ def rule_set(settings: RuleSettings) -> RuleSet:
         causes = tuple(cause for cause in spec.silenced_by if cause in alerts)
         fresh = budget.window_seconds(settings.times) if rule.severity is Severity.CRITICAL else 0.0
         rule = yielding(rule, causes, settings.windows.events_seconds if spec.counts_events else 0.0, fresh)
-        alerts[spec.alert] = outlasting(rule) if spec.is_owned and not spec.outlasts_blindness else rule
+        alerts[spec.alert] = outlasting(rule) if spec.is_owned and not spec.is_portable else rule
     alerts[DEAD_MANS_SWITCH.alert] = DEAD_MANS_SWITCH.rule(settings, 0.0)
     incident = RecordingRule(record=INCIDENT_NUMBER, expr=incident_number(settings))
     return RuleSet(recording=(*recording_rules(settings), incident), alerts=tuple(alerts.values()))

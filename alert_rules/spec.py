@@ -90,7 +90,7 @@ class AlertSpec:
     *oldest_nomad* is the oldest version whose own series let it fire, None where no Nomad says enough by itself;
     *works_with_exporter* says that with `outrider exporter` it fires on every version.
     *is_owned* says that it is about a job, whose owner may choose severity, team and runbook. The rules keep such an
-    alert open while no exporter sees, unless *outlasts_blindness* says that its expression does so itself.
+    alert open while no exporter sees, with a clause that reads `ALERTS`; *is_portable* leaves that clause out.
 
     A notification leads to the first of *panels* on *dashboard*. The runbook names them all, in the order in which they
     are looked at; a title alone is on *dashboard*. Then it names those of *see_also*.
@@ -120,7 +120,7 @@ class AlertSpec:
     oldest_nomad: str | None = OLDEST_NOMAD
     works_with_exporter: bool = False
     is_owned: bool = False
-    outlasts_blindness: bool = False
+    is_portable: bool = False
     dashboard: View = CLUSTER
     panels: tuple[str | On, ...] = ()
     see_also: tuple[Also, ...] = ()

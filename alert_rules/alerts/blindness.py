@@ -65,7 +65,7 @@ JOBS_UNWATCHED = AlertSpec(
       or outrider_exporter_source_denied{{source="workload"}} == 1
       or (up{{role="exporter"}} == 0 and max_over_time(up{{role="exporter"}}[$gap]) == 1)
     )
-    unless on (cluster, region) max by (cluster, region) (up{{role="server"}}) == 0
+    unless on (cluster, region) avg by (cluster, region) (up{{role="server"}}) <= 0.5
     """,
     onset=_NOTICED,
     hold_seconds=RESTART_SECONDS,

@@ -1,6 +1,6 @@
 """Alerts about jobs that end: batch jobs, and those that are dispatched or started by the clock."""
 
-from alert_rules.alerts.jobs import EVENT_SECONDS, OF_A_JOB, job_summary
+from alert_rules.alerts.jobs import EVENT_SECONDS, OF_A_JOB, RESTART_SECONDS, job_summary
 from alert_rules.budget import Onset
 from alert_rules.owners import RUN, WAIT, shell_word
 from alert_rules.settings import Severity
@@ -124,6 +124,8 @@ NOT_STARTING = AlertSpec(
     is_owned=True,
     dashboard=JOB,
     panels=("Last run",),
+    is_portable=True,
+    keep_firing_seconds=RESTART_SECONDS,
     fault="batch-run-waits",
 )
 
@@ -157,6 +159,8 @@ BLOCKED = AlertSpec(
     is_owned=True,
     dashboard=JOB,
     panels=("Last run", "CPU usage by allocation"),
+    is_portable=True,
+    keep_firing_seconds=RESTART_SECONDS,
     fault="periodic-job-blocked",
 )
 

@@ -21,6 +21,9 @@ from telemetry.exporting.pages import MEMORY_SECONDS
 EVENT_SECONDS = 1.0
 """From a change on a client to the exporter: clients tell their servers at once, or a fifth of a second later."""
 
+RESTART_SECONDS = 60.0
+"""How long a portable warning fires on without its series, so that a restart of the exporter does not resolve it."""
+
 _TOLD = Onset(scrapes=1, seconds=EVENT_SECONDS)
 _OWNER = "team, severity, runbook"
 OF_A_JOB = f"cluster, region, namespace, exported_job, {_OWNER}"
@@ -63,15 +66,15 @@ def job_summary(title: str) -> str:
 
 
 def _alone(alert: str, expr: str) -> str:
-    """Return *expr* for the jobs that have no other alert. A precise warning that comes later does not end it."""
+    """Return *expr* for the jobs that have no other alert. Neither a later precise warning nor a short break ends it."""
     others = "|".join(name for name in WARNINGS if name != alert)
     precise = "|".join(_PRECISE)
     return f"""
     {expr.strip()}
-    {_SAME_JOB} outrider_job_down
+    {_SAME_JOB} outrider_job_down > 0
     {_SAME_JOB} ALERTS{{alertname=~"{others}", alertstate="firing"}}
     {_SAME_JOB} (
-      ALERTS{{alertname=~"{precise}", alertstate="firing"}}
+      (outrider_job_down or ALERTS{{alertname=~"{precise}", alertstate="firing"}})
       {_SAME_JOB} ALERTS{{alertname="{alert}", alertstate="firing"}}
     )
     """
@@ -112,7 +115,7 @@ DOWN = AlertSpec(
     summary=group_summary("is down"),
     description=f"The group stopped serving. {CAUSE} {UNSEEN} {REVERTED} {LOOK}",
     is_owned=True,
-    outlasts_blindness=True,
+    is_portable=True,
     dashboard=JOB,
     panels=("Running allocations", "Groups that do not serve", "Task groups", "Last failures"),
     see_also=(
@@ -350,6 +353,8 @@ SIDECAR_DOWN = AlertSpec(
     is_owned=True,
     dashboard=JOB,
     panels=("Last failures", "Sidecars, checks and placement"),
+    is_portable=True,
+    keep_firing_seconds=RESTART_SECONDS,
     fault="sidecar-dead",
 )
 
@@ -374,6 +379,8 @@ SERVICE_FAILING = AlertSpec(
     is_owned=True,
     dashboard=JOB,
     panels=("Groups that do not serve", "Sidecars, checks and placement"),
+    is_portable=True,
+    keep_firing_seconds=RESTART_SECONDS,
     fault="check-never-passes",
 )
 
@@ -397,6 +404,8 @@ ALLOCATIONS_UNKNOWN = AlertSpec(
     is_owned=True,
     dashboard=JOB,
     panels=("Groups that do not serve", "Sidecars, checks and placement"),
+    is_portable=True,
+    keep_firing_seconds=RESTART_SECONDS,
     fault="client-disconnected",
 )
 

@@ -1,6 +1,7 @@
 """The five promises about pages with their limits, as ALERTS.md states them. The numbers are those of the code."""
 
-from alert_rules.alerts import blindness
+from alert_rules.alerts import SPECS, blindness
+from alert_rules.alerts.jobs import DOWN, RESTART_SECONDS
 from alert_rules.budget import PROMISE_SECONDS_MAX
 from alert_rules.rule_set import rule_set
 from alert_rules.settings import RuleSettings, Severity
@@ -15,6 +16,7 @@ from telemetry.exporting.sight import SETTLE_SECONDS
 _PAGE_SECONDS = PROMISE_SECONDS_MAX[Severity.CRITICAL]
 _HOURS = MEMORY_SECONDS / 3_600
 _CHECKED_GROUPS = CHECKS_PER_SECOND * (READ_SECONDS + 1)
+_PORTABLE = ", ".join(spec.alert for spec in SPECS if spec.is_portable and spec is not DOWN)
 _EXPIRY_MINUTES = 3
 """Prometheus repeats an alert once a minute, and each time makes it valid for four."""
 
@@ -53,15 +55,16 @@ The promises about jobs need `outrider exporter`. They use these terms:
    - It stays open through up to {_HOURS:g} hours of blindness, and across a restart of Prometheus.
    - A new team, severity or runbook applies from the next page. If the exporter restarts first, the page is replaced.
    - When Prometheus cannot reach Alertmanager for over {_EXPIRY_MINUTES} minutes, Alertmanager ends all alerts itself.
-   - The other alerts about jobs also stay open through {_HOURS:g} hours without a seeing exporter. A restart of Prometheus
-     starts their `for` again, and that time counts towards the {_EXPIRY_MINUTES} minutes.
+   - {_PORTABLE} resolve once the exporter has been dead for {RESTART_SECONDS:g} s.
+     The other alerts about jobs stay open like the page. A restart of Prometheus starts their `for` again, and that time
+     counts towards the {_EXPIRY_MINUTES} minutes.
 3. **No false page.** NomadJobDown does not fire without such an outage. No page about the leader or the quorum fires
    while writes succeed.
 4. **Never blind in silence.** A warning is received within {{warned:g}} s: OutriderExporterDown if the exporter is dead or its
    target is gone, OutriderJobsUnwatched if it runs and cannot see. OutriderBlind pages after {{paged:g}} minutes in which no
    exporter of the region sees.
-   - While the servers that the exporter asks have no leader, the alerts about the leader and the quorum report it
-     instead. While no server answers Prometheus, they or NomadMetricsMissing replace OutriderJobsUnwatched.
+   - While a majority of the servers tells the exporter that there is no leader, the alerts about the leader and the
+     quorum report it instead. While no majority answers Prometheus, they or NomadMetricsMissing replace OutriderJobsUnwatched.
    - A target that is gone is reported for {_HOURS:g} hours. A target that Prometheus never had is not reported.
    - If the only Prometheus or Alertmanager is dead, only the dead-man's switch, Watchdog, shows it.
 5. **The notification names what broke.** The job is in the title. Namespace, group and cause are in the text, and the

@@ -106,6 +106,8 @@ class JobsReader:
         self.close()
         self._failed_at[self._server] = now
         reason = _blindness(read)
+        if reason is Blindness.NO_LEADER and 2 * len(self._reading.board.candidates()) <= len(self._settings.servers):
+            reason = Blindness.UNREACHABLE  # The others may have a leader, and then no other alert fires.
         self._lose(reason)
         if was_connected or reason in {Blindness.NO_LEADER, Blindness.UNREACHABLE}:
             return LEADERLESS_POLL_SECONDS

@@ -70,7 +70,7 @@ _NO_OTHER = "the same as another that is tried, or no PromQL"
 _SAME_HOLD = "a hold of as many evaluations"
 _SHARED = "a clause that many alerts about jobs share, and that is tried in one of them"
 _SHARED_CLAUSES = (
-    ("present_over_time(outrider_jobs_left_out[1d])", (":", "right"), "NomadJobAllocationsUnknown"),
+    ("present_over_time(outrider_jobs_left_out[1d])", (":", "right"), "NomadSystemJobMissing"),
     ('alertname=~"NomadJobSidecarDown|', ("left:", "left.right"), "NomadSystemJobMissing"),
 )
 """For each such clause: a text that shows it, how the keys of its changes begin, and the alert in which it is tried."""

@@ -1737,7 +1737,7 @@ groups:
         or outrider_exporter_source_denied{cluster="demo", source="workload"} == 1
         or (up{cluster="demo", role="exporter"} == 0 and max_over_time(up{cluster="demo", role="exporter"}[1m]) == 1)
       )
-      unless on (cluster, region) max by (cluster, region) (up{cluster="demo", role="server"}) == 0
+      unless on (cluster, region) avg by (cluster, region) (up{cluster="demo", role="server"}) <= 0.5
     for: 1m
     labels:
       severity: warning
@@ -1874,10 +1874,10 @@ groups:
     expr: |-
       (
         max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_failures{cluster="demo"}) >= 3
-        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
+        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"} > 0
         unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
         unless on (cluster, region, namespace, exported_job) (
-          ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+          (outrider_job_down{cluster="demo"} or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"})
           unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadJobCrashLooping", alertstate="firing"}
         )
       )
@@ -1914,10 +1914,10 @@ groups:
     expr: |-
       (
         (max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_oom_kills{cluster="demo"}) > 0 or outrider:group_oom_kills{cluster="demo"})
-        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
+        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"} > 0
         unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
         unless on (cluster, region, namespace, exported_job) (
-          ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+          (outrider_job_down{cluster="demo"} or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"})
           unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadJobOutOfMemory", alertstate="firing"}
         )
       )
@@ -1950,10 +1950,10 @@ groups:
     expr: |-
       (
         max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_deployment_seconds{cluster="demo", status="failed"})
-        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
+        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"} > 0
         unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
         unless on (cluster, region, namespace, exported_job) (
-          ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+          (outrider_job_down{cluster="demo"} or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"})
           unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadDeploymentFailed", alertstate="firing"}
         )
       )
@@ -1995,10 +1995,10 @@ groups:
           or
           max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_deployment_seconds{cluster="demo", status="promotion"}) > 3600
         )
-        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
+        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"} > 0
         unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
         unless on (cluster, region, namespace, exported_job) (
-          ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+          (outrider_job_down{cluster="demo"} or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"})
           unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadDeploymentStuck", alertstate="firing"}
         )
       )
@@ -2033,10 +2033,10 @@ groups:
     expr: |-
       (
         max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_pending_seconds{cluster="demo"}) > 240
-        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
+        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"} > 0
         unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
         unless on (cluster, region, namespace, exported_job) (
-          ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+          (outrider_job_down{cluster="demo"} or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"})
           unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadAllocationNotStarting", alertstate="firing"}
         )
       )
@@ -2075,10 +2075,10 @@ groups:
           or
           outrider_job_unplaced{cluster="demo"} and on (cluster, region, namespace, exported_job) outrider_job_deployment_seconds{cluster="demo"}
         ) > 0
-        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
+        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"} > 0
         unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadSystemJobMissing", alertstate="firing"}
         unless on (cluster, region, namespace, exported_job) (
-          ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+          (outrider_job_down{cluster="demo"} or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"})
           unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadJobAllocationsMissing", alertstate="firing"}
         )
       )
@@ -2116,10 +2116,10 @@ groups:
     expr: |-
       (
         max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_missing{cluster="demo", type="system"}) > 0
-        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
+        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"} > 0
         unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing", alertstate="firing"}
         unless on (cluster, region, namespace, exported_job) (
-          ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+          (outrider_job_down{cluster="demo"} or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"})
           unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadSystemJobMissing", alertstate="firing"}
         )
       )
@@ -2155,17 +2155,11 @@ groups:
       __panelId__: '520670'
   - alert: NomadJobSidecarDown
     expr: |-
-      (
-        max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_sidecars_down{cluster="demo"}) > 0
-        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
-        unless on (cluster, region, namespace, exported_job) outrider_job_failures{cluster="demo"} >= 3
-      )
-      or on (cluster, region, namespace, exported_job, task_group) (
-        -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadJobSidecarDown", alertstate="firing"})
-        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
-        unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
-      )
+      max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_sidecars_down{cluster="demo"}) > 0
+      unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
+      unless on (cluster, region, namespace, exported_job) outrider_job_failures{cluster="demo"} >= 3
     for: 1m
+    keep_firing_for: 1m
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadJobSidecarDown'', cluster=%q, region=%q,
@@ -2174,14 +2168,13 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} runs without a sidecar (namespace {{
         $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
-        true. The alert stays open until an exporter sees the job again.{{ else }}{{ range query (printf "max by (task) (outrider_job_sidecars_down{cluster=%q,
-        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }}Sidecar {{ .Labels.task }} does not run. {{ end }} The main tasks still run. Allocations affected:
-        {{ $value }}. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q,
-        task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Task
-        {{ .Labels.task }} failed last: {{ .Labels.reason }}.{{ end }} `nomad alloc logs -stderr -namespace {{ $labels.namespace
-        }} -job {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }} TASK` shows the logs of a task.{{ end }}'
+      description: '{{ range query (printf "max by (task) (outrider_job_sidecars_down{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
+        }}Sidecar {{ .Labels.task }} does not run. {{ end }} The main tasks still run. Allocations affected: {{ $value }}.
+        {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Task {{ .Labels.task }}
+        failed last: {{ .Labels.reason }}.{{ end }} `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job
+        | reReplaceAll "[^\\w./-]" "\\$0" }} TASK` shows the logs of a task.'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobSidecarDown.md{{ end
         }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2190,16 +2183,10 @@ groups:
       __panelId__: '594281'
   - alert: NomadJobServiceFailing
     expr: |-
-      (
-        max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_service_failing{cluster="demo"}) > 0
-        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
-      )
-      or on (cluster, region, namespace, exported_job, task_group) (
-        -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadJobServiceFailing", alertstate="firing"})
-        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
-        unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
-      )
+      max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_service_failing{cluster="demo"}) > 0
+      unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
     for: 5m
+    keep_firing_for: 1m
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadJobServiceFailing'', cluster=%q, region=%q,
@@ -2208,14 +2195,13 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} fails its checks (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
-        true. The alert stays open until an exporter sees the job again.{{ else }}{{ range query (printf "max by (service)
-        (outrider_job_service_failing{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster
-        $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}The checks of service {{ .Labels.service
-        }} pass on no allocation. {{ end }} They have failed for 5m, and are not known to have ever passed. Allocations affected:
-        {{ $value }}. Check the port and path of the check. `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job
-        {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` shows its logs, and `nomad job status -namespace {{
-        $labels.namespace }} {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` its allocations.{{ end }}'
+      description: '{{ range query (printf "max by (service) (outrider_job_service_failing{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
+        }}The checks of service {{ .Labels.service }} pass on no allocation. {{ end }} They have failed for 5m, and are not
+        known to have ever passed. Allocations affected: {{ $value }}. Check the port and path of the check. `nomad alloc
+        logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}`
+        shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job | reReplaceAll "[^\\w./-]"
+        "\\$0" }}` its allocations.'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobServiceFailing.md{{
         end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2224,16 +2210,10 @@ groups:
       __panelId__: '184241'
   - alert: NomadJobAllocationsUnknown
     expr: |-
-      (
-        max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_unknown{cluster="demo"}) > 0
-        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
-      )
-      or on (cluster, region, namespace, exported_job, task_group) (
-        -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadJobAllocationsUnknown", alertstate="firing"})
-        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
-        unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
-      )
+      max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_unknown{cluster="demo"}) > 0
+      unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"}
     for: 1m
+    keep_firing_for: 1m
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadJobAllocationsUnknown'', cluster=%q, region=%q,
@@ -2242,10 +2222,9 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has unknown allocations (namespace {{
         $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
-        true. The alert stays open until an exporter sees the job again.{{ else }}Allocations on disconnected clients: {{
-        $value }}. They may still run, but Nomad cannot tell, and NomadJobDown does not fire for them. `nomad job status -namespace
-        {{ $labels.namespace }} {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` names their clients.{{ end }}'
+      description: 'Allocations on disconnected clients: {{ $value }}. They may still run, but Nomad cannot tell, and NomadJobDown
+        does not fire for them. `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job | reReplaceAll
+        "[^\\w./-]" "\\$0" }}` names their clients.'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobAllocationsUnknown.md{{
         end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2345,15 +2324,9 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '587692'
   - alert: NomadBatchJobNotStarting
-    expr: |-
-      (
-        max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_run_waiting_seconds{cluster="demo"}) > 600
-      )
-      or on (cluster, region, namespace, exported_job) (
-        -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadBatchJobNotStarting", alertstate="firing"})
-        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
-        unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
-      )
+    expr: max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_run_waiting_seconds{cluster="demo"})
+      > 600
+    keep_firing_for: 1m
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadBatchJobNotStarting'', cluster=%q, region=%q,
@@ -2362,12 +2335,10 @@ groups:
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} does not start (namespace {{ $labels.namespace }}, cluster {{
         $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
-        true. The alert stays open until an exporter sees the job again.{{ else }}It has waited for {{ $value | humanizeDuration
-        }}. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q, region=%q, namespace=%q, exported_job=%q})"
-        $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Run {{ .Labels.run }}{{ with .Labels.task_group
-        }}, group {{ . }}{{ end }}: {{ .Labels.reason }}. `nomad job status -namespace {{ .Labels.namespace }} {{ .Labels.run
-        | reReplaceAll "[^\\w./-]" "\\$0" }}` shows the details.{{ end }}{{ end }}'
+      description: 'It has waited for {{ $value | humanizeDuration }}. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
+        }}Run {{ .Labels.run }}{{ with .Labels.task_group }}, group {{ . }}{{ end }}: {{ .Labels.reason }}. `nomad job status
+        -namespace {{ .Labels.namespace }} {{ .Labels.run | reReplaceAll "[^\\w./-]" "\\$0" }}` shows the details.{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadBatchJobNotStarting.md{{
         end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2376,15 +2347,9 @@ groups:
       __panelId__: '196478'
   - alert: NomadPeriodicJobBlocked
     expr: |-
-      (
-        max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_blocked_seconds{cluster="demo"}) > 3600
-        unless on (cluster, region, namespace, exported_job) outrider_job_run_usual_seconds{cluster="demo"}
-      )
-      or on (cluster, region, namespace, exported_job) (
-        -max without (alertname, alertstate, incident) (ALERTS{cluster="demo", alertname="NomadPeriodicJobBlocked", alertstate="firing"})
-        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
-        unless on (cluster, region) (outrider_jobs_left_out{cluster="demo"} unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"})
-      )
+      max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_blocked_seconds{cluster="demo"}) > 3600
+      unless on (cluster, region, namespace, exported_job) outrider_job_run_usual_seconds{cluster="demo"}
+    keep_firing_for: 1m
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadPeriodicJobBlocked'', cluster=%q, region=%q,
@@ -2393,11 +2358,10 @@ groups:
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} blocks all later runs (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
-        true. The alert stays open until an exporter sees the job again.{{ else }}Nomad has skipped every start for {{ $value
-        | humanizeDuration }}, because a run has not ended and the job has `prohibit_overlap`. `nomad job status -namespace
-        {{ $labels.namespace }} {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` lists its runs, and `nomad alloc
-        logs -namespace {{ $labels.namespace }} -job RUN` shows the logs of one.{{ end }}'
+      description: Nomad has skipped every start for {{ $value | humanizeDuration }}, because a run has not ended and the
+        job has `prohibit_overlap`. `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job | reReplaceAll
+        "[^\\w./-]" "\\$0" }}` lists its runs, and `nomad alloc logs -namespace {{ $labels.namespace }} -job RUN` shows the
+        logs of one.
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadPeriodicJobBlocked.md{{
         end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region

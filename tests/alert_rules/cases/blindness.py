@@ -2,7 +2,11 @@
 
 from tests.alert_rules.case import Case, fires
 
-_SERVERS = {'up{role="server",instance="s1"}': "1x300", 'up{role="server",instance="s2"}': "0x300"}
+_SERVERS = {
+    'up{role="server",instance="s1"}': "1x300",
+    'up{role="server",instance="s2"}': "0x300",
+    'up{role="server",instance="s3"}': "1x300",
+}
 
 
 def _up(values: str, instance: str = "e1") -> dict[str, str]:
@@ -95,8 +99,10 @@ _UNWATCHED = (
     ),
     Case(
         alert="OutriderJobsUnwatched",
-        name="no server answers Prometheus either",
-        series={'up{role="server",instance="s1"}': "1x11 0x288"} | _runs() | _blind("unreachable", 12),
+        name="no majority of the servers answers Prometheus either",
+        series={'up{role="server",instance="s1"}': "1x11 0x288", 'up{role="server",instance="s2"}': "1x300"}
+        | _runs()
+        | _blind("unreachable", 12),
         silent=(125.0, 295.0),
     ),
     Case(

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterable
 
+from alert_rules.alerts.jobs import WARNINGS
 from tests.alert_rules.case import Case, fires
 from tests.alert_rules.case_series import STEP_SECONDS
 from tests.alert_rules.nomad_series import values_text
@@ -219,14 +220,9 @@ _TROUBLE: dict[str, tuple[str, float, dict[str, str]]] = {
     "NomadAllocationNotStarting": ("outrider_job_pending_seconds", 300, {}),
     "NomadJobAllocationsMissing": ("outrider_job_missing", 2, {"type": "service"}),
     "NomadSystemJobMissing": ("outrider_job_missing", 2, {"type": "system"}),
-    "NomadJobSidecarDown": ("outrider_job_sidecars_down", 2, {}),
-    "NomadJobServiceFailing": ("outrider_job_service_failing", 2, {}),
-    "NomadJobAllocationsUnknown": ("outrider_job_unknown", 2, {}),
     "NomadJobAtMaximum": ("outrider_job_at_maximum_seconds", 4_000, {}),
     "NomadBatchJobFailed": ("outrider_job_runs_failed", 2, {}),
     "NomadPeriodicJobMissed": ("outrider_job_late_seconds", 200, {}),
-    "NomadBatchJobNotStarting": ("outrider_job_run_waiting_seconds", 700, {}),
-    "NomadPeriodicJobBlocked": ("outrider_job_blocked_seconds", 4_000, {}),
 }
 """A series that makes each alert fire."""
 
@@ -260,22 +256,22 @@ def _outlasting(alert: str, name: str, value: float, labels: dict[str, str]) -> 
     )
 
 
-def _unknown(start: int, end: int, **labels: str) -> dict[str, str]:
+def _missing(start: int, end: int, **labels: str) -> dict[str, str]:
     group = _GROUP | labels
-    return _series("outrider_job_unknown", [(start, end)], 2, **group)
+    return _series("outrider_job_missing", [(start, end)], 2, type="system", **group)
 
 
 _REASONS = ("starting", "denied", "unreachable", "no leader", "unreadable")
-_UNKNOWN = 'outrider_job_unknown{instance="e1",namespace="default",exported_job="web",task_group="g"}'
+_MISSING = 'outrider_job_missing{type="system",instance="e1",namespace="default",exported_job="web",task_group="g"}'
 
 _SHARED_CLAUSE = (
     Case(
-        alert="NomadJobAllocationsUnknown",
+        alert="NomadSystemJobMissing",
         name="only what fired stays open, for every reason, beside the last verdicts of a blind exporter",
         series=_joined(
-            _unknown(0, 100),
-            _unknown(80, 100, exported_job="pending"),
-            *(_unknown(0, _END, instance="e2", **labels) for labels in _NEIGHBOURS),
+            _missing(0, 100),
+            _missing(80, 100, exported_job="pending"),
+            *(_missing(0, _END, instance="e2", **labels) for labels in _NEIGHBOURS),
             _series("outrider_jobs_left_out", [(0, _END)], 0),
             *(
                 _series("outrider_jobs_blind", [(100 + 20 * number, 120 + 20 * number)], 1, reason=reason)
@@ -290,31 +286,64 @@ _SHARED_CLAUSE = (
         ),
     ),
     Case(
-        alert="NomadJobAllocationsUnknown",
+        alert="NomadSystemJobMissing",
         name="it ends while the exporter sees",
-        series=_unknown(0, 100)
+        series=_missing(0, 100)
         | _series("outrider_jobs_left_out", [(0, _END)], 0)
         | _series("ALERTS", [(0, _END)], 1, instance="", alertname="NomadClientDown", alertstate="firing"),
         silent=(195,),
     ),
     Case(
-        alert="NomadJobAllocationsUnknown",
+        alert="NomadSystemJobMissing",
         name="not open beside regions that had an exporter",
         interval=240.0,
-        series={_UNKNOWN: "1x3 stale"},
+        series={_MISSING: "1x3 stale"},
         silent=(86_400.0,),
     ),
     Case(
-        alert="NomadJobAllocationsUnknown",
+        alert="NomadSystemJobMissing",
         name="open for a day without an exporter",
         interval=240.0,
-        series={_UNKNOWN: "1x3 stale", 'outrider_jobs_left_out{instance="e1"}': "0x3 stale"},
+        series={_MISSING: "1x3 stale", 'outrider_jobs_left_out{instance="e1"}': "0x3 stale"},
         fires=(fires(86_400.0),),
         silent=(87_600.0,),
     ),
 )
 
+_PORTABLE = {
+    "NomadJobSidecarDown": ("outrider_job_sidecars_down", 2),
+    "NomadJobServiceFailing": ("outrider_job_service_failing", 2),
+    "NomadJobAllocationsUnknown": ("outrider_job_unknown", 2),
+    "NomadBatchJobNotStarting": ("outrider_job_run_waiting_seconds", 700),
+    "NomadPeriodicJobBlocked": ("outrider_job_blocked_seconds", 4_000),
+}
+
 CASES = (
+    *(
+        Case(
+            alert=alert,
+            name="open while the exporter restarts, for a minute",
+            series=_series(name, [(0, 400)], value, **_GROUP) | _series(name, [(0, 400)], value, **_GROUP | _OWNER),
+            fires=(*(fires(at, exported_job="web") for at in (395, 455)), *(fires(at, **_OWNER) for at in (395, 455))),
+            silent=(470,),
+        )
+        for alert, (name, value) in _PORTABLE.items()
+    ),
+    *(
+        Case(
+            alert=alert,
+            name="a short break does not end it, and a page does",
+            series=_series(name, [(0, 600)], value, **_GROUP, **labels)
+            | _joined(
+                _series("outrider_job_down", [(300, 400)], 0, **_GROUP),
+                _series("outrider_job_down", [(400, 600)], 1, **_GROUP),
+            ),
+            fires=(fires(395, exported_job="web"),),
+            silent=(405,),
+        )
+        for alert, (name, value, labels) in _TROUBLE.items()
+        if alert in WARNINGS
+    ),
     *_SHARED_CLAUSE,
     *_PAGES,
     *(case for alert, trouble in _TROUBLE.items() for case in _outlasting(alert, *trouble)),

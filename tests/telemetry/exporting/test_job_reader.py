@@ -292,3 +292,18 @@ def test_checks_that_cannot_be_read_are_said_and_page_nobody(nomad, world, reade
 
     assert {("default", "job-0", "g", "web", "unreadable"): 1.0} == said(world, workload.SERVICE_UNWATCHED)
     assert ({("checks",): 1.0}, {}) == (said(world, workload.BLIND), said(world, workload.DOWN))
+
+
+def test_a_minority_without_a_leader_does_not_speak_for_the_cluster(nomad):
+    """The exporter may be cut off with it, so it says that it cannot reach the servers."""
+    gone = [FakeNomad(name) for name in ("s2", "s3")]
+    world = World(nomad, *gone)
+    for server in gone:
+        server.close()
+    nomad.answers["/v1/namespaces"] = (200, {"X-Nomad-KnownLeader": "false"}, b"[]")
+    world.poll()
+
+    JobsReader(world.settings, world.reading).step()
+    world.close()
+
+    assert {("unreachable",): 1.0} == said(world, workload.BLIND)
