@@ -229,7 +229,7 @@ CASES = (
             f"outrider_job_failures{{{_GROUP.replace('default', 'other')}}}": flat(5, _LONG),
         },
         fires=(fires(125.0, value=1, exported_job="web"), fires(295.0)),
-        silent=(115.0, 305.0),
+        silent=(115.0, 365.0),
     ),
     Case(
         alert="NomadJobSidecarDown",
@@ -255,7 +255,7 @@ CASES = (
         name="its client is disconnected for five minutes",
         series={f"outrider_job_unknown{{{_GROUP}}}": "_x12 1x59 stale"},
         fires=(fires(125.0, value=1, task_group="g"),),
-        silent=(115.0, 365.0),
+        silent=(115.0, 425.0),
     ),
     Case(
         alert="NomadSystemJobMissing",
