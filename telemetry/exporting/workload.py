@@ -42,6 +42,9 @@ class Workload:
         self._loaded: set[str] = set()
         self._checked: dict[GroupKey, Group] = {}
         self._pages = Pages()
+        self._in_consul: Mapping[str, Mapping[str, bool]] = {}
+        self._touched: set[JobKey] = set()
+        """Jobs that changed after Consul's last results."""
 
     def configure(self, defaults: tuple[Default, ...], *, has_consul: bool) -> None:
         """Take in the settings, at the start and after a reload."""
@@ -51,7 +54,8 @@ class Workload:
                 known.choose(key, defaults)
             for group in self._checked.values():
                 group.checks.keep_providers(self._providers)
-            self._restless.update(key[:2] for key in self._checked)
+            for name in self._checked:
+                self._touch(name[:2])
 
     # What Nomad says.
 
@@ -188,8 +192,16 @@ class Workload:
     def checked_in_consul(self, results: Mapping[str, Mapping[str, bool]], now: float) -> None:
         """Take in whether each service passes Consul's checks, for every allocation."""
         with self._lock:
+            before, self._in_consul = self._in_consul, results
+            changed = (
+                set()
+                if results is before
+                else {name for name in {*before, *results} if before.get(name) != results.get(name)}
+            )
+            jobs, self._touched = self._touched | self._restless, set()
             for key, group in self._checked.items():
-                if group.checked("consul", {name: results.get(name) for name in group.members}, now):
+                is_same = key[:2] not in jobs and changed.isdisjoint(group.members)
+                if not is_same and group.checked("consul", {name: results.get(name) for name in group.members}, now):
                     self._restless.add(key[:2])
 
     # What scrapes ask.
@@ -334,6 +346,7 @@ class Workload:
         known = self._jobs.pop(key, None)
         self._left_out.discard(key)
         self._restless.discard(key)
+        self._touched.discard(key)
         if known is not None:
             self._size -= known.size
             for name in known.groups:
@@ -412,4 +425,5 @@ class Workload:
     def _touch(self, key: JobKey) -> None:
         """Have the next scrape look at a job that has changed."""
         self._jobs[key].lines = None
+        self._touched.add(key)
         self._restless.add(key)
