@@ -60,8 +60,8 @@ def _lasting(record: Record, job: str) -> Iterator[tuple[float, float, str, str]
     for life in record.lives:
         if life.job == job:
             task = f"{life.group}.{life.task} {life.alloc[:8]}"
-            end = "crashes" if life.crashed else "ends" if life.task == PRESTART else "is stopped"
-            yield life.start, life.end, f"{task} starts on {life.client}", f"{task} {end}"
+            fate = "crashes" if life.crashed else "ends" if life.task == PRESTART else "is stopped"
+            yield life.start, life.end, f"{task} starts on {life.client}", f"{task} {fate}"
     for mark in record.marks:
         yield mark.start, mark.end, f"Nomad: {mark.client} is not ready", f"Nomad: {mark.client} is ready"
     for start, end in Sight(record).leaderless:

@@ -94,7 +94,7 @@ class Steps:
             Kind.TOKEN_STRIPPED: self._strip,
             Kind.EXPORTER_KILLED: lambda _: self._without(EXPORTER, signal.SIGKILL),
             Kind.EXPORTER_RESTARTED: lambda _: self._without(EXPORTER, signal.SIGTERM),
-            Kind.EXPORTER_RELOADED: lambda _: nullcontext(stage.send(EXPORTER, signal.SIGHUP)),
+            Kind.EXPORTER_RELOADED: self._reload,
             Kind.PROMETHEUS_RESTARTED: lambda _: self._without(LocalRole.PROMETHEUS.value, signal.SIGTERM),
             Kind.ALERTMANAGER_RESTARTED: lambda _: self._without(LocalRole.ALERTMANAGER.value, signal.SIGTERM),
         }
@@ -280,6 +280,11 @@ class Steps:
         self._stage.send(name, number)
         yield
         self._stage.restart(name)
+
+    @contextmanager
+    def _reload(self, _: Step) -> Iterator[None]:
+        self._stage.send(EXPORTER, signal.SIGHUP)
+        yield
 
     @contextmanager
     def _revoke(self, _step: Step) -> Iterator[None]:
