@@ -39,7 +39,8 @@ The promises about jobs need `outrider exporter`. They use these terms:
      leader, and up to {SETTLE_SECONDS:g} s after one of them is back. After Alertmanager is back it is up to 65 s, because
      Prometheus repeats an alert that it could not deliver after a minute.
    - A healthy group gets a grace when a deployment, a drain or `alloc stop` stops it and Nomad places a replacement.
-     The {DOWN_AFTER_SECONDS:g} s then start when the replacement fails, or at its `healthy_deadline`. Without a placed replacement there is
+     The {DOWN_AFTER_SECONDS:g} s then start when a task of the group fails, when a check fails that had passed, or at the
+     `healthy_deadline`. A check that has not been seen to pass on the replacement counts as a slow start. Without a placed replacement there is
      no grace. A grace never ends an open page.
    - Allocations on a disconnected client are unknown. They open no page, and an open page stays open.
    - An allocation that Nomad marks lost counts as not serving from {LOST_SECONDS:g} s before that, even if its process lives on.

@@ -304,6 +304,7 @@ class Group:
             has_served=is_incomplete if was_healthy else past.was_stable,
             began_at=past.began_at,
             down_after_seconds=self.down_after_seconds,
+            broken_at=self.checks.broken_at,
             update_deadline_seconds=_deadline(self.spec.Update),
             migrate_deadline_seconds=_deadline(self.spec.Migrate),
         )

@@ -14,7 +14,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from enum import Enum
 
-from telemetry.exporting.job_bodies import STEADY_SECONDS
+from telemetry.exporting.job_bodies import NANOSECONDS, STEADY_SECONDS
 from telemetry.exporting.members import RECOVERED_SECONDS, Member
 from telemetry.exporting.spans import OPEN, Span
 
@@ -53,7 +53,7 @@ class History:
     """What is known of a group at one moment.
 
     *served* is when it served. *has_served* says that Nomad vouches for earlier service, of which no times are left;
-    *began_at* is then the oldest sign of its trouble.
+    *began_at* is then the oldest sign of its trouble. *broken_at* is when checks that had passed on an allocation failed.
     """
 
     served: list[Span]
@@ -61,6 +61,7 @@ class History:
     has_served: bool
     began_at: float
     down_after_seconds: float
+    broken_at: Collection[float] = ()
     update_deadline_seconds: float = REPLACED_SECONDS
     migrate_deadline_seconds: float = REPLACED_SECONDS
 
@@ -113,6 +114,9 @@ def _grace_until(history: History, since: float | None) -> float:
         return 0.0
     is_migrated = any(each.is_migrated for each in stopped)
     deadline = since + (history.migrate_deadline_seconds if is_migrated else history.update_deadline_seconds)
+    # Any failure ends the grace, also one beside the replacement: the group is no longer healthy.
+    failures = [failure.at / NANOSECONDS for each in history.members for failure in each.failures]
+    deadline = min([deadline, *(at for at in (*failures, *history.broken_at) if at >= since)])
     until = since
     for member in sorted(history.members, key=lambda each: each.standing.created_at):
         is_in_time = member.standing.created_at < until + history.down_after_seconds

@@ -48,6 +48,8 @@ class Checks:
     inherited: set[str] = field(default_factory=set)
     unread: set[str] = field(default_factory=set)
     """Providers whose results have not been read once, for a group that ran before the exporter saw it."""
+    broken_at: tuple[float, ...] = ()
+    """When a service last failed on an allocation on which it had passed."""
     _results: dict[tuple[str, str], _Results] = field(default_factory=dict)
     """By allocation and provider."""
 
@@ -97,6 +99,8 @@ class Checks:
                 )
                 spans.append(Span(member.standing.started_at if is_young else now, OPEN))
                 del spans[:-HISTORY_MAX]
+                if results.passes.get(service):
+                    self.broken_at = (*self.broken_at[-HISTORY_MAX:], now)
             if passes.get(service):
                 self._has_passed(service, now)
         results.passes = dict(passes)

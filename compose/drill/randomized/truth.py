@@ -118,7 +118,7 @@ class GroupTruth:
         failing = self._failing(lambda act: (act.made + CHECK_SECONDS, act.undoing))
         serving = self._serving({alloc: self._maybe(alloc, lost_before) for alloc in self._allocs}, failing)
         return self._outages(
-            released, self._surely_serving(), SERVED + MARGIN, serving, STEADY - MARGIN, self.most_grace
+            released, self._surely_serving(), SERVED + MARGIN, serving, STEADY - MARGIN, self._certain_grace
         )
 
     def _possible(self) -> list[Outage]:
@@ -220,6 +220,15 @@ class GroupTruth:
                 end = max(end, start + limit)
         return min([end, *(life.end for life in self._crashes(stopped, end) if life.task != SIDECAR)])
 
+    def _certain_grace(self, time: float) -> float:
+        """Return `most_grace`. It goes on if a check fails before anyone could see it pass on the replacement."""
+        mains = [life for life in self.lives if self._is_main(life)]
+        newest = max((life.start for life in mains if life.start < time < life.end), default=-math.inf)
+        is_check = any(act.kind is Kind.CHECK_FAILS and act.made + CHECK_SECONDS == time for act in self.acts)
+        stopped = max((life.end for life in mains if life.end < time), default=time)
+        is_unseen = is_check and time - newest < _CHECK_LAG + MARGIN
+        return max(self.most_grace(time), self.most_grace(stopped) if is_unseen else time)
+
     def _least_grace(self, stopped: float) -> float:
         """Return its earliest end."""
         end = stopped + self.job.healthy_deadline - 2 * MARGIN
@@ -231,7 +240,9 @@ class GroupTruth:
             and not self.was_away(stopped, end)
         )
         # Stopping the replacement, too, is not covered by the promise.
-        ends = [life.end for life in self.lives if life.start > stopped and (life.crashed or self._is_main(life))]
+        ends = [life.end for life in self.lives if life.start > stopped and self._is_main(life)]
+        ends += [life.end for life in self._crashes(stopped, end)]
+        ends += [act.began for act in self.acts if act.kind is Kind.CHECK_FAILS and act.began > stopped]
         return min([end, *ends]) if is_sure else stopped
 
     def _replacing(self) -> Iterator[Act]:

@@ -171,6 +171,7 @@ def disturb(random, nomad, watcher, truth, kinds=KINDS):
             nomad.disconnect(one)
         case "check":
             nomad.check_passes = False
+            truth.was_healthy = False
         case "stop" | "zero":
             nomad.want(0 if kind == "zero" else nomad.count, is_stopped=kind == "stop")
         case "collect":

@@ -80,6 +80,17 @@ def test_the_grace_ends_when_the_replacement_fails():
     assert ["interrupted", "down"] == [stage.state_after(seconds)[0] for seconds in (30, 3)]
 
 
+@pytest.mark.parametrize(("passes_seconds", "state"), [(0, "replacing"), (10, "down")])
+def test_the_grace_ends_when_a_check_fails_that_has_passed_on_the_replacement(passes_seconds, state):
+    """One that has not passed yet is a slow start."""
+    stage = Stage(has_check=True)
+    stage.nomad.replace(is_drain=False)
+    stage.after(passes_seconds)
+    stage.nomad.check_passes = False
+
+    assert state == stage.state_after(40)[0]
+
+
 def test_a_drain_without_another_client_gets_no_grace():
     """Nothing is placed, so nothing is being replaced."""
     stage = Stage()
