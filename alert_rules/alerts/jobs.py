@@ -3,8 +3,8 @@
 Nomad's own metrics suffice only for tasks that ran out of memory. They do not say how many allocations a job wants, and
 they count a restart by an operator like a crash.
 
-One job is one notification: while nothing of it runs, that is all that is told, and of the warnings the first one
-silences the others. So a crash loop that makes a deployment fail is not told twice.
+One job is one notification: no warning begins while it is down, or while another warning about it fires. So a crash loop
+that makes a deployment fail is not reported twice.
 """
 
 from dataclasses import replace
@@ -66,12 +66,11 @@ def job_summary(title: str) -> str:
 
 
 def _alone(alert: str, expr: str) -> str:
-    """Return *expr* for the jobs that have no other alert. Neither a later precise warning nor a short break ends it."""
+    """Return *expr* for the jobs that have no other alert. Neither an outage nor a precise warning that comes later ends it."""
     others = "|".join(name for name in WARNINGS if name != alert)
     precise = "|".join(_PRECISE)
     return f"""
     {expr.strip()}
-    {_SAME_JOB} outrider_job_down > 0
     {_SAME_JOB} ALERTS{{alertname=~"{others}", alertstate="firing"}}
     {_SAME_JOB} (
       (outrider_job_down or ALERTS{{alertname=~"{precise}", alertstate="firing"}})

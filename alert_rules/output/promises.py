@@ -49,8 +49,10 @@ The promises about jobs need `outrider exporter`. They use these terms:
    - The exporter reads Nomad's checks of {_CHECKED_GROUPS:g} groups in time. For more, raise its `-checks-per-second`.
    - If the exporter restarts before a page is due, and Nomad has neither the allocation that served nor a stable version
      of the job, the group counts as never having served. Only warnings fire.
-   - Nomad keeps no history of checks. If a check begins to fail while the exporter is dead, and deployments do not wait for
-     it (`on_update = "ignore"`, `health_check = "task_states"`), only NomadJobServiceFailing warns.
+   - Nomad keeps no history of checks. If the exporter is blind or restarts before the page about a failing check is due,
+     the outage counts from when it sees again, and a replacement made meanwhile gets the grace. If deployments do not wait
+     for that check (`on_update = "ignore"`, `health_check = "task_states"`), a restarted exporter does not know that it
+     ever passed, and only NomadJobServiceFailing warns.
 2. **No false "resolved".** The page ends only after the group has served for {RECOVERED_SECONDS:g} s, or was stopped, purged, scaled to
    zero, removed from the job or had its alerts turned off.
    - It stays open through up to {_HOURS:g} hours of blindness, and across a restart of Prometheus.

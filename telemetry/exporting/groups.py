@@ -19,7 +19,7 @@ from telemetry.exporting.job_bodies import (
     TaskGroup,
 )
 from telemetry.exporting.members import RECOVERED_SECONDS, Member, Standing
-from telemetry.exporting.outages import REPLACED_SECONDS, History, State, Verdict, advance, last_service
+from telemetry.exporting.outages import REPLACED_SECONDS, History, State, Verdict, advance, last_recovery
 from telemetry.exporting.owner import DOWN_AFTER_SECONDS
 from telemetry.exporting.service_checks import Checks
 from telemetry.exporting.spans import OPEN, Span, union, without
@@ -311,11 +311,7 @@ class Group:
         if self.verdict.state.is_paged or any(spans[-1].end == OPEN for spans in dark.values()):
             now = min(now, self.checks.known_until(self.members))  # Old results neither open a page nor end one.
         self.verdict = advance(self.verdict, history, now)
-        serves = bool(served) and served[-1].end > now
-        before = last_service(served[:-1] if serves else served)
-        if self.verdict.state is State.SERVING and before is not None:
-            was_page = self.verdict.since - before >= self.down_after_seconds
-            self._forgiven_at = self.verdict.since if was_page else self._forgiven_at
+        self._forgiven_at = max(self._forgiven_at, last_recovery(served, self.down_after_seconds, now))
         if past.is_inherited:
             if self.checks.inherited & self.checks.failing(self.members).keys():
                 past.failed_at = now

@@ -103,6 +103,16 @@ def last_service(served: list[Span]) -> float | None:
     return end
 
 
+def last_recovery(served: list[Span], down_after_seconds: float, now: float) -> float:
+    """Return when the service began that ended the last outage long enough for a page; 0 if there is none."""
+    recovered_at, end = 0.0, None
+    for span in served:
+        if min(span.end, now) - span.start >= (STEADY_SECONDS if end is None else RECOVERED_SECONDS):
+            recovered_at = span.start if end is not None and span.start - end >= down_after_seconds else recovered_at
+            end = span.end
+    return recovered_at
+
+
 def _grace_until(history: History, since: float | None) -> float:
     """Return until when a healthy group is being replaced that served until *since*, None if that is not known."""
     if since is None:

@@ -76,7 +76,8 @@ class Sight:
         self.leaderless = Spans((last, first) for last, first in gaps if first - last > _WRITE_GAP)
         self.prometheus_away = during(Kind.PROMETHEUS_RESTARTED)
         self.mute = self.prometheus_away.moved(0, RECOVERY) | during(Kind.ALERTMANAGER_RESTARTED).moved(0, RESEND)
-        self.blind = self.mute | (self.leaderless | during(*EXPORTER_BLIND)).moved(0, RECOVERY)
+        self.unseen = (self.leaderless | during(*EXPORTER_BLIND)).moved(0, RECOVERY)
+        self.blind = self.mute | self.unseen
 
 
 class GroupTruth:
@@ -91,6 +92,7 @@ class GroupTruth:
         for life in sorted(self.lives, key=lambda life: life.start):
             self._allocs[life.alloc].append(life)
         self._away = _away(record)
+        self._unseen = sight.unseen
         self._any_away = union(self._away.values())
         marked = Spans((mark.start - LOST_BEFORE, mark.end + RECOVERY) for mark in record.marks)
         self.blind = sight.blind | (marked if job.disconnects else Spans())
@@ -221,13 +223,22 @@ class GroupTruth:
         return min([end, *(life.end for life in self._crashes(stopped, end) if life.task != SIDECAR)])
 
     def _certain_grace(self, time: float) -> float:
-        """Return `most_grace`. It goes on if a check fails before anyone could see it pass on the replacement."""
+        """Return `most_grace`, which also holds for a failing check that looks like the slow start of a replacement.
+
+        Nomad keeps no history of checks. So it looks that way if it fails before it could be seen to pass on the
+        replacement, or if the exporter was blind before the page was due and until the allocation was replaced.
+        """
+        if not any(act.kind is Kind.CHECK_FAILS and act.made + CHECK_SECONDS == time for act in self.acts):
+            return self.most_grace(time)
         mains = [life for life in self.lives if self._is_main(life)]
         newest = max((life.start for life in mains if life.start < time < life.end), default=-math.inf)
-        is_check = any(act.kind is Kind.CHECK_FAILS and act.made + CHECK_SECONDS == time for act in self.acts)
-        stopped = max((life.end for life in mains if life.end < time), default=time)
-        is_unseen = is_check and time - newest < _CHECK_LAG + MARGIN
-        return max(self.most_grace(time), self.most_grace(stopped) if is_unseen else time)
+        stops = [max((life.end for life in mains if life.end < time), default=time)] * (
+            time - newest < _CHECK_LAG + MARGIN
+        )
+        for start, end in self._unseen:
+            if time - _CHECK_LAG < end and start < time + STEADY + MARGIN:
+                stops += [life.end for life in mains if time - _CHECK_LAG < life.end < end and not life.crashed]
+        return max([self.most_grace(time), *(until for stop in stops if (until := self.most_grace(stop)) > stop)])
 
     def _least_grace(self, stopped: float) -> float:
         """Return its earliest end."""

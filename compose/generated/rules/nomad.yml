@@ -1874,7 +1874,6 @@ groups:
     expr: |-
       (
         max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_failures{cluster="demo"}) >= 3
-        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"} > 0
         unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
         unless on (cluster, region, namespace, exported_job) (
           (outrider_job_down{cluster="demo"} or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"})
@@ -1914,7 +1913,6 @@ groups:
     expr: |-
       (
         (max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_oom_kills{cluster="demo"}) > 0 or outrider:group_oom_kills{cluster="demo"})
-        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"} > 0
         unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
         unless on (cluster, region, namespace, exported_job) (
           (outrider_job_down{cluster="demo"} or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"})
@@ -1950,7 +1948,6 @@ groups:
     expr: |-
       (
         max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_deployment_seconds{cluster="demo", status="failed"})
-        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"} > 0
         unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
         unless on (cluster, region, namespace, exported_job) (
           (outrider_job_down{cluster="demo"} or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"})
@@ -1995,7 +1992,6 @@ groups:
           or
           max by (cluster, region, namespace, exported_job, team, severity, runbook) (outrider_job_deployment_seconds{cluster="demo", status="promotion"}) > 3600
         )
-        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"} > 0
         unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
         unless on (cluster, region, namespace, exported_job) (
           (outrider_job_down{cluster="demo"} or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"})
@@ -2033,7 +2029,6 @@ groups:
     expr: |-
       (
         max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_pending_seconds{cluster="demo"}) > 240
-        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"} > 0
         unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
         unless on (cluster, region, namespace, exported_job) (
           (outrider_job_down{cluster="demo"} or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"})
@@ -2075,7 +2070,6 @@ groups:
           or
           outrider_job_unplaced{cluster="demo"} and on (cluster, region, namespace, exported_job) outrider_job_deployment_seconds{cluster="demo"}
         ) > 0
-        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"} > 0
         unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadSystemJobMissing", alertstate="firing"}
         unless on (cluster, region, namespace, exported_job) (
           (outrider_job_down{cluster="demo"} or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"})
@@ -2116,7 +2110,6 @@ groups:
     expr: |-
       (
         max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (outrider_job_missing{cluster="demo", type="system"}) > 0
-        unless on (cluster, region, namespace, exported_job) outrider_job_down{cluster="demo"} > 0
         unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing", alertstate="firing"}
         unless on (cluster, region, namespace, exported_job) (
           (outrider_job_down{cluster="demo"} or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"})

@@ -332,14 +332,14 @@ CASES = (
     *(
         Case(
             alert=alert,
-            name="a short break does not end it, and a page does",
+            name="neither a short break nor a page ends it",
             series=_series(name, [(0, 600)], value, **_GROUP, **labels)
             | _joined(
                 _series("outrider_job_down", [(300, 400)], 0, **_GROUP),
                 _series("outrider_job_down", [(400, 600)], 1, **_GROUP),
             ),
-            fires=(fires(395, exported_job="web"),),
-            silent=(405,),
+            fires=tuple(fires(at, exported_job="web") for at in (395, 405)),
+            silent=(605,),
         )
         for alert, (name, value, labels) in _TROUBLE.items()
         if alert in WARNINGS

@@ -112,6 +112,19 @@ def test_a_deployment_or_drain_does_not_end_a_page(is_drain):
     assert ["down", "recovering", "serving"] == [stage.state_after(seconds)[0] for seconds in (69, 29, 3)]
 
 
+def test_a_restarted_exporter_does_not_report_the_failures_of_a_past_page():
+    """Not after a later deployment either."""
+    stage = Stage(restart_delay=15)
+    stage.nomad.lifetime = 1
+    stage.after(40)
+    stage.nomad.lifetime = NEVER
+    stage.after(60)
+    stage.nomad.replace(is_drain=False)
+    stage.after(40)
+
+    assert series.FAILURES not in Watcher(stage.nomad).tick()
+
+
 def test_an_allocation_on_a_disconnected_client_is_unknown():
     """It is neither down nor missing."""
     stage = Stage()
