@@ -106,7 +106,8 @@ class _Detail:
 
 _DETAILS = {
     CAUSE: _Detail(
-        f"topk(1, {workload.STATE_SECONDS.name}{{@}})",
+        # The newest: a restart of Prometheus leaves the cause of an earlier outage without a stale marker.
+        f"topk(1, timestamp({workload.STATE_SECONDS.name}{{@}}))",
         _GROUP,
         "{{ .Labels.cause }}",
         "cause",

@@ -78,12 +78,15 @@ def _earlier_incident(settings: RuleSettings, number: int, marks: list[str]) -> 
 
 
 def _earlier_list(settings: RuleSettings, marks: list[str]) -> dict[str, Any]:
-    """Return the rule that keeps a list from calling a job "over" again, when it is down again and has a page of its own."""
+    """Return the rule that keeps a list from calling a job "over" again, when it is down again and has a page of its own.
+
+    All open pages of a job have the same `together`, so this inhibits only ends.
+    """
     down = equal("alertname", DOWN.alert)
     return {
         "source_matchers": [down, equal("together", ""), *marks],
         "target_matchers": [down, equal("together", "yes")],
-        "equal": [*equal_labels(settings), *JOB_LABELS, "task_group"],
+        "equal": [*equal_labels(settings), *JOB_LABELS],
     }
 
 

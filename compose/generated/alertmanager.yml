@@ -258,4 +258,3 @@ inhibit_rules:
   - region
   - namespace
   - exported_job
-  - task_group

@@ -54,13 +54,12 @@ class Past:
     """What is known about the time before the exporter saw a group.
 
     *floor* is the Raft index at which the group was last registered anew, stopped or scaled to zero; allocations that ended
-    before do not count. *ended* is how many allocations ever ended, and *was_stable* that a version after *floor* was
+    before do not count. *was_stable* says that a version after *floor* was
     deployed with success. *is_inherited* holds until the exporter has seen the group serve for 30 s, and *is_in_doubt*
     says that it has seen something else, so a page may be open. *failed_at* is when an inherited check last failed.
     """
 
     floor: int = 0
-    ended: int = 0
     was_stable: bool = False
     has_versions: bool = False
     began_at: float = OPEN
@@ -292,16 +291,15 @@ class Group:
         served = union(span for each in members for span in each.spans)
         if dark := self.checks.dark(self.members):
             served = without(served, union(span for spans in dark.values() for span in spans))
-        was_healthy = any(each.was_healthy for each in members)
-        # Where Nomad still has all allocations and events, their times decide: it may call a group healthy after a second.
-        is_incomplete = any(each.has_forgotten for each in members)
-        is_incomplete = is_incomplete or past.ended > sum(not each.is_wanted for each in self.members.values())
+        # Nomad's word counts only for service whose times it has forgotten: it may call a group healthy after a second.
+        has_served = any(each.has_forgotten and each.healthy_at < each.failed_at for each in members)
+        has_served = has_served or (past.was_stable and not any(each.was_healthy for each in members))
         signs = (each.failed_at if each.has_forgotten else each.standing.created_at for each in members)
         past.began_at = min(past.began_at, now, *signs)
         history = History(
             served=served,
             members=members,
-            has_served=is_incomplete if was_healthy else past.was_stable,
+            has_served=has_served,
             began_at=past.began_at,
             down_after_seconds=self.down_after_seconds,
             broken_at=self.checks.broken_at,
@@ -311,7 +309,7 @@ class Group:
         if self.verdict.state.is_paged or any(spans[-1].end == OPEN for spans in dark.values()):
             now = min(now, self.checks.known_until(self.members))  # Old results neither open a page nor end one.
         self.verdict = advance(self.verdict, history, now)
-        self._forgiven_at = max(self._forgiven_at, last_recovery(served, self.down_after_seconds, now))
+        self._forgiven_at = max(self._forgiven_at, last_recovery(history, now))
         if past.is_inherited:
             if self.checks.inherited & self.checks.failing(self.members).keys():
                 past.failed_at = now
@@ -327,9 +325,7 @@ class Group:
             key=lambda name: self.members[name].standing.created_at,
         )
         is_well = self.verdict.state is State.SERVING or self.is_system or not self.wanted
-        if is_well and not self.streaks and not self.ooms:
-            self.past.ended = 0
-        else:
+        if not is_well or self.streaks or self.ooms:
             half = REMEMBERED_MAX // 2
             collected = collected[half:-half]
         for name in collected:

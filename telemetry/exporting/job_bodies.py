@@ -377,6 +377,8 @@ class Evaluation(msgspec.Struct, frozen=True):
     FailedTGAllocs: dict[str, PlacementFailure] | None = None
     ModifyIndex: int = 0
     CreateTime: int = 0
+    CreateIndex: int = 0
+    TriggeredBy: str = ""
 
 
 class Payload(msgspec.Struct, frozen=True, rename="pascal"):

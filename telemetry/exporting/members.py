@@ -53,7 +53,7 @@ class Member:
     is_collected: bool = False
     has_forgotten: bool = False
     """Whether Nomad had dropped events of it before the exporter saw them."""
-    was_healthy: bool = False
+    healthy_at: float = OPEN
     unhealthy_at: float = OPEN
     spans: list[Span] = field(default_factory=list)
     """When all its main tasks ran."""
@@ -72,6 +72,11 @@ class Member:
     def serves(self) -> bool:
         """Whether it is wanted and all its main tasks run."""
         return self.desired == "run" and self.standing.status == "running"
+
+    @property
+    def was_healthy(self) -> bool:
+        """Whether Nomad has called it healthy."""
+        return self.healthy_at != OPEN
 
     @property
     def is_unknown(self) -> bool:
@@ -104,8 +109,9 @@ class Member:
         self.is_rescheduled = allocation.RescheduleTracker is not None
         self.is_migrated = allocation.DesiredTransition is not None and bool(allocation.DesiredTransition.Migrate)
         if (health := allocation.DeploymentStatus) is not None and health.Healthy is not None:
-            self.was_healthy = self.was_healthy or health.Healthy
-            self.unhealthy_at = OPEN if health.Healthy else seconds_of(health.Timestamp) or self.since
+            judged_at = seconds_of(health.Timestamp) or self.since
+            self.healthy_at = min(self.healthy_at, judged_at if health.Healthy else OPEN)
+            self.unhealthy_at = OPEN if health.Healthy else judged_at
         self.failures = sorted({*self.failures, *failures(allocation)})[-HISTORY_MAX:]
         states = allocation.TaskStates or {}
         main = {name: state for name, state in states.items() if name not in roles}

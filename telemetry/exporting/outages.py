@@ -103,12 +103,14 @@ def last_service(served: list[Span]) -> float | None:
     return end
 
 
-def last_recovery(served: list[Span], down_after_seconds: float, now: float) -> float:
+def last_recovery(history: History, now: float) -> float:
     """Return when the service began that ended the last outage long enough for a page; 0 if there is none."""
-    recovered_at, end = 0.0, None
-    for span in served:
+    recovered_at, end = 0.0, history.began_at if history.has_served else None
+    for span in history.served:
         if min(span.end, now) - span.start >= (STEADY_SECONDS if end is None else RECOVERED_SECONDS):
-            recovered_at = span.start if end is not None and span.start - end >= down_after_seconds else recovered_at
+            recovered_at = (
+                span.start if end is not None and span.start - end >= history.down_after_seconds else recovered_at
+            )
             end = span.end
     return recovered_at
 

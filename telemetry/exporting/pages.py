@@ -56,6 +56,8 @@ class Pages:
         """Yield the series. *restless* has the groups in trouble and *find* gives any group; both omit alerts that are off."""
         before, self._open = self._open, self._pages(restless)
         self._ended = {key: until for key, until in self._ended.items() if until > now}
+        # An inherited page may have to stay open for longer than this exporter's own; it ends below.
+        before = {key: page for key, page in before.items() if key not in self._inherited}
         self._ended |= {(key, page.owner): now + ENDED_SECONDS for key, page in before.items() if key not in self._open}
         for key, labels in list(self._inherited.items()):
             group, _ = find(key) or (None, None)
@@ -93,6 +95,8 @@ class Pages:
         )
         starts = [start for start, _ in outages]
         found = {}
+        # A job is in the list or has its own notification, with all its groups.
+        of_jobs = {key[:2]: page.together for key, page in self._open.items()}
         for key, (group, owner) in restless.items():
             if not group.verdict.state.is_paged:
                 continue
@@ -109,6 +113,6 @@ class Pages:
                     break
             # Where an earlier exporter has paged, its series must rank higher and keep deciding the labels.
             rank = 1 / max(self.started_at, 2.0) if key in self._inherited else due_at
-            together = "yes" if len(jobs) > TOGETHER_JOBS else ""
+            together = of_jobs.setdefault(key[:2], "yes" if len(jobs) > TOGETHER_JOBS else "")
             found[key] = Page(rank, together, self._inherited.get(key, owner.labels))
         return found

@@ -357,8 +357,6 @@ class Workload:
         summaries = (stub.JobSummary.Summary if stub.JobSummary is not None else None) or {}
         for name, group in self._jobs[key].groups.items() if key in self._jobs else ():
             summary = summaries.get(name)
-            if summary is not None and stub.Namespace not in self._loaded:
-                group.past.ended = summary.Complete + summary.Failed + summary.Lost
             if summary is not None and group.queued != summary.Queued:
                 group.queued = summary.Queued
                 self._touch(key)
@@ -415,7 +413,11 @@ class Workload:
 
     def _evaluated(self, evaluation: Evaluation) -> None:
         key = (evaluation.Namespace, evaluation.JobID)
-        if runs := self._runs_of(*key):
+        # Nomad 1.6 sends no event about a job that is purged, only this evaluation.
+        is_stop = evaluation.TriggeredBy == "job-deregister"
+        if is_stop and key in self._jobs and evaluation.CreateIndex >= self._jobs[key].modified:
+            self._forget(key)
+        elif runs := self._runs_of(*key):
             runs.evaluation(evaluation)
         elif key in self._jobs:
             for group in self._jobs[key].groups.values():

@@ -91,8 +91,8 @@ def test_each_job_is_one_incident_and_jobs_that_fail_together_are_one_list(progr
             text = after(down("j5", together="yes", incident="2"), ops=["CRITICAL: 11 jobs"])
             assert "Over" not in text
 
-            # Prometheus repeats the end of j6, which is down again by itself.
+            # Prometheus repeats the end of j6, of which another group is down by itself.
             after(down("j6", together="yes", ended=True), ops=["CRITICAL: 10 jobs"])
-            after(down("j6"), ops=["CRITICAL: prod/j6"])
+            after(down("j6", "db"), ops=["CRITICAL: prod/j6"])
             text = after(*(down(job, together="yes", ended=True) for job in ("j6", "j7")), ops=["CRITICAL: 9 jobs"])
             assert "\nOver: prod/j7\n" in text

@@ -247,6 +247,8 @@ def _only_cause(truth: GroupTruth, time: float) -> str:
     outage = next((outage for outage in truth.possible if outage.start <= time <= outage.end), None)
     if outage is None or truth.was_away(outage.stopped, time) or truth.blind.within(time - _DELIVERY, time):
         return ""
+    if truth.has_mass_crash(outage.stopped - PAGED_WITHIN, time):
+        return ""
     acts = [act for act in truth.acts if act.began <= time and act.ended >= outage.stopped - PAGED_WITHIN]
     causes = {Kind.CRASH, Kind.CRASH_BESIDE_SIDECAR, Kind.CHECK_FAILS}
     return acts[0].part if len(acts) == 1 and acts[0].kind in causes and acts[0].undoing > time else ""

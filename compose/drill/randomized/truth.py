@@ -111,6 +111,11 @@ class GroupTruth:
         """Tell whether any client was killed, paused or marked between *start* and *end*."""
         return bool(self._any_away.within(start, end))
 
+    def has_mass_crash(self, start: float, end: float) -> bool:
+        """Tell whether a task of the group crashed together with many jobs between *start* and *end*."""
+        masses = Spans((act.began, act.ended) for act in self._record.acts if act.kind is Kind.MASS_CRASH)
+        return any(masses.has(life.end) for life in self._crashes(start, end))
+
     def _concerns(self, act: Act) -> bool:
         is_of_group = act.kind in _OF_WHOLE_JOB or act.group == self.group.name
         return act.kind is Kind.DRAIN or (act.target == self.job.key and is_of_group)

@@ -1852,8 +1852,8 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is down (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: 'The group stopped serving. {{ range query (printf "topk(1, outrider_job_state_seconds{cluster=%q, region=%q,
-        namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
+      description: 'The group stopped serving. {{ range query (printf "topk(1, timestamp(outrider_job_state_seconds{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q, task_group=%q}))" $labels.cluster $labels.region $labels.namespace $labels.exported_job
         $labels.task_group) }}{{ .Labels.cause }}{{ else }}{{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
         region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
         $labels.task_group) }}Task {{ .Labels.task }} failed last: {{ .Labels.reason }}.{{ end }}{{ end }} {{ range query

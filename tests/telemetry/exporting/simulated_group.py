@@ -48,6 +48,7 @@ class Allocation:
     index: int = 0
     is_migrated: bool = False
     healthy: bool | None = None
+    judged: int | None = None
     good_seconds: int = 0
     has_failed: bool = False
     replaced_by: str = ""
@@ -186,7 +187,7 @@ class SimulatedGroup:
             ModifyTime=nanoseconds(allocation.modified),
             NextAllocation=allocation.replaced_by,
             DesiredTransition=bodies.Transition(allocation.is_migrated),
-            DeploymentStatus=bodies.AllocationHealth(allocation.healthy, moment(allocation.created + DEADLINE)),
+            DeploymentStatus=bodies.AllocationHealth(allocation.healthy, moment(allocation.judged)),
             RescheduleTracker=bodies.Reschedules() if allocation.is_rescheduled else None,
             TaskStates=states,
         )
@@ -243,7 +244,7 @@ class SimulatedGroup:
         is_good = allocation.runs and (self.check_passes or not self.has_check)
         allocation.good_seconds = allocation.good_seconds + 1 if is_good else 0
         if allocation.healthy is None and (allocation.good_seconds > 12 or self.now >= allocation.created + DEADLINE):
-            allocation.healthy = allocation.good_seconds > 12
+            allocation.healthy, allocation.judged = allocation.good_seconds > 12, self.now
             self._changed(allocation)
             if allocation.healthy:
                 self.versions[-1] = replace(self.versions[-1], Stable=True)

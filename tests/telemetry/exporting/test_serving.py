@@ -208,6 +208,47 @@ def test_more_than_ten_jobs_that_go_down_together_say_so_until_each_is_back(jobs
     assert {names[0]: together, "later": ""} == down(250.0)
 
 
+def test_a_job_with_a_page_of_its_own_does_not_join_a_list():
+    """Its second group fails together with many jobs."""
+    life = Life()
+    names = [f"job-{number}" for number in range(11)]
+    life.job(TaskGroups=[bodies.TaskGroup("g"), bodies.TaskGroup("db")])
+    for name in names:
+        life.job(name=name)
+    for at, status, group in ((1.0, "running", "db"), (100.0, "failed", "db")):
+        life.allocation(at, status, name="db", group=group)
+    for at, status in ((1.0, "running"), (200.0, "failed")):
+        life.workload.samples(START + at - 1)
+        for name in ("web", *names):
+            life.allocation(at, status, name=name, job=name)
+
+    samples = life.workload.samples(START + 231.0)
+
+    together = {labels[1:3]: labels[3] for metric, _, labels in samples if metric is series.DOWN}
+    assert {("web", "g"): "", ("web", "db"): ""} | {(name, "g"): "yes" for name in names} == together
+
+
+def test_a_group_that_first_becomes_healthy_after_a_crash_loop_is_not_paged():
+    """Nomad's word that it is healthy is about the present run."""
+    stage = Stage(restart_delay=15, lifetime=1)
+    stage.nomad.lifetime = NEVER
+    stage.after(25)
+
+    assert series.DOWN not in Watcher(stage.nomad).tick()
+
+
+@pytest.mark.parametrize(("created", "is_known"), [(1, False), (0, True)])
+def test_a_purge_of_which_only_an_evaluation_tells_ends_the_job(created, is_known):
+    """Unless the job was registered again after it."""
+    life = Life()
+    life.job()
+    purge = bodies.Evaluation("default", "web", CreateIndex=created, TriggeredBy="job-deregister")
+
+    life.workload.apply([bodies.Event("JobDeregistered", 9, bodies.Payload(evaluation=purge))], START)
+
+    assert is_known == ("wanted" in life.said(1.0))
+
+
 def test_the_labels_of_an_open_page_do_not_change():
     """With another team, the first one would be told "resolved"."""
     life = Life()

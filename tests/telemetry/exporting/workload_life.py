@@ -68,7 +68,7 @@ class Life:
             ID=name,
             Namespace="default",
             JobID=job,
-            TaskGroup="g",
+            TaskGroup=more.pop("group", "g"),
             Name=f"{job}.g[{slot}]",
             ClientStatus=status,
             DesiredStatus=more.pop("desired", "run"),
