@@ -98,14 +98,18 @@ class Member:
 
     def take(self, allocation: Allocation, roles: Mapping[str, Role]) -> None:
         """Take in a newer state; *roles* has the tasks with a `lifecycle`."""
+        self.is_collected, self.standing.modified = False, allocation.ModifyIndex
+        self.is_replaced = bool(allocation.NextAllocation)
+        if self.client_status == "lost":
+            # A client that returns reports its tasks as ending now, although they may have died with it.
+            self.desired = allocation.DesiredStatus
+            return
         if (allocation.ClientStatus, allocation.DesiredStatus) != (self.client_status, self.desired):
             # Nomad stops a failed or lost allocation when it replaces it, which does not end it a second time.
             if self.client_status not in _OVER or allocation.ClientStatus not in _OVER:
                 self.since = allocation.ModifyTime / NANOSECONDS
             self.client_status, self.desired = allocation.ClientStatus, allocation.DesiredStatus
         self.node, self.created_index = allocation.NodeID, allocation.CreateIndex or allocation.ModifyIndex
-        self.is_collected = False
-        self.is_replaced = bool(allocation.NextAllocation)
         self.is_rescheduled = allocation.RescheduleTracker is not None
         self.is_migrated = allocation.DesiredTransition is not None and bool(allocation.DesiredTransition.Migrate)
         if (health := allocation.DeploymentStatus) is not None and health.Healthy is not None:
@@ -118,7 +122,6 @@ class Member:
         self._take_runs(main, allocation.CreateTime / NANOSECONDS)
         is_running = self.client_status == "running" and all(state.State == "running" for state in main.values())
         standing = self.standing
-        standing.modified = allocation.ModifyIndex
         standing.status = "pending" if self.client_status == "running" and not is_running else self.client_status
         standing.started_at = self.spans[-1].start if is_running and self.spans else 0.0
         standing.has_started = bool(main) and all(seconds_of(state.StartedAt) for state in main.values())

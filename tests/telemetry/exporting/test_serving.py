@@ -249,6 +249,17 @@ def test_a_purge_of_which_only_an_evaluation_tells_ends_the_job(created, is_know
     assert is_known == ("wanted" in life.said(1.0))
 
 
+def test_a_lost_client_that_returns_does_not_move_the_start_of_an_outage():
+    """It reports the end of its tasks with the time of its return."""
+    life = Life()
+    life.job()
+    life.allocation(1.0, "running")
+    life.allocation(100.0, "lost", desired="stop")
+    life.allocation(112.0, "complete", desired="stop")
+
+    assert 1.0 == life.said(116.0)["down"]
+
+
 def test_the_labels_of_an_open_page_do_not_change():
     """With another team, the first one would be told "resolved"."""
     life = Life()
