@@ -191,6 +191,11 @@ def exporter_command(
         except (SettingsError, ValueError) as error:
             raise click.ClickException(str(error)) from None
 
+    _serve(read, listen)
+
+
+def _serve(read: Callable[[], ExporterSettings], listen: str) -> None:
+    """Run an exporter until a signal stops it. *read* returns its settings, at the start and on each SIGHUP."""
     settings = read()
     try:
         exporter = Exporter(settings, _host_and_port(listen), version=version("outrider"))
