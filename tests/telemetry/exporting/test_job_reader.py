@@ -275,6 +275,8 @@ def test_checks_are_read_at_the_stated_rate_and_once_for_a_healthy_group(nomad, 
     checks.close()
 
     assert ([15, 30, 40], [False, False, True]) == (reads, seen)
+    # Forty groups take under 3 s, and a round takes 5 s at least.
+    assert {(): 5.0} == said(world, workload.CHECKS_ROUND_SECONDS)
 
 
 def test_checks_that_cannot_be_read_are_said_and_page_nobody(nomad, world, reader):
@@ -291,6 +293,7 @@ def test_checks_that_cannot_be_read_are_said_and_page_nobody(nomad, world, reade
     checks.close()
 
     assert {("default", "job-0", "g", "web", "unreadable"): 1.0} == said(world, workload.SERVICE_UNWATCHED)
+    assert {("unreadable",): 1.0} == said(world, workload.SERVICES_UNWATCHED)
     assert ({("checks",): 1.0}, {}) == (said(world, workload.BLIND), said(world, workload.DOWN))
 
 

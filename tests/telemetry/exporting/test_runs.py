@@ -4,6 +4,7 @@ import gc
 
 import pytest
 
+from telemetry.catalogue import workload as series
 from telemetry.exporting.job_bodies import Event, Parameters, Payload, Schedule, TaskEvent, TaskState
 from telemetry.exporting.owner import Owner
 from telemetry.exporting.runs import Run, Runs
@@ -13,6 +14,11 @@ from tests.telemetry.exporting.batch_life import HOURLY, HOURLY_ALONE, START, Ba
 NO_MEMORY = "no client found: memory exhausted"
 MINUTELY_ALONE = Schedule(Enabled=True, Spec="* * * * *", ProhibitOverlap=True)
 TROUBLES = {"runs_failed", "late_seconds", "blocked_seconds", "run_waiting_seconds", "setting_refused"}
+
+
+def key(metric):
+    """Return the name under which `said` has a metric of the catalogue."""
+    return metric.name.removeprefix("outrider_job_")
 
 
 def test_a_failed_run_counts_for_an_hour_or_until_a_later_run_succeeds():
@@ -60,7 +66,7 @@ def test_a_first_run_without_a_client_waits_with_nomads_reason(spec):
     batch.evaluate(run, queued=1)
 
     assert "run_waiting_seconds" not in batch.said(4.0)
-    assert (700.0, run, "g", NO_MEMORY) == batch.said(700.0)["run_waiting_seconds"]
+    assert (700.0, run, "g", NO_MEMORY) == batch.said(700.0)[key(series.RUN_WAITING_SECONDS)]
 
     batch.allocation(710.0, run, "running", created=710.0)
     batch.evaluate(run, queued=0, failure=None)
@@ -159,13 +165,13 @@ def test_runs_that_take_longer_than_the_period_block_only_briefly():
     batch, blocked = Batch(Periodic=MINUTELY_ALONE), []
     for began in (60.0, 300.0, 540.0):
         run = batch.run(began, began, "running")
-        blocked.append(batch.said(began + 190.0)["blocked_seconds"])
+        blocked.append(batch.said(began + 190.0)[key(series.BLOCKED_SECONDS)])
         batch.allocation(began + 190.0, run, "complete", created=began)
         batch.status(run, "dead")
         assert not any(TROUBLES & batch.said(began + later).keys() for later in (191.0, 205.0, 239.0))
 
     assert [130.0] * 3 == blocked
-    assert 190.0 == batch.said(779.0)["run_usual_seconds"]
+    assert 190.0 == batch.said(779.0)[key(series.RUN_USUAL)]
 
 
 def test_a_job_that_is_periodic_and_parameterized_is_not_late_but_its_runs_count():
@@ -213,12 +219,12 @@ def test_a_failure_that_nomad_retries_is_no_failed_run():
     """The run is open while the replacement is awaited, and good when the replacement succeeds."""
     batch = Batch()
     batch.allocation(10.0, "job", "failed", created=1.0, FollowupEvalID="e")
-    assert {"run_start_seconds": START + 1.0, "run_seconds": 99.0} == batch.said(100.0)
+    assert {key(series.RUN_START): START + 1.0, key(series.RUN_SECONDS): 99.0} == batch.said(100.0)
 
     batch.allocation(110.0, "job", "failed", created=1.0, FollowupEvalID="e", NextAllocation="second")
     batch.allocation(121.0, "job", "complete", created=110.0, name="second")
 
-    assert {"run_start_seconds": START + 1.0, "run_duration_seconds": 120.0} == batch.said(140.0)
+    assert {key(series.RUN_START): START + 1.0, key(series.RUN_DURATION): 120.0} == batch.said(140.0)
 
 
 @pytest.mark.parametrize("pause", [2.0, 500.0])

@@ -54,7 +54,7 @@ def test_a_dead_sidecar_is_named_and_pages_nobody():
     stage.crash("sidecar")
 
     assert ("serving",) == stage.state_after(100)
-    assert "sidecar" == stage.said[series.SIDECARS_DOWN].labels[3]
+    assert (1, "sidecar") == (stage.said[series.SIDECARS_DOWN].value, stage.said[series.SIDECARS_DOWN].labels[3])
 
 
 def test_a_prestart_task_that_hangs_is_named_when_the_grace_ends():
@@ -158,7 +158,7 @@ def test_a_service_whose_checks_never_passed_is_a_warning():
     stage = Stage(has_check=True, check_passes=False)
 
     assert ("serving",) == stage.state_after(100)
-    assert "web" == stage.said[series.SERVICE_FAILING].labels[3]
+    assert (1, "web") == (stage.said[series.SERVICE_FAILING].value, stage.said[series.SERVICE_FAILING].labels[3])
 
 
 @pytest.mark.parametrize("provider", ["nomad", "consul"])
@@ -293,6 +293,9 @@ def test_a_job_that_cannot_be_placed_has_nomads_reason():
 
     life.workload.take([bodies.Evaluation("default", "web", "complete", {"g": 1}, {"g": failure})], START)
     assert {("memory exhausted",): 1.0} == life.said(1.0)["unplaced"]
+    assert [(1.0, ("default", "web", "g", "memory exhausted"))] == [
+        (value, labels[:4]) for metric, value, labels in life.workload.samples(START + 1.0) if metric is series.UNPLACED
+    ]
 
     life.workload.take([bodies.Evaluation("default", "web", "complete", {"g": 0})], START)
     assert "unplaced" not in life.said(2.0)

@@ -15,10 +15,14 @@ from telemetry.catalogue import (
     runtime,
     serf,
     tls,
+    workload,
 )
 from tests.telemetry.life.checks import Proven
 
 _READERS = "tests/telemetry/exporting/test_readers.py"
+_JOB_READER = "tests/telemetry/exporting/test_job_reader.py"
+_SERVING = "tests/telemetry/exporting/test_serving.py"
+_RUNS = "tests/telemetry/exporting/test_runs.py"
 _RECORDED = Proven(
     "tests/telemetry/exporting/test_recorded.py::test_a_leader_at_rest_is_understood_whole",
     "from the recorded answers of a real Nomad",
@@ -85,6 +89,59 @@ PROVEN: dict[Metric, Proven] = {
             "tests/telemetry/exporting/test_workload.py::test_a_bad_day_has_every_series_and_no_group_more_than_promised",
             "against the events that the test tells of",
         ),
+    ),
+    # The bad day lacks these series, so their entries replace the one above.
+    **dict.fromkeys(
+        (workload.NAMESPACE_SEEN, workload.BLIND),
+        Proven(
+            f"{_JOB_READER}::test_what_cannot_be_read_is_said_until_it_can", "of a server that refuses and then answers"
+        ),
+    ),
+    workload.PARTIAL: Proven(
+        f"{_JOB_READER}::test_a_token_for_some_namespaces_watches_those_and_says_so",
+        "against the namespaces that the token allows",
+    ),
+    **dict.fromkeys(
+        (workload.SERVICES_UNWATCHED, workload.SERVICE_UNWATCHED),
+        Proven(
+            f"{_JOB_READER}::test_checks_that_cannot_be_read_are_said_and_page_nobody",
+            "of one service whose checks cannot be read",
+        ),
+    ),
+    workload.CHECKS_ROUND_SECONDS: Proven(
+        f"{_JOB_READER}::test_checks_are_read_at_the_stated_rate_and_once_for_a_healthy_group",
+        "against the groups and the rate of reads",
+    ),
+    workload.UNKNOWN: Proven(
+        f"{_SERVING}::test_an_allocation_on_a_disconnected_client_is_unknown",
+        "of one allocation on a disconnected client",
+    ),
+    workload.SIDECARS_DOWN: Proven(
+        f"{_SERVING}::test_a_dead_sidecar_is_named_and_pages_nobody", "of the sidecar that the test crashes"
+    ),
+    workload.SERVICE_FAILING: Proven(
+        f"{_SERVING}::test_a_service_whose_checks_never_passed_is_a_warning", "of a check that never passes"
+    ),
+    workload.UNPLACED: Proven(
+        f"{_SERVING}::test_a_job_that_cannot_be_placed_has_nomads_reason", "against an evaluation that places nothing"
+    ),
+    **dict.fromkeys(
+        (workload.RUN_START, workload.RUN_SECONDS, workload.RUN_DURATION),
+        Proven(f"{_RUNS}::test_a_failure_that_nomad_retries_is_no_failed_run", "against the times of one run"),
+    ),
+    **dict.fromkeys(
+        (workload.RUN_USUAL, workload.BLOCKED_SECONDS),
+        Proven(
+            f"{_RUNS}::test_runs_that_take_longer_than_the_period_block_only_briefly",
+            "against three runs of known length",
+        ),
+    ),
+    workload.RUN_WAITING_SECONDS: Proven(
+        f"{_RUNS}::test_a_first_run_without_a_client_waits_with_nomads_reason", "against the time of the submission"
+    ),
+    exporter.DIFFERENCES_TOTAL: Proven(
+        f"{_JOB_READER}::test_a_change_that_the_stream_lost_is_found_and_counted",
+        "against the one change that the stream lost",
     ),
     raft.THREAD_MAIN_SATURATION: _SATURATION,
     raft.THREAD_FSM_SATURATION: _SATURATION,
