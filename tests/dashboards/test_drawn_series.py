@@ -29,6 +29,9 @@ STEP, RANGE = 30, 1_800
 END = 1_800_000_000 // 7_200 * 7_200 + RANGE + 600
 BACK, GONE = "client-7", "client-30"
 """The first was silent for five minutes and answers again, the second is silent until the end."""
+EXPORTERS = 2
+OF_AN_EXPORTER = {"outrider_jobs_blind", "outrider_jobs_partial", "outrider_jobs_left_out"}
+"""What an exporter says of its own view. No client has these series."""
 BOARDS = (CLIENTS_WORK, TELEMETRY_HEALTH)
 OTHERWISE_FEW = {
     "Ineligible clients",
@@ -68,7 +71,7 @@ def write(file, clients):
             continue
         own = {label: "own" for label in entry.labels if label not in {"cluster", "region", "instance", "role", "job"}}
         target = {} if entry.metric.exporter is Role.RULE else {"role": "client", "job": "nomad-clients"}
-        for number in range(clients):
+        for number in range(EXPORTERS if name in OF_AN_EXPORTER else clients):
             labels = {**own, **target, "cluster": "blue", "region": "global", "instance": f"client-{number}"}
             if "task" in own:
                 labels["task"] = f"task-{number}"
