@@ -31,6 +31,14 @@ TEXTS = {
         SEES | DOWN | CAUSE | {FAILURES: ALWAYS},
         "The group stopped serving. Task shop failed: exit code 1. `nomad",
     ),
+    "not the cause of an earlier outage that has no stale marker": (
+        "NomadJobDown",
+        SEES
+        | DOWN
+        | CAUSE
+        | {f'outrider_job_state_seconds{{{GROUP},state="down",cause="Its client was lost."}}': "900x18"},
+        "The group stopped serving. Task shop failed: exit code 1. `nomad",
+    ),
     "the last failure from an older exporter": (
         "NomadJobDown",
         SEES | DOWN | {FAILURES: ALWAYS},
