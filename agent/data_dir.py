@@ -71,6 +71,10 @@ class DataDir:
         """Release the directories; safe to call twice."""
         while self._locks:
             os.close(self._locks.pop())
+        self.remove_if_temporary()
+
+    def remove_if_temporary(self) -> None:
+        """Remove a temporary directory. A configured one stays, and stays locked."""
         if self._temporary:
             shutil.rmtree(self.path, ignore_errors=True)
 

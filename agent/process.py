@@ -15,7 +15,7 @@ from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 from functools import partial
 from importlib.metadata import version as distribution_version
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, NoReturn
 
 from agent import banner, certificates, logs, pauses
 from agent.acl.remembered import RememberedRights
@@ -104,6 +104,11 @@ class AgentProcess:
         """Set to the reason when the agent cannot continue."""
 
     # --- life -----------------------------------------------------------------------------------------------------
+
+    def exit_at_once(self) -> NoReturn:
+        """End the process without stopping its parts. The temporary directory of -dev is removed first."""
+        self._data_dir.remove_if_temporary()
+        os._exit(1)
 
     async def start(self) -> None:
         """Start sinks, server, client, HTTP and collection, in this order.
@@ -435,7 +440,7 @@ async def _start(process: AgentProcess, first_signal: asyncio.Future[signal.Sign
     if not starting.done():
         await asyncio.wait({starting}, timeout=START_GRACE_SECONDS)
         if not starting.done():
-            os._exit(1)
+            process.exit_at_once()
     try:
         await starting
     except (ConfigError, OSError) as error:

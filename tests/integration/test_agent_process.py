@@ -3,6 +3,7 @@
 import os
 import signal
 import socket
+import sys
 import threading
 import time
 
@@ -18,6 +19,13 @@ from tests.integration.watch import wait_until
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
 
 STOP_SECONDS_MAX = 2.0
+WITH_ENDLESS_START = """
+import asyncio
+from agent.process import AgentProcess
+from compose.cli import main
+AgentProcess.start = lambda _: asyncio.Event().wait()
+main()
+"""
 
 
 @pytest.fixture
@@ -207,6 +215,20 @@ def test_a_signal_during_the_start_ends_it(tmp_path):
 
         assert "Traceback" not in agent.errors(), agent.errors()
         assert [] == listening(agent.ports)
+    assert [] == list(tmp_path.glob("outrider-dev-*"))
+
+
+def test_a_signal_during_a_slow_start_removes_the_dev_folder(running, tmp_path):
+    """An agent that exits without waiting for its start to finish also removes the folder of -dev."""
+    agent = running(dev_agent(tmp_path))
+    agent.command = lambda: (sys.executable, "-c", WITH_ENDLESS_START)
+    agent.start()
+    wait_until(lambda: list(tmp_path.glob("outrider-dev-*")), 30, "the folder exists")
+
+    agent.kill(signal.SIGTERM)
+    agent.wait(10)
+
+    assert "Traceback" not in agent.errors(), agent.errors()
     assert [] == list(tmp_path.glob("outrider-dev-*"))
 
 
