@@ -112,9 +112,8 @@ class World:
         rules = yaml.safe_load((self.home(self.alertmanagers[0]) / "rules" / "nomad.yml").read_text())
         group, _ = rules["groups"]
         names = {name for name, _, _ in (CAUSE, *AGAIN)}
-        group["rules"] = [
-            each for each in group["rules"] if each.get("record") == "outrider:incident" or each.get("alert") in names
-        ]
+        names |= {"outrider:incident", "outrider:servers_expected"}  # the numbering reads gaps from the second
+        group["rules"] = [each for each in group["rules"] if each.get("record", each.get("alert")) in names]
         for rule in group["rules"]:
             if "alert" in rule:
                 fault = f'last_over_time(fault{{alert="{rule["alert"]}"}}[1m])'
