@@ -161,7 +161,8 @@ CASES = (
         50,
         40,
         None,
-        more=_series(_DEPLOYMENT, 0, exported_job="now", status="failed"),
+        more=_series(_DEPLOYMENT, 0, exported_job="now", status="failed")
+        | _series(_DEPLOYMENT, 50, exported_job="under-way", status="running"),
         also=(fires(500.0, value=0, exported_job="now"),),
         status="failed",
     ),
