@@ -56,7 +56,8 @@ class Past:
     *floor* is the Raft index at which the group was last registered anew, stopped or scaled to zero; allocations that ended
     before do not count. *was_stable* says that a version after *floor* was
     deployed with success. *is_inherited* holds until the exporter has seen the group serve for 30 s, and *is_in_doubt*
-    says that it has seen something else, so a page may be open. *failed_at* is when an inherited check last failed.
+    says that it has seen something else, so a page may be open. *failed_at* is when an inherited check last failed, and
+    *read_at* when the checks were first read.
     """
 
     floor: int = 0
@@ -66,6 +67,7 @@ class Past:
     is_inherited: bool = False
     is_in_doubt: bool = False
     failed_at: float = 0.0
+    read_at: float = 0.0
 
 
 @dataclass(slots=True)
@@ -131,6 +133,7 @@ class Group:
         if self.streaks or self.ooms or self.deployment or self.at_maximum_since is not None:
             return False
         is_settled = self.verdict.state is State.SERVING and not self.past.is_in_doubt
+        is_settled = is_settled and (not self.past.is_inherited or bool(self.checks.unread))
         return (
             (is_settled or self.is_system or not self.wanted)
             and not (self.queued and self.unplaced)
@@ -231,6 +234,7 @@ class Group:
                 is_news |= checks.take((name, provider), self.members[name], passes, now)
         if provider in checks.unread and (provider != "nomad" or checks.next_read(self.members, 0.0) is None):
             was_healthy = self.past.was_stable or any(each.was_healthy for each in self.counted())
+            self.past.read_at = now
             checks.settle(provider, self.members, was_healthy=was_healthy and self.spec.is_judged_by_checks)
             return True
         return is_news
@@ -249,6 +253,11 @@ class Group:
         ]
         if any(each.is_collected for each in self.members.values()):
             self._forget_collected()
+
+    def is_unproven(self, now: float) -> bool:
+        """Say whether it looks healthy, but its checks may have failed within the last 30 s: Nomad keeps no history."""
+        is_early = bool(self.checks.unread) or now - self.past.read_at < RECOVERED_SECONDS
+        return self.past.is_inherited and is_early and self.running > 0
 
     def change(self, now: float) -> Change | None:
         """Return what is under way and within its deadline."""
@@ -316,7 +325,7 @@ class Group:
             is_steady = now - max(self.verdict.since, past.failed_at) >= RECOVERED_SECONDS
             is_well = self.verdict.state is State.SERVING and is_steady
             past.is_in_doubt = not is_well or (past.is_in_doubt and bool(self.checks.unread))
-            past.is_inherited = not is_well or bool(self.checks.unread)
+            past.is_inherited = not is_well or bool(self.checks.unread) or self.is_unproven(now)
 
     def _forget_collected(self) -> None:
         """Forget collected allocations, unless they tell how a present trouble began."""

@@ -258,8 +258,8 @@ class Workload:
         return known.groups[key[2]], known.owner
 
     def _sight_samples(self, now: float, sight: Sight) -> Iterator[Sampled]:
-        # Until its checks are read, a group that looks healthy may have an open page.
-        unsure = {key[0] for key, group in self._checked.items() if group.checks.unread and group.running}
+        # Until its checks have passed for a while, a group that looks healthy may have an open page.
+        unsure = {key[0] for key, group in self._checked.items() if group.is_unproven(now)}
         unsure.update(namespace for namespace, _ in self._left_out)
         for namespace in sight.watched - unsure:
             if sight.sees(namespace, now):
@@ -336,8 +336,9 @@ class Workload:
         for name, group in known.groups.items():
             if is_new and not is_followed and job.Namespace not in self._loaded:
                 group.inherit(self._providers)
-                if not group.is_system:
-                    self._pages.inherit((*key, name), known.owner)
+            # Also a job that is started again: its last page may have ended while no exporter ran.
+            if is_new and not group.is_system:
+                self._pages.inherit((*key, name), known.owner)
             if group.checks.services:
                 self._checked[*key, name] = group
         self._touch(key)

@@ -262,7 +262,7 @@ def with_checks(nomad, count):
 
 
 def test_checks_are_read_at_the_stated_rate_and_once_for_a_healthy_group(nomad, world, reader):
-    """The namespace counts as seen only when every group has been read."""
+    """The namespace counts as seen only when every group has passed for 30 s."""
     with_checks(nomad, 40)
     reader.step()
     checks, reads, seen = NomadChecksReader(world.settings, world.reading), [], []
@@ -273,8 +273,11 @@ def test_checks_are_read_at_the_stated_rate_and_once_for_a_healthy_group(nomad, 
         seen.append(bool(said(world, workload.NAMESPACE_SEEN)))
         later(world, reader, 1.0)
     checks.close()
+    for _ in range(6):
+        later(world, reader, 5.0)
+    seen.append(bool(said(world, workload.NAMESPACE_SEEN)))
 
-    assert ([15, 30, 40], [False, False, True]) == (reads, seen)
+    assert ([15, 30, 40], [False, False, False, True]) == (reads, seen)
     # Forty groups take under 3 s, and a round takes 5 s at least.
     assert {(): 5.0} == said(world, workload.CHECKS_ROUND_SECONDS)
 

@@ -150,6 +150,8 @@ def disturb(random, nomad, watcher, truth, kinds=KINDS):
     match kind:
         case "crash" | "sidecar" if one:
             nomad.crash(one, "sidecar" if kind == "sidecar" else random.choice(nomad.mains))
+            truth.streak *= nomad.serves  # It may run again within the second.
+            truth.was_healthy = False
         case "break":
             nomad.lifetime = random.choice((1, 1, 5, 20))
         case "heal":
@@ -166,7 +168,7 @@ def disturb(random, nomad, watcher, truth, kinds=KINDS):
             nomad.replace(is_drain=kind == "drain")
         case "lose" if one:
             nomad.lose(one)
-            truth.lost = now
+            truth.lost, truth.was_healthy = now, False
         case "disconnect" if one:
             nomad.disconnect(one)
         case "check":
@@ -207,6 +209,7 @@ def live_through(seed):
             # A healthy group gets its grace. A blind exporter may not have seen that it was healthy.
             assert truth.graced < now or truth.blind > truth.replaced - 40, f"page during the grace: {place}"
             assert is_outage, f"false page: {place}"
+            assert series.STATE_SECONDS in said, f"no state: {place}"
             assert said[series.STATE_SECONDS].labels[4].endswith("."), f"no cause: {place}"
         elif opened is not None and not fires:
             judged["ends"] += 1

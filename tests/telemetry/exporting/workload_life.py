@@ -59,7 +59,7 @@ class Life:
             )
         ]
         state = TaskState(
-            "running" if status == "running" else "dead",
+            "running" if status in {"running", "lost"} else "dead",
             StartedAt=moment(created if started is None else started) if status != "pending" or failed else None,
             Events=events,
         )
