@@ -6,7 +6,7 @@ from alert_rules.budget import PROMISE_SECONDS_MAX
 from alert_rules.rule_set import rule_set
 from alert_rules.settings import RuleSettings, Severity
 from telemetry.exporting.job_bodies import STEADY_SECONDS
-from telemetry.exporting.members import LOST_SECONDS, RECOVERED_SECONDS
+from telemetry.exporting.members import LOST_SECONDS, RECOVERED_SECONDS, STOPPING_SECONDS
 from telemetry.exporting.owner import DOWN_AFTER_SECONDS
 from telemetry.exporting.pages import MEMORY_SECONDS, TOGETHER_JOBS, TOGETHER_SECONDS
 from telemetry.exporting.service_checks import READ_SECONDS
@@ -42,6 +42,7 @@ The promises about jobs need `outrider exporter`. They use these terms:
      The {DOWN_AFTER_SECONDS:g} s then start when a task of the group fails, when a check fails that had passed, or at the
      `healthy_deadline`. A check that has not been seen to pass on the replacement counts as a slow start. Without a placed replacement there is
      no grace. A grace never ends an open page.
+   - An allocation that Nomad has stopped counts as serving for at most {STOPPING_SECONDS:g} s more, unless its client reports a later end.
    - Allocations on a disconnected client are unknown. They open no page, and an open page stays open.
    - An allocation that Nomad marks lost counts as not serving from {LOST_SECONDS:g} s before that, even if its process lives on.
      Nomad needs 10 to 30 s to notice a lost client, longer with over 500 clients, and `failover_heartbeat_ttl` (5 minutes)
@@ -63,6 +64,8 @@ The promises about jobs need `outrider exporter`. They use these terms:
      counts towards the {_EXPIRY_MINUTES} minutes.
 3. **No false page.** NomadJobDown does not fire without such an outage. No page about the leader or the quorum fires
    while writes succeed.
+   - A page can come back until the group has served for {RECOVERED_SECONDS:g} s, if the job was both stopped and started again while
+     no exporter ran.
 4. **Never blind in silence.** A warning is received within {{warned:g}} s: OutriderExporterDown if the exporter is dead or its
    target is gone, OutriderJobsUnwatched if it runs and cannot see. OutriderBlind pages after {{paged:g}} minutes in which no
    exporter of the region sees.

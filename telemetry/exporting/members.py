@@ -13,8 +13,9 @@ from telemetry.exporting.spans import OPEN, Span, overlap
 
 LOST_SECONDS = 15.0
 """An allocation stopped serving this long before Nomad marked it lost: a missed heartbeat takes 10 to 30 s to notice."""
-STOPPING_SECONDS = 300.0
-"""How long an allocation that Nomad has stopped may still count as serving. A client that is gone never reports the end."""
+STOPPING_SECONDS = 10.0
+"""How long an allocation that Nomad has stopped still counts as serving. A dead client never reports its end, and Nomad
+does not mark it lost."""
 EVENTS_KEPT = 10
 RECOVERED_SECONDS = 30.0
 """How long a group has to serve to end an outage: a task that lives for seconds serves nobody."""

@@ -38,6 +38,8 @@ _WRITE_GAP = 2.5
 """Between two writes of the prober, which writes every second."""
 _CHECK_LAG = 2 * CHECK_SECONDS
 """Until Nomad has run a check, and the exporter has read its result."""
+_HANDOVER = 0.5
+"""A task reports its start a moment after Nomad does, so a shorter gap between two allocations may be none."""
 _SAME_MOMENT = 1.5
 _PLACED = 20.0
 """A replacement that was placed starts a task within this time."""
@@ -124,6 +126,7 @@ class GroupTruth:
         released = Spans((act.began, act.ended) for act in self.acts if act.kind in {*_UNWANTED, Kind.ALERTS_OFF})
         failing = self._failing(lambda act: (act.made + CHECK_SECONDS, act.undoing))
         serving = self._serving({alloc: self._maybe(alloc, lost_before) for alloc in self._allocs}, failing)
+        serving = serving.moved(0, _HANDOVER).moved(0, -_HANDOVER)
         return self._outages(
             released, self._surely_serving(), SERVED + MARGIN, serving, STEADY - MARGIN, self._certain_grace
         )

@@ -260,6 +260,16 @@ def test_a_lost_client_that_returns_does_not_move_the_start_of_an_outage():
     assert 1.0 == life.said(116.0)["down"]
 
 
+def test_an_allocation_that_is_stopped_on_a_dead_client_does_not_serve_on():
+    """Nomad leaves it "running", also when the client is down."""
+    life = Life()
+    life.job()
+    life.allocation(1.0, "running")
+    life.allocation(100.0, "running", desired="stop")
+
+    assert [0.0, 1.0] == [life.said(at)["down"] for at in (139.0, 141.0)]
+
+
 def test_the_labels_of_an_open_page_do_not_change():
     """With another team, the first one would be told "resolved"."""
     life = Life()
