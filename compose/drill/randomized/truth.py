@@ -228,7 +228,9 @@ class GroupTruth:
         for start in self._starts(stopped - limit):
             if start < end:
                 end = max(end, start + limit)
-        return min([end, *(life.end for life in self._crashes(stopped, end) if life.task != SIDECAR)])
+        # The process of a lost allocation may live on and crash, but it no longer belongs to the group.
+        crashes = (life for life in self._crashes(stopped, end) if life.end < self._marked(life.alloc))
+        return min([end, *(life.end for life in crashes if life.task != SIDECAR)])
 
     def _certain_grace(self, time: float) -> float:
         """Return `most_grace`, which also holds for a failing check that looks like the slow start of a replacement.
