@@ -43,4 +43,6 @@ def test_of_the_warnings_about_a_job_each_yields_to_all_others():
     for spec in warnings:
         others = "|".join(name for name in WARNINGS if name != spec.alert)
         assert f'ALERTS{{alertname=~"{others}", alertstate="firing"}}' in spec.expr
-        assert "unless on (cluster, region, namespace, exported_job) outrider_job_down" in spec.expr
+        assert "unless on (cluster, region, namespace, exported_job) ( (outrider_job_down or" in " ".join(
+            spec.expr.split()
+        )
