@@ -40,8 +40,8 @@ The promises about jobs need `outrider exporter`. They use these terms:
      Prometheus repeats an alert that it could not deliver after a minute.
    - A healthy group gets a grace when a deployment, a drain or `alloc stop` stops it and Nomad places a replacement.
      The {DOWN_AFTER_SECONDS:g} s then start when a task of the group fails, when a check fails that had passed, or at the
-     `healthy_deadline`. A check that has not been seen to pass on the replacement counts as a slow start. Without a placed replacement there is
-     no grace. A grace never ends an open page.
+     `healthy_deadline`. A check that has not been seen to pass on the replacement counts as a slow start. Without a
+     placed replacement there is no grace. A grace never ends an open page.
    - An allocation that Nomad has stopped counts as serving for at most {STOPPING_SECONDS:g} s more, unless its client reports a later end.
    - Allocations on a disconnected client are unknown. They open no page, and an open page stays open.
    - An allocation that Nomad marks lost counts as not serving from {LOST_SECONDS:g} s before that, even if its process lives on.
@@ -59,7 +59,8 @@ The promises about jobs need `outrider exporter`. They use these terms:
    - It stays open through up to {_HOURS:g} hours of blindness, and across a restart of Prometheus.
    - A new team, severity or runbook applies from the next page. If the exporter restarts first, the page is replaced.
    - When Prometheus cannot reach Alertmanager for over {_EXPIRY_MINUTES} minutes, Alertmanager ends all alerts itself.
-   - {_PORTABLE} resolve once the exporter has been dead for {RESTART_SECONDS:g} s.
+   - These warnings resolve once the exporter has been dead for {RESTART_SECONDS:g} s:
+     {_PORTABLE}.
      The other alerts about jobs stay open like the page. A restart of Prometheus starts their `for` again, and that time
      counts towards the {_EXPIRY_MINUTES} minutes.
 3. **No false page.** NomadJobDown does not fire without such an outage. No page about the leader or the quorum fires
