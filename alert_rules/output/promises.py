@@ -27,8 +27,8 @@ The promises about jobs need `outrider exporter`. They use these terms:
 
 - An allocation *serves* while all its main tasks run, which are those without `lifecycle`.
 - A service group *serves* while one of its allocations does, and each service whose checks once passed passes on some
-  serving allocation. It *has served* after {STEADY_SECONDS:g} s of that, counted from when the job was created, started after a stop,
-  or scaled up from zero. System and batch jobs get warnings, not NomadJobDown.
+  serving allocation. It *has served* after {STEADY_SECONDS:g} s of that, or once Nomad calls it healthy, counted from when the job was
+  created, started after a stop, or scaled up from zero. System and batch jobs get warnings, not NomadJobDown.
 - An *outage* begins when a group that has served stops serving. It ends when the group has served for {RECOVERED_SECONDS:g} s without a
   break. A shorter run does not count.
 - NomadJobDown is *due* once an outage has lasted {DOWN_AFTER_SECONDS:g} s (`outrider_down_after`), at a moment when nothing serves.

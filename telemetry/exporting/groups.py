@@ -300,7 +300,7 @@ class Group:
         served = union(span for each in members for span in each.spans)
         if dark := self.checks.dark(self.members):
             served = without(served, union(span for spans in dark.values() for span in spans))
-        # Nomad's word counts only for service whose times it has forgotten: it may call a group healthy after a second.
+        # Service of which Nomad has no times left, only its word that the group was healthy.
         has_served = any(each.has_forgotten and each.healthy_at < each.failed_at for each in members)
         has_served = has_served or (past.was_stable and not any(each.was_healthy for each in members))
         signs = (each.failed_at if each.has_forgotten else each.standing.created_at for each in members)

@@ -74,7 +74,7 @@ def advance(last: Verdict, history: History, now: float) -> Verdict:
         return Verdict(State.SERVING, running_since)
     if last.state.is_paged:
         return Verdict(State.DOWN if running_since is None else State.RECOVERING, last.since, last.due_at)
-    since = last_service(served)
+    since = last_service(served, history.members)
     if since is None and not history.has_served:
         if running_since is not None and now - running_since >= STEADY_SECONDS:
             return Verdict(State.SERVING, running_since)
@@ -94,11 +94,15 @@ def advance(last: Verdict, history: History, now: float) -> Verdict:
     )
 
 
-def last_service(served: list[Span]) -> float | None:
-    """Return the end of the last span that was service, and no short run within an outage."""
+def last_service(served: list[Span], members: Collection[Member]) -> float | None:
+    """Return the end of the last span that was service, and no short run within an outage.
+
+    The first service may be shorter than 10 s if Nomad called it healthy, as the job's `min_healthy_time` allows.
+    """
     end = None
     for span in served:
-        if span.end - span.start >= (STEADY_SECONDS if end is None else RECOVERED_SECONDS):
+        is_first = end is None and any(span.start <= each.healthy_at <= span.end for each in members)
+        if is_first or span.end - span.start >= (STEADY_SECONDS if end is None else RECOVERED_SECONDS):
             end = span.end
     return end
 

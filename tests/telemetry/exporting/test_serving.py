@@ -270,6 +270,17 @@ def test_an_allocation_that_is_stopped_on_a_dead_client_does_not_serve_on():
     assert [0.0, 1.0] == [life.said(at)["down"] for at in (139.0, 141.0)]
 
 
+@pytest.mark.parametrize(("healthy", "down"), [(True, 1.0), (None, None)])
+def test_a_short_first_run_is_service_if_nomad_called_it_healthy(healthy, down):
+    """The job's `min_healthy_time` may be a second."""
+    life = Life()
+    life.job()
+    life.allocation(2.0, "running", healthy=healthy)
+    life.allocation(6.0, "failed", healthy=healthy, failed=(6.0,))
+
+    assert down == life.said(37.0).get("down")
+
+
 def test_the_labels_of_an_open_page_do_not_change():
     """With another team, the first one would be told "resolved"."""
     life = Life()
