@@ -385,9 +385,10 @@ class Workload:
                 known.forget_deployment()
                 self._touch(key)
             for group in known.groups.values():
-                for name in group.members.keys() - allocations:
-                    group.members[name].collect(now)
-                    self._touch(key)
+                for name, member in group.members.items():
+                    if name not in allocations:
+                        member.collect(now)
+                        self._touch(key)
 
     def _allocated(self, allocation: Allocation, now: float, *, is_forced: bool = False) -> bool:
         """Return whether the allocation of a service or system job is newer than what was known."""
