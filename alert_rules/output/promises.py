@@ -58,6 +58,8 @@ The promises about jobs need `outrider exporter`. They use these terms:
    zero, removed from the job or had its alerts turned off.
    - It stays open through up to {_HOURS:g} hours of blindness, and across a restart of Prometheus.
    - A new team, severity or runbook applies from the next page. If the exporter restarts first, the page is replaced.
+   - After Alertmanager restarts, it can repeat the end of an earlier list while one of its jobs has a new page. That
+     page stays open.
    - When Prometheus cannot reach Alertmanager for over {_EXPIRY_MINUTES} minutes, Alertmanager ends all alerts itself.
    - These warnings resolve once the exporter has been dead for {RESTART_SECONDS:g} s:
      {_PORTABLE}.
