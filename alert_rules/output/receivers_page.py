@@ -82,7 +82,7 @@ Limits:
 - Prometheus repeats the end of an alert for 15 minutes. While some jobs of a list are back and others are not, the list
   can be sent again at each interval for that long.
 - A list is one incident in PagerDuty and Opsgenie. A job that joins an acknowledged list does not page again there.
-- If a job's team or severity changes while a warning fires, a receiver that no longer matches gets "resolved".
+- If a job's team or severity changes while a warning fires, the receiver for the old value gets "resolved".
   NomadJobDown keeps its labels until it ends.
 - Alertmanager gives a receiver one interval, and at least 10 s, to accept a notification. Then it tries again.
 - Slack cannot escape `*`, `_`, `~` and backticks, so it may format a name in the text. The title is exact.

@@ -48,7 +48,7 @@ Agents are asked with the TLS files and the token that `scrape` in outrider.yaml
 Prometheus is asked for its targets, rules and configuration, and with a few queries for the series that the rules need:
 as many for a thousand agents as for one. What an alert needs is read from its expression, through the recording rules.
 A series that comes only with an event, such as a missed heartbeat, or that this version of Nomad lacks is no finding;
-`--alerts` says what cannot fire for want of it. An alert is `limited` if it can fire but an exporter sees only part of
+`--alerts` says what cannot fire without it. An alert is `limited` if it can fire but an exporter sees only part of
 what it is about, such as some namespaces.
 """
 

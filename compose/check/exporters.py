@@ -65,7 +65,7 @@ _BLIND_REMEDIES = {
     "unreachable": "start the servers, or correct their addresses and the TLS files in outrider.yaml",
     "no leader": "read the runbook: `outrider runbook NomadNoLeader`",
     "unreadable": f"{_LOG}, which names the answer that it cannot read",
-    "too many jobs": "purge the jobs that you no longer need",
+    "too many jobs": "purge the jobs that you do not need",
     "checks": f"make sure that the servers reach the clients, and {_LOG}",
     "consul": _CONSUL,
 }

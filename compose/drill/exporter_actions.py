@@ -10,7 +10,7 @@ _UNUSED_PORT = 8
 
 
 class RemoveExporterTarget(Action):
-    """The exporter runs, and is no longer among Prometheus' targets."""
+    """The exporter runs, but is missing from Prometheus' targets."""
 
     def inject(self, stage: Stage) -> None:
         """Take it out."""

@@ -198,18 +198,18 @@ def _alerts(alerts: tuple[Alert, ...]) -> Table:
     about: dict[tuple[str, str], list[str]] = {}
     for alert in alerts:
         about.setdefault((alert.name, alert.severity), []).append(alert.about)
-    for (name, severity), whom in list(about.items())[:ALERTS_MAX]:
+    for (name, severity), subjects in list(about.items())[:ALERTS_MAX]:
         style = _BAD if severity == "critical" else _CAUTION
-        table.add_row(name, Text(severity, style=style), Text(_named(list(dict.fromkeys(whom)))))
+        table.add_row(name, Text(severity, style=style), Text(_named(list(dict.fromkeys(subjects)))))
     if len(about) > ALERTS_MAX:
         table.add_row(f"and {len(about) - ALERTS_MAX} more", "", "")
     return table
 
 
-def _named(whom: list[str]) -> str:
+def _named(subjects: list[str]) -> str:
     """Return the names that an alert fires for, the first of many with how many more there are."""
-    rest = len(whom) - NAMED_MAX
-    return ", ".join(whom) if rest <= 0 else f"{', '.join(whom[:NAMED_MAX])} and {rest} more"
+    rest = len(subjects) - NAMED_MAX
+    return ", ".join(subjects) if rest <= 0 else f"{', '.join(subjects[:NAMED_MAX])} and {rest} more"
 
 
 def spoken(seconds: float) -> str:

@@ -53,7 +53,7 @@ class Change:
 class Past:
     """What is known about the time before the exporter saw a group.
 
-    *floor* is the Raft index at which the group was last registered anew, stopped or scaled to zero; allocations that ended
+    *floor* is the Raft index at which the group was last created, stopped or scaled to zero; allocations that ended
     before do not count. *was_stable* says that a version after *floor* was
     deployed with success. *is_inherited* holds until the exporter has seen the group serve for 30 s, and *is_in_doubt*
     says that it has seen something else, so a page may be open. *failed_at* is when an inherited check last failed, and

@@ -310,7 +310,7 @@ def test_a_run_that_vanished_neither_waits_nor_blocks(is_placed):
 
 
 def test_collected_runs_take_no_memory():
-    """Of 300 runs, only the one that Nomad still has is kept."""
+    """Of 300 runs, only the run that Nomad still lists is kept."""
     batch = Batch(ParameterizedJob=Parameters())
     names = [batch.run(20.0 * number, 20.0 * number + 1) for number in range(300)]
     batch.said(7_000.0)
