@@ -281,6 +281,20 @@ def test_a_short_first_run_is_service_if_nomad_called_it_healthy(healthy, down):
     assert down == life.said(37.0).get("down")
 
 
+def test_time_on_a_disconnected_client_does_not_end_a_page():
+    """Once the allocation is lost, Nomad's times look as if it had served until then."""
+    stage = Stage(restart_delay=40)
+    stage.crash()
+    stage.after(45)
+    [allocation] = stage.nomad.live()
+    stage.nomad.disconnect(allocation)
+    stage.after(200)
+    stage.nomad.has_room = False
+    stage.nomad.lose(allocation)
+
+    assert "down" == stage.state_after(1)[0]
+
+
 def test_the_labels_of_an_open_page_do_not_change():
     """With another team, the first one would be told "resolved"."""
     life = Life()
