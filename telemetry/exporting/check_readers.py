@@ -11,7 +11,7 @@ from telemetry.exporting.consul import ConsulChecks
 from telemetry.exporting.job_bodies import decode_checks
 from telemetry.exporting.pages import GroupKey
 from telemetry.exporting.readers import Reading
-from telemetry.exporting.service_checks import READ_SECONDS
+from telemetry.exporting.service_checks import READ_SECONDS, Passes
 from telemetry.exporting.settings import ConsulSettings, ExporterSettings
 from telemetry.exporting.workload import Workload
 from telemetry.nomad_api import ApiFailure, ApiUnreachable, NomadApi
@@ -92,10 +92,10 @@ class NomadChecksReader:
             workload.checked(key, allocation, passes, clock.wall())
         return reads
 
-    def _read(self, api: NomadApi, namespace: str, allocation: str, client: str) -> dict[str, bool] | None:
+    def _read(self, api: NomadApi, namespace: str, allocation: str, client: str) -> Passes | None:
         try:
             path = f"/v1/client/allocation/{allocation}/checks"
-            passes: dict[str, bool] = api.get(path, {"namespace": namespace}, stale=True, decode=decode_checks).value
+            passes: Passes = api.get(path, {"namespace": namespace}, stale=True, decode=decode_checks).value
         except ApiFailure as error:
             if isinstance(error, ApiUnreachable):
                 self._silent[client] = self._reading.clock.monotonic() + CLIENT_PAUSE_SECONDS

@@ -21,7 +21,7 @@ from telemetry.exporting.job_bodies import (
 from telemetry.exporting.members import RECOVERED_SECONDS, Member, Standing
 from telemetry.exporting.outages import REPLACED_SECONDS, History, State, Verdict, advance, last_recovery
 from telemetry.exporting.owner import DOWN_AFTER_SECONDS
-from telemetry.exporting.service_checks import Checks
+from telemetry.exporting.service_checks import Checks, Passes
 from telemetry.exporting.spans import OPEN, Span, union, without
 
 WELL_SECONDS = 300.0
@@ -224,7 +224,7 @@ class Group:
         steady = (each.serves and now - each.standing.started_at >= RECOVERED_SECONDS for each in self.members.values())
         return bool(self.wanted) and not self.past.has_versions and sum(steady) < self.asked
 
-    def checked(self, provider: str, results: Mapping[str, Mapping[str, bool] | None], now: float) -> bool:
+    def checked(self, provider: str, results: Mapping[str, Passes | None], now: float) -> bool:
         """Take in whether each service passes on some allocations, None where that is unknown; return whether it is news."""
         checks, is_news = self.checks, False
         if not checks.uses(provider):

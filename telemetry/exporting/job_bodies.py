@@ -479,12 +479,18 @@ def decode_versions(body: bytes) -> list[Job]:
     return _decoded(_VERSIONS, body).Versions or []
 
 
-def decode_checks(body: bytes) -> dict[str, bool]:
-    """Return for each service of an allocation whether all its checks pass; raise BodyError for another body."""
-    passes: dict[str, bool] = {}
+def decode_checks(body: bytes) -> dict[str, bool | None]:
+    """Return for each service of an allocation whether all its checks pass; raise BodyError for another body.
+
+    None says that no check fails, and one has not run yet.
+    """
+    states: dict[str, set[str]] = {}
     for result in (_decoded(_CHECKS, body) or {}).values():
-        passes[result.Service] = passes.get(result.Service, True) and result.Status == "success"
-    return passes
+        states.setdefault(result.Service, set()).add(result.Status)
+    return {
+        service: None if "pending" in found and found <= {"pending", "success"} else found == {"success"}
+        for service, found in states.items()
+    }
 
 
 def decode_list(kind: type[T], body: bytes) -> list[T]:

@@ -81,7 +81,7 @@ def advance(last: Verdict, history: History, now: float) -> Verdict:
         return Verdict(State.STARTING, history.began_at)
     if since is None and running_since is not None and not served:
         return Verdict(State.SERVING, running_since)
-    grace_until = _grace_until(history, since)
+    since, grace_until = _last_grace(history, served, since)
     since = history.began_at if since is None else since
     due_at = max(since, grace_until) + history.down_after_seconds
     unknown_since = min((each.since for each in history.members if each.is_unknown), default=OPEN)
@@ -117,6 +117,20 @@ def last_recovery(history: History, now: float) -> float:
             )
             end = span.end
     return recovered_at
+
+
+def _last_grace(history: History, served: list[Span], since: float | None) -> tuple[float | None, float]:
+    """Return when the group last served, and the end of the grace that followed.
+
+    A replacement that starts within the grace is service however short its run, because no outage had begun.
+    """
+    until = _grace_until(history, since)
+    # A check that fails at its first read may never have passed, so that ends no run.
+    ends = {span.end for each in history.members for span in each.spans} | set(history.broken_at) if until else ()
+    for start, end in served:
+        if start <= until and (since is None or start > since) and end in ends:
+            since, until = end, _grace_until(history, end)
+    return since, until
 
 
 def _grace_until(history: History, since: float | None) -> float:

@@ -24,6 +24,9 @@ YOUNG_SECONDS = 60.0
 
 NO_CONSUL, UNREADABLE = "no consul", "unreadable"
 
+Passes = Mapping[str, bool | None]
+"""Whether each service of an allocation passes its checks; None while one is pending."""
+
 
 @dataclass(slots=True)
 class _Results:
@@ -73,7 +76,7 @@ class Checks:
         self._results = {key: results for key, results in self._results.items() if key[1] in providers}
         self.unread &= providers
 
-    def take(self, key: tuple[str, str], member: Member, passes: Mapping[str, bool] | None, now: float) -> bool:
+    def take(self, key: tuple[str, str], member: Member, passes: Passes | None, now: float) -> bool:
         """Take in whether each service passes, None if that could not be read; return whether that is news.
 
         *key* is the allocation and the provider.
@@ -84,6 +87,8 @@ class Checks:
             results.unreadable_since = min(results.unreadable_since, now)
             return True
         was_unreadable, results.unreadable_since = results.unreadable_since != OPEN, OPEN
+        # A client that restarts, or takes in a changed check, calls it pending for half its interval.
+        passes = {name: results.passes.get(name, False) if each is None else each for name, each in passes.items()}
         if passes == results.passes:
             return was_unreadable
         for service in {*passes, *results.passes}:
@@ -103,7 +108,7 @@ class Checks:
                     self.broken_at = (*self.broken_at[-HISTORY_MAX:], now)
             if passes.get(service):
                 self._has_passed(service, now)
-        results.passes = dict(passes)
+        results.passes = {name: bool(each) for name, each in passes.items()}
         return True
 
     def settle(self, provider: str, members: Mapping[str, Member], *, was_healthy: bool) -> None:

@@ -16,7 +16,7 @@ from telemetry.exporting.jobs import COUNTS, PROBLEM_LETTERS_MAX, JobKey, Known,
 from telemetry.exporting.owner import Default, Owner
 from telemetry.exporting.pages import GroupKey, Owned, Pages
 from telemetry.exporting.runs import Runs, lineage
-from telemetry.exporting.service_checks import UNREADABLE
+from telemetry.exporting.service_checks import UNREADABLE, Passes
 from telemetry.exporting.sight import Blindness, Sight
 from telemetry.registry import Sampled
 
@@ -183,7 +183,7 @@ class Workload:
             name = None if group is None else group.checks.next_read(group.members, now)
             return None if group is None or name is None else (name, group.members[name].node)
 
-    def checked(self, key: GroupKey, allocation: str, passes: Mapping[str, bool] | None, now: float) -> None:
+    def checked(self, key: GroupKey, allocation: str, passes: Passes | None, now: float) -> None:
         """Take in whether each service of an allocation passes Nomad's checks, None if that could not be read."""
         with self._lock:
             if key in self._checked and self._checked[key].checked("nomad", {allocation: passes}, now):

@@ -80,6 +80,30 @@ def test_the_grace_ends_when_the_replacement_fails():
     assert ["interrupted", "down"] == [stage.state_after(seconds)[0] for seconds in (30, 3)]
 
 
+@pytest.mark.parametrize("runs_seconds", [3, 23])
+def test_a_replacement_that_is_replaced_in_turn_gets_a_grace_of_its_own(runs_seconds):
+    """The first grace ended when it served."""
+    stage = Stage()
+    stage.nomad.start_seconds = 70
+    stage.nomad.replace(is_drain=False)
+    stage.after(70 + runs_seconds)
+    stage.nomad.start_seconds = NEVER
+    stage.nomad.replace(is_drain=True)
+
+    assert ["replacing", "down"] == [stage.state_after(seconds)[0] for seconds in (DEADLINE - 1, 32)]
+
+
+def test_the_outage_of_a_replacement_that_served_begins_at_its_crash():
+    """Not at the deadline, which passed while it ran."""
+    stage = Stage()
+    stage.nomad.start_seconds = DEADLINE - 5
+    stage.nomad.replace(is_drain=False)
+    stage.after(DEADLINE + 20)
+    stage.crash()
+
+    assert ["interrupted", "down"] == [stage.state_after(seconds)[0] for seconds in (29, 2)]
+
+
 @pytest.mark.parametrize(("passes_seconds", "state"), [(0, "replacing"), (10, "down")])
 def test_the_grace_ends_when_a_check_fails_that_has_passed_on_the_replacement(passes_seconds, state):
     """One that has not passed yet is a slow start."""
@@ -140,6 +164,18 @@ def test_a_service_whose_checks_pass_no_more_is_down():
     stage.nomad.check_passes = False
 
     assert ("down", "The checks of service web pass on no allocation.") == stage.state_after(36)
+
+
+@pytest.mark.parametrize(("before", "state"), [(True, "serving"), (False, "down")])
+def test_a_check_that_is_pending_again_keeps_its_last_result(before, state):
+    """Nomad forgets the result when a client restarts, until half the check's interval has passed."""
+    stage = Stage(has_check=True)
+    stage.nomad.check_passes = before
+    stage.after(10)
+    body = b'{"a": {"Service": "web", "Status": "pending"}, "b": {"Service": "web", "Status": "success"}}'
+    stage.nomad.check_passes = bodies.decode_checks(body)["web"]
+
+    assert state == stage.state_after(100)[0]
 
 
 def test_an_old_result_of_a_check_opens_no_page():
