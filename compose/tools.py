@@ -76,6 +76,11 @@ def find_tool(tool: Tool, folder: Path = TOOLS_FOLDER) -> Path:
     )
 
 
+def has_start_delay(alertmanager: Path) -> bool:
+    """Say whether this Alertmanager knows `--dispatch.start-delay`."""
+    return (_version(alertmanager) or (0, 0)) >= (0, 30)
+
+
 def web_assets(prometheus: Path) -> Path | None:
     """Return the folder of Debian's web pages beside an unpacked *prometheus*, None for one that has its own."""
     pages = prometheus.parent.parent / "share" / "prometheus" / "web"
@@ -136,16 +141,21 @@ def _found(folder: Path) -> list[Path]:
     return list(programs.values())
 
 
-def _too_old(tool: Tool, program: Path) -> str:
-    """Return what is wrong with the version of *program*; empty where it is new enough, or does not say."""
+def _version(program: Path) -> tuple[int, int] | None:
     try:
         said = subprocess.run([program, "--version"], capture_output=True, text=True, timeout=20, check=False)
     except (OSError, subprocess.TimeoutExpired):
-        return ""
+        return None
     found = _VERSION.search(said.stdout + said.stderr)
-    if found is None or (int(found[1]), int(found[2])) >= tool.oldest:
+    return None if found is None else (int(found[1]), int(found[2]))
+
+
+def _too_old(tool: Tool, program: Path) -> str:
+    """Return what is wrong with the version of *program*; empty where it is new enough, or does not say."""
+    found = _version(program)
+    if found is None or found >= tool.oldest:
         return ""
-    return f"{program} is {found[1]}.{found[2]}, and what we write needs {tool.oldest[0]}.{tool.oldest[1]} or later"
+    return f"{program} is {found[0]}.{found[1]}, and what we write needs {tool.oldest[0]}.{tool.oldest[1]} or later"
 
 
 class _Apt:

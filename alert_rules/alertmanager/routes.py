@@ -19,6 +19,8 @@ TEAM = "team"
 """The label by which receivers tell the teams apart."""
 JOB_LABELS = ("namespace", "exported_job")
 """What names a job within its region."""
+START_DELAY = "--dispatch.start-delay=70s"
+"""Lets a restarted Alertmanager wait until Prometheus has repeated every alert, which takes a minute and an evaluation."""
 
 # A change in an existing group waits for its interval. A page has 60 s, and reaches Alertmanager after 41 s at most.
 _JOB_INTERVAL_SECONDS = 10.0

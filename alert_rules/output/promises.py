@@ -1,5 +1,6 @@
 """The five promises about pages with their limits, as ALERTS.md states them. The numbers are those of the code."""
 
+from alert_rules.alertmanager.routes import START_DELAY
 from alert_rules.alerts import SPECS, blindness
 from alert_rules.alerts.jobs import DOWN, RESTART_SECONDS
 from alert_rules.budget import PROMISE_SECONDS_MAX
@@ -41,7 +42,7 @@ The promises about jobs need `outrider exporter`. They use these terms:
    - A healthy group gets a grace when a deployment, a drain or `alloc stop` stops it and Nomad places a replacement.
      The {DOWN_AFTER_SECONDS:g} s then start when a task of the group fails, when a check fails that had passed, or at the
      `healthy_deadline`. A check that has not been seen to pass on the replacement counts as a slow start. Without a
-     placed replacement there is no grace. A grace never ends an open page.
+     placed replacement there is no grace. A grace ends when the replacement serves, and never ends an open page.
    - An allocation that Nomad has stopped counts as serving for at most {STOPPING_SECONDS:g} s more, unless its client reports a later end.
    - Allocations on a disconnected client are unknown. They open no page, and an open page stays open.
    - An allocation that Nomad marks lost counts as not serving from {LOST_SECONDS:g} s before that, even if its process lives on.
@@ -58,8 +59,9 @@ The promises about jobs need `outrider exporter`. They use these terms:
    zero, removed from the job or had its alerts turned off.
    - It stays open through up to {_HOURS:g} hours of blindness, and across a restart of Prometheus.
    - A new team, severity or runbook applies from the next page. If the exporter restarts first, the page is replaced.
-   - After Alertmanager restarts, it can repeat the end of an earlier list while one of its jobs has a new page. That
-     page stays open.
+   - Start Alertmanager with `{START_DELAY}`, which needs version 0.30. It forgets all alerts in a restart, and
+     Prometheus repeats open and ended ones at different times. Without the delay, a notification about several jobs or
+     groups can say "resolved" for those that ended earlier, up to a minute before it pages again for the others.
    - When Prometheus cannot reach Alertmanager for over {_EXPIRY_MINUTES} minutes, Alertmanager ends all alerts itself.
    - These warnings resolve once the exporter has been dead for {RESTART_SECONDS:g} s:
      {_PORTABLE}.
@@ -67,6 +69,7 @@ The promises about jobs need `outrider exporter`. They use these terms:
      counts towards the {_EXPIRY_MINUTES} minutes.
 3. **No false page.** NomadJobDown does not fire without such an outage. No page about the leader or the quorum fires
    while writes succeed.
+   - A check that is pending again, as after a restart of its client, keeps its last result.
    - A page can come back until the group has served for {RECOVERED_SECONDS:g} s, if the job was both stopped and started again while
      no exporter ran.
 4. **Never blind in silence.** A warning is received within {{warned:g}} s: OutriderExporterDown if the exporter is dead or its

@@ -17,12 +17,13 @@ from pathlib import Path
 
 import psutil
 
+from alert_rules.alertmanager.routes import START_DELAY
 from compose.local.config import options_of, recall, remember, write_configuration
 from compose.local.probes import Probes
 from compose.local.processes import POLL_SECONDS, ProcessTable, Running, Sleep
 from compose.local.settings import LOOPBACK, LocalRole, LocalSettings, port_option
 from compose.local.tls import credential_flags, make_certificates
-from compose.tools import Tool, find_tool, web_assets
+from compose.tools import Tool, find_tool, has_start_delay, web_assets
 from telemetry.clock import Clock, SystemClock
 
 READY_SECONDS = 90.0
@@ -175,6 +176,12 @@ class LocalCluster:
             command = self._table.get(name).command
             if nomad is not None:
                 command = tuple(str(nomad) if word == str(self.settings.nomad) else word for word in command)
+            if (
+                name == LocalRole.ALERTMANAGER.value
+                and START_DELAY not in command
+                and has_start_delay(Path(command[0]))
+            ):
+                command = (*command, START_DELAY)
             self._table.restart(name, command)
 
     def restart_with(self, name: str, words: Mapping[str, str]) -> None:

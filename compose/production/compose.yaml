@@ -43,6 +43,8 @@ x-alertmanager: &alertmanager
   command:
     - --config.file=/etc/outrider/alertmanager.yml
     - --storage.path=/alertmanager
+    # A restarted one has forgotten the alerts. It waits until Prometheus has repeated all, and the other notifies meanwhile.
+    - --dispatch.start-delay=70s
     - --cluster.peer=alertmanager-1:9094
     - --cluster.peer=alertmanager-2:9094
 

@@ -83,17 +83,17 @@ def _group(job: Job, number: int, group: Group, release: Release, ports: Ports) 
         "Name": group.name,
         "Count": release.counts.get(group.name, group.count),
         "Tasks": tasks,
-        "Services": [_service(name, ports) for name in group.services],
+        "Services": [_service(name, f"{number}/{group.name}", ports) for name in group.services],
         "EphemeralDisk": {"SizeMB": 10},
         **_policies(job, group),
     }
 
 
-def _service(name: str, ports: Ports) -> dict[str, Any]:
+def _service(name: str, place: str, ports: Ports) -> dict[str, Any]:
     check = {
         "Name": f"{name}-ready",
         "Type": "http",
-        "Path": f"/check/{name}/${{NOMAD_ALLOC_ID}}",
+        "Path": f"/check/{place}/{name}/${{NOMAD_ALLOC_ID}}",
         "Interval": round(CHECK_SECONDS * _SECOND),
         "Timeout": 4 * _SECOND,
     }

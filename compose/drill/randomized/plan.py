@@ -72,11 +72,16 @@ class Abilities:
 
     checks: bool = True
     disconnect: bool = True
+    pairs: bool = True
 
     @property
     def left_out(self) -> list[str]:
         """What a plan for these agents lacks, in words."""
-        parts = (("Nomad service checks", self.checks), ("disconnect policies", self.disconnect))
+        parts = (
+            ("Nomad service checks", self.checks),
+            ("primary and replica", self.pairs or not self.checks),
+            ("disconnect policies", self.disconnect),
+        )
         return [name for name, is_supported in parts if not is_supported]
 
 
@@ -111,7 +116,8 @@ def _jobs(rng: random.Random, abilities: Abilities) -> tuple[Job, ...]:
         Group(name="", has_prestart=True),
     ]
     if abilities.checks:
-        shapes += [Group(name="", services=("storefront",)), Group(name="", count=2, services=(PRIMARY, REPLICA))]
+        two = (PRIMARY, REPLICA) if abilities.pairs else ("storefront",)
+        shapes += [Group(name="", services=("storefront",)), Group(name="", count=2, services=two)]
     groups = _deck(rng, shapes)
     names = rng.sample(_NAMES, JOBS)
     # Two jobs share a name, in namespaces whose names begin alike.

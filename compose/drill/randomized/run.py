@@ -17,6 +17,7 @@ from compose.drill.randomized.record import Job, Kind, Record, Step
 from compose.drill.randomized.stage import Stage, StageSettings
 from compose.drill.randomized.steps import Steps
 from compose.drill.randomized.witness import Witness
+from compose.tools import Tool, find_tool, has_start_delay
 from telemetry.clock import Clock
 from telemetry.nomad_api import ApiFailure
 
@@ -28,8 +29,9 @@ _MAY_BE_REFUSED = frozenset({Kind.RESTART, Kind.ALLOC_STOP, Kind.PRESTART_HANGS}
 
 def abilities_of(version: str) -> Abilities:
     """Return what a version of Nomad supports; the empty version is Outrider's agent."""
-    # Earlier versions have no checks of their own, or do not put the allocation's ID into a check's path.
-    return Abilities(checks=_is_at_least(version, 1, 6), disconnect=bool(version))
+    # Earlier versions have no checks of their own, or do not put the allocation's ID into a check's path. Before 1.9.7
+    # an update in place takes that ID out again, and without it a primary cannot be told from a replica.
+    return Abilities(checks=_is_at_least(version, 1, 6), disconnect=bool(version), pairs=_is_at_least(version, 1, 9, 7))
 
 
 def _is_at_least(version: str, *numbers: int) -> bool:
@@ -55,6 +57,8 @@ class RandomDrill:
         self._prober = Prober(self._stage.servers.values(), self._now, pause, has_variables=_is_at_least(version, 1, 4))
         self._steps = Steps(self._plan.jobs, self._stage, self._witness, self._request, self._now, pause)
         self._notes = [f"left out: {name}" for name in abilities_of(version).left_out]
+        if not has_start_delay(find_tool(Tool.ALERTMANAGER, settings.tools)):
+            self._notes.append('Alertmanager is older than 0.30: after its restart it can send a false "resolved"')
         self._threads: list[threading.Thread] = []
         self._failure = ""
 

@@ -138,10 +138,11 @@ class Witness:
             self._running.remove(task)
             self._ended.append(replace(task.life, end=self._now()))
 
-    def passes(self, service: str, alloc: str) -> bool:
-        """Tell whether the check of *service* passes on an allocation."""
+    def passes(self, number: int, group: str, service: str, alloc: str) -> bool:
+        """Tell whether the check of *service* passes on an allocation; on any of the group, if Nomad did not put its ID in."""
         with self._lock:
-            lives = (task.life for task in self._running if task.life.alloc == alloc)
+            lives = (task.life for task in self._running if task.part[:2] == (self._jobs[number].key, group))
+            lives = (life for life in lives if life.alloc == alloc or "NOMAD_ALLOC_ID" in alloc)
             life = next((life for life in lives if life.task not in {SIDECAR, PRESTART}), None)
             if life is None or (life.job, life.group, service) in dict(self._broken):
                 return False
@@ -186,8 +187,8 @@ class _TaskHandler(socketserver.StreamRequestHandler):
 
 class _HttpHandler(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
-        service, _, alloc = self.path.removeprefix("/check/").partition("/")
-        passes = cast("_Server", self.server).witness.passes(service, alloc)
+        number, group, service, alloc = self.path.removeprefix("/check/").split("/")
+        passes = cast("_Server", self.server).witness.passes(int(number), group, service, alloc)
         self._answer(HTTPStatus.OK if passes else HTTPStatus.SERVICE_UNAVAILABLE)
 
     def do_POST(self) -> None:

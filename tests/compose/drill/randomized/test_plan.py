@@ -42,6 +42,6 @@ def test_what_the_agents_lack_is_left_out_and_named():
     old, ours = abilities_of("1.3.14"), abilities_of("")
 
     assert (["Nomad service checks"], ["disconnect policies"]) == (old.left_out, ours.left_out)
-    assert [] == abilities_of("1.11.3").left_out
+    assert (["primary and replica"], []) == (abilities_of("1.6.3").left_out, abilities_of("1.11.3").left_out)
     assert not any(group.services for job in draw(1, HALF_AN_HOUR, old).jobs for group in job.groups)
     assert not any(job.disconnects for job in draw(1, HALF_AN_HOUR, ours).jobs)
