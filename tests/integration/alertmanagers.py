@@ -15,7 +15,7 @@ _DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 
 @contextmanager
-def running(program, config, data, port, *, gossip=None, peers=()):
+def running(program, config, data, port, *, gossip=None, peers=(), flags=()):
     """Run Alertmanager *program* on *port* of loopback; *gossip* is its port for *peers*, None for a single one."""
     data.mkdir(parents=True, exist_ok=True)
     own = "" if gossip is None else f"127.0.0.1:{gossip}"
@@ -28,6 +28,7 @@ def running(program, config, data, port, *, gossip=None, peers=()):
         f"--cluster.listen-address={own}",
         *([] if gossip is None else ["--cluster.settle-timeout=1s", "--cluster.peer-timeout=5s"]),
         *(f"--cluster.peer=127.0.0.1:{peer}" for peer in peers),
+        *flags,
     ]
     log = data / "log"
     with log.open("w") as out:

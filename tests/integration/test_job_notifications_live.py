@@ -1,11 +1,14 @@
 """What a real Alertmanager sends about jobs to the operators and to a team, seen by stand-ins on loopback."""
 
+import time
 from datetime import UTC, datetime, timedelta
 
 import pytest
 
+from alert_rules.alertmanager.routes import START_DELAY
 from compose.builder import generate
 from compose.settings.file import parse_settings
+from compose.tools import has_start_delay
 from tests.integration.alertmanagers import post, running
 from tests.integration.notification_fakes import fakes
 from tests.integration.watch import free_ports, wait_until
@@ -96,3 +99,30 @@ def test_each_job_is_one_incident_and_jobs_that_fail_together_are_one_list(progr
             after(down("j6", "db"), ops=["CRITICAL: prod/j6"])
             text = after(*(down(job, together="yes", ended=True) for job in ("j6", "j7")), ops=["CRITICAL: 9 jobs"])
             assert "\nOver: prod/j7\n" in text
+
+
+@pytest.mark.parametrize(("delay", "first"), [("0s", "RESOLVED"), ("3s", "CRITICAL")])
+def test_only_the_start_delay_keeps_a_restarted_alertmanager_from_resolving_a_list(delay, first, tmp_path):
+    """Prometheus repeats the end of one job before it repeats those that are down."""
+    program = next((each.path for each in ALERTMANAGERS if has_start_delay(each.path)), None)
+    if program is None:
+        pytest.skip("needs Alertmanager 0.30")
+    (tmp_path / "key").write_text("key")
+    [port] = free_ports(1)
+    old = {"startsAt": (datetime.now(UTC) - timedelta(minutes=5)).isoformat()}
+    place = (str(program), tmp_path / "out/alertmanager.yml", tmp_path / "data", port)
+
+    with fakes() as found:
+        generate.build(parse_settings(SETTINGS.format(key=tmp_path / "key", http=found.url(""))), tmp_path / "out")
+        with running(*place):
+            post(port, down("a", together="yes"))
+            wait_until(lambda: found.requests, 30, "the page arrives")
+            time.sleep(0.5)  # until Alertmanager has noted that
+        found.requests.clear()
+        with running(*place, flags=[f"{START_DELAY.partition('=')[0]}={delay}"]):
+            post(port, down("b", together="yes", ended=True) | old)
+            time.sleep(0.5)
+            post(port, *(down(job, together="yes") | old for job in "ac"))
+            wait_until(lambda: found.requests, 30, "a notification arrives")
+
+    assert found.requests[0].body["payload"]["summary"].startswith(first)
