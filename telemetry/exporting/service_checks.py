@@ -83,11 +83,13 @@ class Checks:
         """
         results = self._results.setdefault(key, _Results())
         asked_before, results.asked_at = results.asked_at, now
-        if not passes:
+        is_young = not member.was_healthy and now - member.standing.started_at < YOUNG_SECONDS
+        # A client that restarts, or takes in a changed check, calls it pending for half its interval. That is no result.
+        pending = {name for name, each in (passes or {}).items() if each is None}
+        if not passes or (pending - results.passes.keys() and not is_young):
             results.unreadable_since = min(results.unreadable_since, now)
             return True
         was_unreadable, results.unreadable_since = results.unreadable_since != OPEN, OPEN
-        # A client that restarts, or takes in a changed check, calls it pending for half its interval.
         passes = {name: results.passes.get(name, False) if each is None else each for name, each in passes.items()}
         if passes == results.passes:
             return was_unreadable
@@ -98,11 +100,8 @@ class Checks:
                 # While another allocation passed, this one was not asked.
                 spans[-1] = Span(spans[-1].start, min(now, asked_before + HOLDS_SECONDS))
             elif not passes.get(service, True) and not is_failing:
-                is_young = (
-                    not (service in results.passes or member.was_healthy)
-                    and now - member.standing.started_at < YOUNG_SECONDS
-                )
-                spans.append(Span(member.standing.started_at if is_young else now, OPEN))
+                has_never_passed = is_young and service not in results.passes
+                spans.append(Span(member.standing.started_at if has_never_passed else now, OPEN))
                 del spans[:-HISTORY_MAX]
                 if results.passes.get(service):
                     self.broken_at = (*self.broken_at[-HISTORY_MAX:], now)

@@ -178,6 +178,15 @@ def test_a_check_that_is_pending_again_keeps_its_last_result(before, state):
     assert state == stage.state_after(100)[0]
 
 
+def test_a_pending_check_of_a_healthy_allocation_is_no_failure():
+    """Not for an exporter that has no earlier result either."""
+    stage = Stage(has_check=True)
+    stage.nomad.check_passes = None
+    stage.watcher = Watcher(stage.nomad)
+
+    assert ("serving",) == stage.state_after(50)
+
+
 def test_an_old_result_of_a_check_opens_no_page():
     """The check failed, the exporter was blind, and the first scrape afterwards comes before the next read."""
     stage = Stage(has_check=True)
