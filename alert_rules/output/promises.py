@@ -57,6 +57,7 @@ The promises about jobs need `outrider exporter`. They use these terms:
      ever passed, and only NomadJobServiceFailing warns.
 2. **No false "resolved".** The page ends only after the group has served for {RECOVERED_SECONDS:g} s, or was stopped, purged, scaled to
    zero, removed from the job or had its alerts turned off.
+   - Allocations that Nomad has stopped do not count towards those {RECOVERED_SECONDS:g} s.
    - It stays open through up to {_HOURS:g} hours of blindness, and across a restart of Prometheus.
    - A new team, severity or runbook applies from the next page. If the exporter restarts first, the page is replaced.
    - Start Alertmanager with `{START_DELAY}`, which needs version 0.30. It forgets all alerts in a restart, and

@@ -305,6 +305,7 @@ class Group:
         has_served = has_served or (past.was_stable and not any(each.was_healthy for each in members))
         signs = (each.failed_at if each.has_forgotten else each.standing.created_at for each in members)
         past.began_at = min(past.began_at, now, *signs)
+        wanted = union(span for each in members if each.desired == "run" for span in each.spans)
         history = History(
             served=served,
             members=members,
@@ -312,6 +313,7 @@ class Group:
             began_at=past.began_at,
             down_after_seconds=self.down_after_seconds,
             broken_at=self.checks.broken_at,
+            wanted_since=wanted[-1].start if wanted else OPEN,
             update_deadline_seconds=_deadline(self.spec.Update),
             migrate_deadline_seconds=_deadline(self.spec.Migrate),
         )
@@ -322,7 +324,7 @@ class Group:
         if past.is_inherited:
             if self.checks.inherited & self.checks.failing(self.members).keys():
                 past.failed_at = now
-            is_steady = now - max(self.verdict.since, past.failed_at) >= RECOVERED_SECONDS
+            is_steady = now - max(self.verdict.since, past.failed_at, history.wanted_since) >= RECOVERED_SECONDS
             is_well = self.verdict.state is State.SERVING and is_steady
             past.is_in_doubt = not is_well or (past.is_in_doubt and bool(self.checks.unread))
             past.is_inherited = not is_well or bool(self.checks.unread) or self.is_unproven(now)

@@ -62,6 +62,9 @@ class History:
     began_at: float
     down_after_seconds: float
     broken_at: Collection[float] = ()
+    wanted_since: float = 0.0
+    """From when allocations serve that Nomad has not stopped. Only they end a page: a client that comes back reports
+    stopped ones as ending now, although they may have died with it."""
     update_deadline_seconds: float = REPLACED_SECONDS
     migrate_deadline_seconds: float = REPLACED_SECONDS
 
@@ -70,7 +73,8 @@ def advance(last: Verdict, history: History, now: float) -> Verdict:
     """Return the verdict that follows *last*."""
     served = [span for span in history.served if span.start <= now]
     running_since = served.pop().start if served and served[-1].end > now else None
-    if running_since is not None and now - running_since >= RECOVERED_SECONDS:
+    proven_since = history.wanted_since if last.state.is_paged else -OPEN
+    if running_since is not None and now - max(running_since, proven_since) >= RECOVERED_SECONDS:
         return Verdict(State.SERVING, running_since)
     if last.state.is_paged:
         return Verdict(State.DOWN if running_since is None else State.RECOVERING, last.since, last.due_at)

@@ -305,6 +305,25 @@ def test_a_lost_client_that_returns_does_not_move_the_start_of_an_outage():
     assert 1.0 == life.said(116.0)["down"]
 
 
+@pytest.mark.parametrize("is_restarted", [False, True])
+def test_the_late_end_of_an_allocation_on_a_dead_client_does_not_end_a_page(is_restarted):
+    """The client comes back 10 s after a replacement has started, and reports that the old one ran until now."""
+    stage = Stage()
+    nomad, [old] = stage.nomad, stage.nomad.live()
+    old.desired, nomad.has_room = "stop", False
+    nomad._changed(old)
+    assert stage.watcher.fires(stage.after(45))
+    nomad.has_room = True
+    stage.watcher.fires(stage.after(10))
+    nomad._stop(old, is_migrated=False)
+    nomad._kill(old, "complete")
+    nomad._changed(old)
+    if is_restarted:
+        stage.watcher.start()
+
+    assert [True, False] == [stage.watcher.fires(stage.after(seconds)) for seconds in (19, 4)]
+
+
 def test_an_allocation_that_is_stopped_on_a_dead_client_does_not_serve_on():
     """Nomad leaves it "running", also when the client is down."""
     life = Life()
