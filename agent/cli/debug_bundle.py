@@ -17,6 +17,7 @@ from agent.cli.dashes import DashedCommand
 from agent.cli.formats import NANOSECONDS, wall_time
 from agent.cli.session import World, fail, told, uses_api
 from agent.config.units import parse_duration
+from agent.redaction import HIDDEN, without_credentials
 from telemetry.nomad_api import ApiFailure, NomadApi
 
 _ONCE = (
@@ -81,7 +82,7 @@ def debug(api: NomadApi, world: World, *, duration: float, interval: float, log_
             world.pause(duration % interval)
         except KeyboardInterrupt:
             click.echo("Interrupted.")
-        add("monitor.log", b"".join(log))
+        add("monitor.log", without_credentials(b"".join(log).decode(errors="replace")).encode())
     for path, reason in failures.items():
         click.echo(f"Not recorded: {path}: {reason}", err=True)
     click.echo(f"Created debug archive: {file}")
@@ -93,13 +94,16 @@ def _read(api: NomadApi, path: str, failures: dict[str, str]) -> bytes:
         found = _redacted(api.get(f"/v1/{path}", {"namespace": "*"}, stale=True, accept={429}).value)
     except ApiFailure as error:
         failures[path] = str(error)
-        found = {"Error": str(error)}
+        found = {"Error": without_credentials(str(error))}
     return json.dumps(found, indent=1).encode()
 
 
 def _redacted(value: Any) -> Any:
+    if isinstance(value, str):
+        # Nomad quotes the whole URL of an artifact in task events.
+        return without_credentials(value)
     if isinstance(value, dict):
-        return {key: "<redacted>" if each and _SECRET.search(key) else _redacted(each) for key, each in value.items()}
+        return {key: HIDDEN if each and _SECRET.search(key) else _redacted(each) for key, each in value.items()}
     return [_redacted(each) for each in value] if isinstance(value, list) else value
 
 
