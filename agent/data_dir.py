@@ -4,13 +4,17 @@ A server's own state (its id, the Raft log, gossip's files) is in `server` below
 is set. Source: Nomad's `convertServerConfig`.
 """
 
+import contextlib
 import fcntl
 import os
-import shutil
+import stat
 import tempfile
 import uuid
+from collections.abc import Mapping
 from pathlib import Path
+from types import MappingProxyType
 
+from agent.client.mounts import remove_tree
 from agent.errors import ConfigError
 
 LOCK_NAME = "agent.lock"
@@ -19,6 +23,12 @@ killed agent leaves nothing to clean up."""
 
 ID_NAME = "node-id"
 """The server's id, in its directory."""
+
+MODES = MappingProxyType({".": 0o755, "alloc": 0o711, "client": 0o700, "host_volumes": 0o700})
+"""The widest modes in data_dir, as measured on Nomad 1.11.3. Tasks of any user must pass through `alloc`."""
+
+SERVER_MODES = MappingProxyType({".": 0o755, "raft": 0o700, "serf": 0o700, "serf.keyring": 0o600, ID_NAME: 0o600})
+"""The same in the server's directory. Nomad closes each file in `raft`; here the directory is closed too."""
 
 
 class DataDir:
@@ -37,12 +47,12 @@ class DataDir:
         """The server's own directory; None without a server, or if it keeps nothing on disk."""
         try:
             if configured is not None:
-                self._take(configured, "data_dir")
+                self._take(configured, "data_dir", MODES)
             if serves and server is not None:
                 self._take_server(server)
             elif serves and configured is not None:
                 self.server = configured / "server"
-                self._take(self.server, "data_dir/server")
+                self._take(self.server, "data_dir/server", SERVER_MODES)
         except ConfigError:
             self.close()
             raise
@@ -76,11 +86,12 @@ class DataDir:
     def remove_if_temporary(self) -> None:
         """Remove a temporary directory. A configured one stays, and stays locked."""
         if self._temporary:
-            shutil.rmtree(self.path, ignore_errors=True)
+            with contextlib.suppress(OSError):
+                remove_tree(self.path)
 
     def _take_server(self, folder: Path) -> None:
         """Lock server.data_dir. Refuse it if it is empty and the default place still has the server's state."""
-        self._take(folder, "server.data_dir")
+        self._take(folder, "server.data_dir", SERVER_MODES)
         former = self.path / "server"
         if (former / ID_NAME).exists() and not (folder / ID_NAME).exists():
             raise ConfigError(
@@ -89,10 +100,12 @@ class DataDir:
             )
         self.server = folder
 
-    def _take(self, folder: Path, key: str) -> None:
-        """Create *folder*, the value of *key*, and lock it."""
+    def _take(self, folder: Path, key: str, modes: Mapping[str, int]) -> None:
+        """Create *folder*, the value of *key*, restrict it to *modes*, and lock it."""
         try:
             folder.mkdir(parents=True, exist_ok=True)
+            for name, mode in modes.items():
+                _restrict(folder / name, mode)
             # Tasks do not inherit it: they outlive the agent and would keep the next one from starting.
             lock = os.open(folder / LOCK_NAME, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         except OSError as error:
@@ -113,3 +126,11 @@ class DataDir:
             ) from error
         os.ftruncate(lock, 0)
         os.pwrite(lock, f"{os.getpid()}\n".encode(), 0)
+
+
+def _restrict(path: Path, mode: int) -> None:
+    """Remove the permissions that *mode* lacks. A shared directory such as /tmp, or another user's, stays as it is."""
+    with contextlib.suppress(FileNotFoundError):
+        status = path.stat()
+        if status.st_mode & 0o777 & ~mode and status.st_uid == os.geteuid() and not status.st_mode & stat.S_ISVTX:
+            path.chmod(stat.S_IMODE(status.st_mode) & (mode | stat.S_ISGID))

@@ -8,7 +8,6 @@ import fcntl
 import shutil
 import signal
 import socket
-import subprocess
 import threading
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -17,6 +16,7 @@ from pathlib import Path
 
 import psutil
 
+from agent.client import mounts
 from alert_rules.alertmanager.routes import START_DELAY
 from compose.local.config import options_of, recall, remember, write_configuration
 from compose.local.probes import Probes
@@ -29,8 +29,6 @@ from telemetry.clock import Clock, SystemClock
 READY_SECONDS = 90.0
 """How long a cluster may take from its start until it is watched: Prometheus alone takes up to 10 s by its design."""
 _LOG_LINES_SHOWN = 15
-_MOUNTS = Path("/proc/self/mountinfo")
-_UNMOUNT_SECONDS = 10.0
 _TASK_VARIABLE = "NOMAD_ALLOC_DIR"
 _MARK = "OUTRIDER_CLUSTER"
 """The variable that names the cluster's folder to its processes; all that they start inherits it."""
@@ -311,6 +309,7 @@ class LocalCluster:
     def _empty_folder(self) -> None:
         """Remove what an earlier cluster left: a fresh one must not meet former members, alerts or notifications."""
         folder = self.settings.directory
+        unmount_below(folder / "data")
         for name in ("data", "logs", "config", "agents", "tls"):
             shutil.rmtree(folder / name, ignore_errors=True)
         self.record.unlink(missing_ok=True)
@@ -319,7 +318,7 @@ class LocalCluster:
             (folder / name).mkdir(parents=True)
 
     def _end_leftovers(self) -> None:
-        """Kill what agents of this folder started, which outlives them, and unmount what a Nomad of root mounted."""
+        """Kill what agents of this folder started, which outlives them, and unmount what they mounted."""
         folder = self.settings.directory
         found = [*tasks_below(folder / "data"), *_with_variable(_MARK, lambda value: value == str(folder))]
         # A task in a chroot has neither variable; its executor has.
@@ -359,12 +358,11 @@ def _with_variable(name: str, is_ours: Callable[[str], bool]) -> list[psutil.Pro
 
 
 def unmount_below(folder: Path) -> None:
-    """Unmount everything below *folder*, the deepest first: a Nomad of root keeps secrets of tasks in memory."""
-    if not _MOUNTS.exists():
-        return
-    points = [line.split()[4] for line in _MOUNTS.read_text("utf-8").splitlines()]
-    for point in sorted((each for each in points if each.startswith(f"{folder}/")), reverse=True):
-        subprocess.run(["umount", point], check=False, capture_output=True, timeout=_UNMOUNT_SECONDS)
+    """Unmount everything below *folder*: a client that is root keeps secrets in memory. Raises LocalError."""
+    try:
+        mounts.unmount_below(folder)
+    except OSError as error:
+        raise LocalError(f"{error.strerror}; run the command as the user who started the cluster") from error
 
 
 def holder_of(port: int) -> str:

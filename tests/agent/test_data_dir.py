@@ -93,3 +93,23 @@ def test_state_at_the_former_place_stops_the_start(take, tmp_path):
     )
     (tmp_path / "data/server/node-id").rename(moved / "node-id")
     assert own == take(tmp_path / "data", moved, serves=True).server_id()
+
+
+def test_an_existing_directory_is_closed_to_nomads_modes(take, tmp_path):
+    """Permissions are only removed; allocations and a directory that all users share stay as they are."""
+    wanted = {
+        "": 0o755, "alloc": 0o711, "alloc/running": 0o777, "client": 0o700, "host_volumes": 0o700, "server": 0o755,
+        "server/raft": 0o700, "server/serf": 0o700, "server/serf.keyring": 0o600, "server/node-id": 0o600,
+    }  # fmt: skip
+    for name, mode in wanted.items():
+        path = tmp_path / "data" / name
+        path.touch() if mode == 0o600 else path.mkdir()
+        path.chmod(0o777)
+    for mode in (0o700, 0o1777):
+        (tmp_path / str(mode)).mkdir()
+        (tmp_path / str(mode)).chmod(mode)
+        assert mode == take(tmp_path / str(mode)).path.stat().st_mode & 0o7777
+
+    take(tmp_path / "data", serves=True)
+
+    assert wanted == {name: (tmp_path / "data" / name).stat().st_mode & 0o7777 for name in wanted}
