@@ -4,10 +4,11 @@ A task can put any links into its directory. So a file counts as inside only if 
 inside. Source: Nomad, client/fs_endpoint.go and client/allocdir.
 """
 
+import itertools
 import os
 import stat
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -20,6 +21,7 @@ from telemetry.clock import Clock
 from telemetry.recorder import Recorder, timed
 
 PART_BYTES = 64 * 1024
+ENTRIES_MAX = 100_000
 STREAMS = ("stdout", "stderr")
 
 
@@ -40,8 +42,14 @@ class AllocFiles:
             if not stat.S_ISDIR(os.fstat(descriptor).st_mode):
                 raise RequestRefused(f"{path} is no directory", 400)
             with os.scandir(descriptor) as entries:
-                found = [(entry.name, entry.stat(follow_symlinks=False)) for entry in entries]
-        return [_info(name, status) for name, status in sorted(found)]
+                names = sorted(entry.name for entry in itertools.islice(entries, ENTRIES_MAX + 1))
+            if len(names) > ENTRIES_MAX:
+                raise RequestRefused(f"{path} has more than {ENTRIES_MAX} entries; list it with alloc exec", 400)
+            found = []
+            for name in names:
+                with suppress(FileNotFoundError):
+                    found.append(_info(name, os.stat(name, dir_fd=descriptor, follow_symlinks=False)))
+        return found
 
     def stat(self, path: str) -> dict[str, Any]:
         """Return one file or directory as a list shows it."""
@@ -75,14 +83,17 @@ class AllocFiles:
     def _opened(self, path: str) -> Iterator[int]:
         """Open *path*, yield its descriptor, and close it."""
         try:
+            # Checked first too, so that the answer does not show whether a file outside exists.
+            self._check(path, Path(os.path.realpath(wanted := self._root / path.lstrip("/"))))
             # Opened without the right to read, so that a device or a pipe outside is not touched.
-            found = os.open(self._root / path.lstrip("/"), os.O_PATH | os.O_CLOEXEC)
+            found = os.open(wanted, os.O_PATH | os.O_CLOEXEC)
         except FileNotFoundError as error:
             raise RequestRefused(f"{path}: no such file or directory", 404) from error
-        except (OSError, ValueError) as error:
+        except (OSError, ValueError, RecursionError) as error:
             raise _unreadable(path, error) from error
         try:
-            self._check(path, found)
+            # A link can change at any time, so the file that was opened decides.
+            self._check(path, Path(f"/proc/self/fd/{found}").readlink())
             descriptor = os.open(f"/proc/self/fd/{found}", os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
         except OSError as error:
             raise _unreadable(path, error) from error
@@ -93,9 +104,8 @@ class AllocFiles:
         finally:
             os.close(descriptor)
 
-    def _check(self, path: str, descriptor: int) -> None:
-        """Refuse files outside and secrets. Checks the opened file, because a link can change at any time."""
-        inside = Path(f"/proc/self/fd/{descriptor}").readlink()
+    def _check(self, path: str, inside: Path) -> None:
+        """Refuse *path* if its real location is outside, or is a secret."""
         if not inside.is_relative_to(self._root):
             raise RequestRefused("Path escapes the alloc directory", 400)
         if inside.relative_to(self._root).parts[1:2] == ("secrets",):
@@ -168,6 +178,6 @@ def _unreadable(path: str, error: Exception) -> RequestRefused:
 
 def _info(name: str, status: os.stat_result) -> dict[str, Any]:
     return {
-        "Name": name, "IsDir": stat.S_ISDIR(status.st_mode), "Size": status.st_size,
+        "Name": os.fsencode(name).decode(errors="replace"), "IsDir": stat.S_ISDIR(status.st_mode), "Size": status.st_size,
         "FileMode": stat.filemode(status.st_mode), "ModTime": rfc3339_nanoseconds(status.st_mtime_ns),
     }  # fmt: skip

@@ -43,6 +43,15 @@ def test_directories_and_files(directory):
     assert b"" == files.read("/web/local/x", 10)
 
 
+def test_a_task_cannot_break_a_list(directory, monkeypatch):
+    """A name that is not UTF-8 is shown, and too many entries are refused."""
+    (directory.local("web") / os.fsdecode(b"a\xff")).touch()
+    monkeypatch.setattr("agent.client.alloc_files.ENTRIES_MAX", 2)
+
+    assert ["a\ufffd"] == [found["Name"] for found in files_of(directory).list("web/local")]
+    assert "more than 2 entries" in refusal(files_of(directory).list, "web")[1]
+
+
 def test_lists_are_timed(directory):
     """One observation for each list, be it that it is refused, and none for other looks."""
     clock = ManualClock(10.0)
@@ -57,9 +66,11 @@ def test_lists_are_timed(directory):
     assert 2 == shown.value("nomad_client_file_system_list_count")
 
 
-@pytest.mark.parametrize("path", ["..", "/../other", "web/local/link", "web/local/link/passwd"])
+@pytest.mark.parametrize(
+    "path", ["..", "/../other", "web/local/link", "web/local/link/passwd", "../none", "web/local/link/none"]
+)
 def test_nothing_outside_is_read(directory, path):
-    """Neither a path nor a link that a task made leads out of the allocation."""
+    """Neither a path nor a link that a task made leads out of the allocation, or shows what exists there."""
     (directory.root.parent / "other").write_text("secret")
     (directory.local("web") / "link").symlink_to("/etc")
     files = files_of(directory)
