@@ -15,6 +15,7 @@ from agent.client.alloc_dir import AllocDir
 from agent.client.alloc_files import AllocFiles
 from agent.client.alloc_stats import alloc_stats, host_stats
 from agent.client.allocs import AllocSync
+from agent.client.artifacts import remove_unfinished
 from agent.client.context import RunnerContext
 from agent.client.drivers.base import Driver
 from agent.client.drivers.docker import Docker
@@ -228,6 +229,7 @@ class ClientAgent:
         try:
             # Tasks that run as other users need to pass through; only the owner may list.
             self._settings.alloc_dir.mkdir(parents=True, exist_ok=True, mode=0o711)
+            remove_unfinished(self._settings.alloc_dir)
         except OSError as error:
             raise ConfigError(
                 f"client.alloc_dir: cannot use {self._settings.alloc_dir}: {error.strerror}; make it writable for the agent's user"

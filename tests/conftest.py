@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from agent.client.mounts import unmount_below
 from compose.tools import TOOLS_FOLDER
 from tests.figures import FIGURES
 
@@ -21,6 +22,13 @@ def pytest_collection():
     finally:
         gc.freeze()
         gc.enable()
+
+
+@pytest.fixture(scope="session", autouse=True)
+def _no_mounts_left(tmp_path_factory):
+    """Unmount the secrets of tasks whose client was stopped before them."""
+    yield
+    unmount_below(tmp_path_factory.getbasetemp())
 
 
 @pytest.fixture(scope="session")

@@ -4,17 +4,23 @@
 <alloc_dir>/<alloc id>/<task>/{local,secrets,tmp} of one task
 """
 
+import contextlib
+import itertools
 import os
 import pwd
-import shutil
+from collections.abc import Iterator
 from dataclasses import dataclass
 from enum import Enum
 from pathlib import Path
 
+from agent.client import mounts
 from agent.model.base import AllocID
 
 SHARED = ("data", "logs", "tmp")
 SHARED_DIR = "alloc"
+
+_COVERED = ".tmpfs"
+"""A file in `secrets` that the tmpfs covers. If it is visible, the tmpfs is gone."""
 
 
 class Hook(Enum):
@@ -58,11 +64,12 @@ class AllocDir:
 
     def build_shared(self) -> None:
         """Make the directories that the tasks share; raises OSError."""
-        for name in SHARED:
-            (self.shared / name).mkdir(parents=True, exist_ok=True)
+        self.root.parent.mkdir(0o711, parents=True, exist_ok=True)
         # Tasks may run as different users. The sticky bit keeps them from replacing the agent's directories.
-        for path in (self.shared, self.shared / "data", self.shared / "tmp"):
-            _set_rights(path, 0o1777, (-1, -1))
+        shared = {self.shared / name: 0o755 if name == "logs" else 0o1777 for name in SHARED}
+        for path, mode in {self.root: 0o755, self.shared: 0o1777, **shared}.items():
+            path.mkdir(0o700, exist_ok=True)
+            _set_rights(path, mode, (-1, -1))
 
     def build(self, task: str, user: str, *, for_any_user: bool = False) -> None:
         """Make the directories of *task*, owned by *user*; raises OSError and KeyError.
@@ -70,8 +77,11 @@ class AllocDir:
         A container's user is not known, so with *for_any_user* they are open inside and closed from the host.
         Raises ValueError if the task's name would lead out of the allocation's directory or into the shared one.
         """
-        if task in {"", ".", "..", SHARED_DIR} or "/" in task or "\0" in task:
+        if not _is_task_name(task):
             raise ValueError(f"a task cannot be called {task!r}")
+        # A container that runs as root can replace it, and the docker driver lets tasks mount what is in it.
+        if (self.shared / "data").is_symlink():
+            raise ValueError("a task has replaced alloc/data with a link; it must stay a directory")
         modes = (0o700, 0o777, 0o777, 0o777) if for_any_user else (0o755, 0o755, 0o700, 0o755)
         for path, mode in zip(
             (self.task(task), self.local(task), self.secrets(task), self.task(task) / "tmp"), modes, strict=True
@@ -79,9 +89,40 @@ class AllocDir:
             path.mkdir(exist_ok=True, mode=0o700)
             _set_rights(path, mode, owner_of(user))
 
+    def mount_secrets(self, task: str, size_mb: int) -> None:
+        """Cover the secrets directory of *task* with a tmpfs that has the same owner and mode; raises OSError.
+
+        A directory that has files stays as it is, because the tmpfs would hide them.
+        """
+        path = self.secrets(task)
+        with _opened(path) as directory:
+            if self.has_tmpfs(task) or _first_names(directory):
+                return
+            status = os.fstat(directory)
+            os.close(os.open(_COVERED, os.O_CREAT | os.O_EXCL, 0o600, dir_fd=directory))
+            try:
+                mounts.mount_tmpfs(directory, size_mb)
+            except OSError:
+                os.unlink(_COVERED, dir_fd=directory)
+                raise
+        _set_rights(path, status.st_mode & 0o777, (status.st_uid, status.st_gid))
+
+    def has_tmpfs(self, task: str) -> bool:
+        """Return whether the secrets of *task* are in memory."""
+        return _is_task_name(task) and os.path.ismount(self.secrets(task))
+
+    def lost_tmpfs(self, task: str, *, forget: bool = False) -> bool:
+        """Return whether *task* had a tmpfs that is gone, as after a reboot; with *forget*, only this once."""
+        with contextlib.suppress(OSError), _opened(self.secrets(task)) as directory:
+            is_lost = _first_names(directory) == [_COVERED]
+            if is_lost and forget:
+                os.unlink(_COVERED, dir_fd=directory)
+            return is_lost
+        return False
+
     def destroy(self) -> None:
-        """Remove everything; ignore what cannot be removed."""
-        shutil.rmtree(self.root, ignore_errors=True)
+        """Remove everything; raises OSError."""
+        mounts.remove_tree(self.root)
 
 
 def owner_of(user: str) -> tuple[int, int]:
@@ -90,11 +131,26 @@ def owner_of(user: str) -> tuple[int, int]:
     return (entry.pw_uid, entry.pw_gid) if entry and entry.pw_uid != os.geteuid() else (-1, -1)
 
 
+def _is_task_name(name: str) -> bool:
+    return name not in {"", ".", "..", SHARED_DIR} and "/" not in name and "\0" not in name
+
+
+def _first_names(directory: int) -> list[str]:
+    with os.scandir(directory) as entries:
+        return [entry.name for entry in itertools.islice(entries, 2)]
+
+
 def _set_rights(path: Path, mode: int, owner: tuple[int, int]) -> None:
+    with _opened(path) as descriptor:
+        os.fchown(descriptor, *owner)
+        os.fchmod(descriptor, mode)
+
+
+@contextlib.contextmanager
+def _opened(path: Path) -> Iterator[int]:
     # An earlier run of the task may have put a link in its place.
     descriptor = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW)
     try:
-        os.fchown(descriptor, *owner)
-        os.fchmod(descriptor, mode)
+        yield descriptor
     finally:
         os.close(descriptor)

@@ -6,6 +6,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 
 from agent.client.alloc_dir import Hook
+from agent.client.artifacts import Downloads
 from agent.client.bridge import Bridge
 from agent.client.drivers.base import Driver
 from agent.client.settings import ClientSettings
@@ -39,3 +40,4 @@ class RunnerContext:
     volumes: Volumes
     bridge: Bridge = field(default_factory=Bridge)
     consul: Registrar | None = None
+    downloads: Downloads = field(default_factory=Downloads)

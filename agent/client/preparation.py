@@ -14,7 +14,10 @@ from agent.client.artifacts import fetch
 from agent.client.context import RunnerContext
 from agent.client.drivers.base import Driver, TaskSpec
 from agent.client.drivers.docker import Docker
+from agent.client.drivers.exec import Exec
+from agent.client.drivers.mock import MockDriver
 from agent.client.environment import TaskPaths, Words, task_env
+from agent.client.mounts import is_sandboxed, shares_mounts, unmount
 from agent.client.task_files import TaskFiles
 from agent.client.task_identities import TaskIdentities
 from agent.client.template.files import TemplateFiles, read_env
@@ -25,6 +28,9 @@ from agent.model.alloc import Allocation
 from agent.model.job import Resources, Task, TaskGroup
 from agent.rpc.acl import SIGN_IDENTITY, SignRequest
 from agent.rpc.caller import WithToken, node_token
+
+SECRETS_MB = 16
+"""The size of a task's tmpfs unless its resources set `secrets`. Nomad's 1 MB would not hold the largest template."""
 
 
 class Preparation:
@@ -38,6 +44,8 @@ class Preparation:
         self._group = group
         self._identity_env: dict[str, dict[str, str]] = {}
         self._shared_made = False
+        self._lost_secrets: set[str] = set()
+        """Tasks whose artifacts in `secrets` must be fetched again."""
         self._making_shared = asyncio.Lock()
         docker = context.drivers.get(Docker.name) if any(task.driver == Docker.name for task in group.tasks) else None
         self._docker = docker if isinstance(docker, Docker) else None
@@ -62,6 +70,14 @@ class Preparation:
                     )
                 self._shared_made = True
         await self._hook(Hook.TASK_DIR, partial(self.directory.build, task.name, user, for_any_user=is_container))
+        await asyncio.to_thread(self._mount_secrets, task)
+
+    async def remove_secrets(self) -> None:
+        """Free the memory of the secrets directories, once all tasks are dead."""
+        if paths := [
+            self.directory.secrets(each.name) for each in self._group.tasks if self.directory.has_tmpfs(each.name)
+        ]:
+            await asyncio.to_thread(unmount, *paths)
 
     async def remove_network(self) -> None:
         """Remove the allocation's network namespace."""
@@ -78,7 +94,16 @@ class Preparation:
                 self._files(task).write, f"local/{name}", io.BytesIO(base64.b64decode(str(job.payload)))
             )
         for artifact in blocks.read_all(blocks.Artifact, task.artifacts):
-            await fetch(artifact, self._files(task), self._context.settings.artifact)
+            await self._fetch(task, artifact)
+        self._lost_secrets.discard(task.name)
+
+    async def refetch_secrets(self, task: Task) -> None:
+        """Fetch the artifacts that a reboot removed from the task's tmpfs; also raises ArtifactError."""
+        if task.name in self._lost_secrets:
+            for artifact in blocks.read_all(blocks.Artifact, task.artifacts):
+                if self._files(task).is_secret(artifact.relative_dest):
+                    await self._fetch(task, artifact)
+            self._lost_secrets.discard(task.name)
 
     def templates(self, task: Task) -> TemplateFiles:
         """Return what writes the templates of *task*."""
@@ -116,11 +141,11 @@ class Preparation:
     async def spec(self, task: Task, run: int) -> TaskSpec:
         """Return the driver's specification of one run."""
         words = self.words(task, await asyncio.to_thread(self._template_env, task) if task.templates else None)
-        resources, volumes, mounts = task.resources or Resources(), blocks.volumes_of(self._group), []
+        resources, volumes, mounts = task.resources or Resources(), blocks.volumes_of(self._group), self._covers(task)
         for mount in blocks.read_all(blocks.VolumeMount, task.volume_mounts):
             if not self.driver(task).isolated:
                 raise ValueError(f'task driver "{task.driver}" does not support host volumes; use exec or docker')
-            path, read_only = await self._context.volumes.find(volumes[mount.volume].source)
+            path, read_only = await self._context.volumes.find(volumes[mount.volume].source, self._alloc.namespace)
             mounts.append(
                 (path, words.fill(mount.destination), read_only or mount.read_only or volumes[mount.volume].read_only)
             )
@@ -136,6 +161,48 @@ class Preparation:
             memory_mb=resources.memory_mb, ports=self._alloc.ports, mounts=mounts,
             network=str(bridge.namespace_of(self._alloc.id)) if self.network.is_isolated else "",
         )  # fmt: skip
+
+    async def _fetch(self, task: Task, artifact: blocks.Artifact) -> None:
+        job = self._alloc.job
+        async with self._context.downloads.slot(self._alloc.namespace, (job and job.parent_id) or self._alloc.job_id):
+            await fetch(artifact, self._files(task), self._context.settings.artifact)
+
+    def _mount_secrets(self, task: Task) -> None:
+        """Keep the task's secrets in memory where the host allows it; blocks."""
+        settings, resources = self._context.settings, task.resources or Resources()
+        if self.directory.lost_tmpfs(task.name, forget=True):
+            self._lost_secrets.add(task.name)
+        # The jail of the exec driver does not take over the mounts below the task's directory.
+        if not settings.secrets_tmpfs or os.geteuid() != 0 or isinstance(self.driver(task), MockDriver | Exec):
+            return
+        # The scheduler reserves only the task's memory, so that is the limit.
+        size_mb = max(1, min(resources.secrets_mb or SECRETS_MB, resources.memory_mb))
+        try:
+            if is_sandboxed(settings.alloc_dir):
+                problem = "the agent has its own mount namespace, so a restart would lose the tmpfs"
+            elif task.driver == Docker.name and not shares_mounts(settings.docker.endpoint.removeprefix("unix://")):
+                problem = "the Docker engine does not see the agent's mounts"
+            else:
+                self.directory.mount_secrets(task.name, size_mb)
+                return
+        except OSError as error:
+            problem = f"a tmpfs cannot be mounted: {error}"
+        self._context.logger.info(
+            "secrets stay on disk: alloc=%s task=%s reason=%s", self._alloc.id, task.name, problem
+        )
+
+    def _covers(self, task: Task) -> list[tuple[Path, str, bool]]:
+        """Return mounts that hide the allocations from an exec task if they are below a directory that it sees."""
+        driver, settings = self.driver(task), self._context.settings
+        if not isinstance(driver, Exec):
+            return []
+        allocs, empty, covers = settings.alloc_dir.resolve(), settings.state_dir / "empty", []
+        for source, target in driver.chroot:
+            # The task does not see other file systems that are mounted below the directory.
+            if allocs.is_relative_to(seen := Path(source).resolve()) and seen.stat().st_dev == allocs.stat().st_dev:
+                empty.mkdir(exist_ok=True)
+                covers.append((empty, str(target / allocs.relative_to(seen)), True))
+        return covers
 
     def _template_env(self, task: Task) -> dict[str, str]:
         env: dict[str, str] = {}

@@ -164,7 +164,8 @@ class AllocRunner:
             self._lives[name] = after
             self._save()
             self._perform(name, effects)
-            if after.phase is Phase.RUNNING:
+            # After a reboot the task is dead, and its secrets must not reach the disk before its next start.
+            if after.phase is Phase.RUNNING and not self._dir.lost_tmpfs(name):
                 self._spawn(name, "resume", partial(self._watch_inputs, self._tasks[name]))
         self._publish()
         self.start()
@@ -263,7 +264,10 @@ class AllocRunner:
     def destroy(self) -> None:
         """Remove the record and the data of an ended allocation; may block, so not on the event loop."""
         self._context.store.remove(self._alloc.id)
-        self._dir.destroy()
+        try:
+            self._dir.destroy()
+        except OSError as error:
+            self._context.logger.warning("allocation data not removed: alloc=%s reason=%s", self._alloc.id, error)
 
     # --- the order of tasks
 
@@ -275,6 +279,7 @@ class AllocRunner:
                 self.post(name, event)
         if self.done and not self._ended.is_set():
             self._ended.set()
+            self._spawn("", "secrets", self._preparation.remove_secrets)
             if self._preparation.network.is_isolated:
                 self._spawn("", "network", self._preparation.remove_network)
 
@@ -397,6 +402,7 @@ class AllocRunner:
             if task.artifacts:
                 self.post(task.name, Note("Downloading Artifacts", "Client is downloading artifacts"))
             await self._preparation.fetch_inputs(task)
+        await self._preparation.refetch_secrets(task)
         await self._watch_inputs(task)
         spec = await self._preparation.spec(task, info.restarts)
         await self._preparation.driver(task).fetch(spec)

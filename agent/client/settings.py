@@ -46,6 +46,7 @@ class ClientSettings:
     docker: DockerSettings = field(default_factory=DockerSettings)
     chroot_env: Mapping[str, str] = field(default_factory=dict)
     artifact: ArtifactLimits = field(default_factory=ArtifactLimits)
+    secrets_tmpfs: bool = True
     host_volumes: Mapping[str, StaticVolume] = field(default_factory=dict)
     host_volumes_dir: Path | None = None
     host_networks: Mapping[str, HostNetwork] = field(default_factory=dict)
@@ -83,6 +84,7 @@ def settings_of(config: AgentConfig, data_dir: Path) -> ClientSettings:
         docker=config.docker,
         chroot_env=client.chroot_env,
         artifact=client.artifact,
+        secrets_tmpfs=client.secrets_tmpfs,
         host_volumes=client.host_volumes,
         host_volumes_dir=client.host_volumes_dir or data_dir / "host_volumes",
         host_networks=client.host_networks,

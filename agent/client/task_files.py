@@ -4,6 +4,8 @@ The agent may be root, and the task owns these directories. So no path leaves th
 """
 
 import contextlib
+import errno
+import hashlib
 import os
 import posixpath
 import shutil
@@ -13,7 +15,9 @@ from dataclasses import dataclass
 from typing import IO
 
 from agent.client.alloc_dir import SHARED_DIR, AllocDir
-from agent.model.ids import random_id
+
+PATH_MAX = 4096
+"""The longest path that Linux opens."""
 
 _DIRECTORY = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW | os.O_CLOEXEC
 
@@ -50,20 +54,30 @@ class TaskFiles:
             usual if given is None or given < 0 else given for given, usual in zip(owner, self.owner, strict=True)
         )
         with self._parent(path, make=True) as (parent, name):
-            temporary = f".{random_id()}"
-            with os.fdopen(
-                os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600, dir_fd=parent), "wb"
-            ) as file:
-                shutil.copyfileobj(source, file)
-                os.fchown(file.fileno(), uid, gid)
-                os.fchmod(file.fileno(), mode & 0o777)
-            os.rename(temporary, name, src_dir_fd=parent, dst_dir_fd=parent)
+            # Always the same name, so that attempts that were killed do not pile up.
+            temporary = f".{hashlib.sha256(os.fsencode(f'{self.task}/{name}')).hexdigest()[:32]}"
+            _unlink(temporary, parent)
+            try:
+                descriptor = os.open(temporary, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600, dir_fd=parent)
+                with os.fdopen(descriptor, "wb") as file:
+                    shutil.copyfileobj(source, file)
+                    os.fchown(descriptor, uid, gid)
+                    os.fchmod(descriptor, mode & 0o777)
+                os.rename(temporary, name, src_dir_fd=parent, dst_dir_fd=parent)
+            except OSError as error:
+                is_full = error.errno == errno.ENOSPC and self.is_secret(path)
+                remedy = "; raise `secrets` in the task's resources block" if is_full else ""
+                raise OSError(error.errno, f"cannot write {path}: {error.strerror or error}{remedy}") from error
+            finally:
+                _unlink(temporary, parent)
 
     def link(self, path: str, target: str) -> None:
         """Make a symbolic link that points into the task's directories."""
         if target.startswith("/"):
             raise ValueError(f"the link {path} points out of the task's directory")
-        self._parts(posixpath.join(posixpath.dirname(path), target))
+        # With ".." only at its start, the target cannot climb out through another link.
+        target = posixpath.normpath(target)
+        self.locate(posixpath.join(posixpath.dirname(path), target))
         with self._parent(path, make=True) as (parent, name), contextlib.suppress(FileExistsError):
             os.symlink(target, name, dir_fd=parent)
 
@@ -72,8 +86,15 @@ class TaskFiles:
         with self._parent(f"{path}/any", make=True):
             pass
 
-    def _parts(self, path: str) -> list[str]:
+    def is_secret(self, path: str) -> bool:
+        """Return whether *path* is the task's directory for secrets, or is in it."""
+        return self.locate(f"{path}/any")[:2] == [self.task, "secrets"]
+
+    def locate(self, path: str) -> list[str]:
+        """Return the names that lead from the allocation's directory to *path*."""
         filled, root = self.fill(path), f"{self.directory.root}/"
+        if len(filled) > PATH_MAX:
+            raise ValueError(f"a path has {len(filled)} characters; the limit is {PATH_MAX}")
         parts = posixpath.normpath(
             filled.removeprefix(root) if filled.startswith(root) else f"{self.task}/{filled}"
         ).split("/")
@@ -86,13 +107,21 @@ class TaskFiles:
 
     @contextlib.contextmanager
     def _parent(self, path: str, *, make: bool) -> Iterator[tuple[int, str]]:
-        *folders, name = self._parts(path)
-        with contextlib.ExitStack() as stack:
-            stack.callback(os.close, parent := os.open(self.directory.root, _DIRECTORY))
+        *folders, name = self.locate(path)
+        parent = os.open(self.directory.root, _DIRECTORY)
+        try:
             for folder in folders:
                 if make:
                     with contextlib.suppress(FileExistsError):
                         os.mkdir(folder, 0o755, dir_fd=parent)
                         os.chown(folder, *self.owner, dir_fd=parent, follow_symlinks=False)
-                stack.callback(os.close, parent := os.open(folder, _DIRECTORY, dir_fd=parent))
+                above, parent = parent, os.open(folder, _DIRECTORY, dir_fd=parent)
+                os.close(above)
             yield parent, name
+        finally:
+            os.close(parent)
+
+
+def _unlink(name: str, parent: int) -> None:
+    with contextlib.suppress(FileNotFoundError):
+        os.unlink(name, dir_fd=parent)

@@ -3,11 +3,11 @@
 import asyncio
 import logging
 import os
-import shutil
 from pathlib import Path
 
 import msgspec
 
+from agent.client.mounts import remove_tree
 from agent.client.settings import ClientSettings
 from agent.model.records import HostVolume, VolumeState
 from agent.rpc import records as r
@@ -24,24 +24,24 @@ class Volumes:
         self._caller = caller
         self._logger = logger
         self._folder = settings.host_volumes_dir or settings.state_dir.parent / "host_volumes"
-        self._dynamic: dict[str, Path] = {}
+        self._dynamic: dict[str, HostVolume] = {}
         self._known = asyncio.Event()
 
-    async def find(self, name: str) -> tuple[Path, bool]:
-        """Return the directory of a volume, and whether it is read-only; raises ValueError."""
+    async def find(self, name: str, namespace: str = "") -> tuple[Path, bool]:
+        """Return the directory of a volume for a job of *namespace*, and whether it is read-only; raises ValueError."""
         if (static := self._settings.host_volumes.get(name)) is not None and static.path is not None:
             return static.path, static.read_only
         await self._known.wait()
-        if name not in self._dynamic:
+        if name not in self._dynamic or namespace not in {"", self._dynamic[name].namespace}:
             raise ValueError(f'this client has no host volume "{name}"')
-        return self._dynamic[name], False
+        return self._folder / self._dynamic[name].id, False
 
     async def follow(self, volumes: list[HostVolume]) -> None:
         """Make and remove what the servers ask for, and tell them; raises OutriderError.
 
         A volume that they merely do not list stays: they may have been restored from an older snapshot.
         """
-        self._dynamic = {each.name: self._folder / each.id for each in volumes if each.state != VolumeState.DELETING}
+        self._dynamic = {each.name: each for each in volumes if each.state != VolumeState.DELETING}
         self._known.set()
         for volume in (each for each in volumes if each.state != VolumeState.READY):
             path = self._folder / volume.id
@@ -59,8 +59,9 @@ class Volumes:
 def _change(volume: HostVolume, path: Path) -> None:
     if volume.state == VolumeState.PENDING:
         parameters = volume.parameters or {}
-        path.mkdir(parents=True, exist_ok=True)
+        path.parent.mkdir(0o700, parents=True, exist_ok=True)
+        path.mkdir(0o700, exist_ok=True)
         path.chmod(int(parameters.get("mode", "700"), 8) & 0o1777)
         os.chown(path, int(parameters.get("uid", -1)), int(parameters.get("gid", -1)))
-    elif path.exists():
-        shutil.rmtree(path)
+    else:
+        remove_tree(path)

@@ -311,6 +311,7 @@ def _check_directories(config: AgentConfig, problems: Problems) -> None:
         ("server.data_dir", config.server.data_dir),
         ("client.alloc_dir", config.client.alloc_dir),
         ("client.state_dir", config.client.state_dir),
+        *(("client.artifact.local_dirs", Path(each)) for each in config.client.artifact.local_dirs),
     ):
         if directory is not None and not directory.is_absolute():
             problems.add(path, f'{path} = "{directory}" must be an absolute path: begin it with /')

@@ -176,13 +176,15 @@ class HostNetwork:
 
 @dataclass(frozen=True, slots=True)
 class ArtifactLimits:
-    """The `artifact` block, with Nomad's defaults. Sizes are bytes; 0 is no limit."""
+    """The `artifact` block, with Nomad's defaults; the last two are Outrider's own. Sizes are bytes; 0 is no limit."""
 
     http_read_timeout_seconds: float = 1800.0
     git_timeout_seconds: float = 1800.0
     http_max_size: int = 100 * 10**9
     decompression_size_limit: int = 100 * 10**9
     decompression_file_count_limit: int = 4096
+    memory_limit: int = 256 << 20
+    local_dirs: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -220,6 +222,7 @@ class ClientConfig:
     max_dynamic_port: int = 32_000
     max_kill_timeout_seconds: float = 30.0
     disable_remote_exec: bool = False
+    secrets_tmpfs: bool = True
     chroot_env: Mapping[str, str] = field(default_factory=dict)
     artifact: ArtifactLimits = field(default_factory=ArtifactLimits)
     host_volumes: Mapping[str, StaticVolume] = field(default_factory=dict)

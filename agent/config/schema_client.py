@@ -42,6 +42,8 @@ ARTIFACT = BlockSpec(
         working("http_max_size", Kind.SIZE, "size of a download"),
         working("decompression_size_limit", Kind.SIZE, "size of what is unpacked"),
         working("decompression_file_count_limit", Kind.INT, "files in an archive", minimum=0),
+        working("memory_limit", Kind.SIZE, "memory of the process that downloads and unpacks an artifact"),
+        working("local_dirs", Kind.STRINGS, "directories of the host that artifacts may come from", merge=Merge.ALWAYS),
     ),
     open=True,
 )
@@ -75,6 +77,7 @@ CLIENT = BlockSpec(
         working("cpu_total_compute", Kind.INT, "MHz, in place of what is found", minimum=0),
         working("memory_total_mb", Kind.INT, "MiB, in place of what is found", minimum=0),
         working("disable_remote_exec", Kind.BOOL, "forbids `alloc exec`"),
+        working("secrets_tmpfs", Kind.BOOL, "keeps the secrets directory of each task in memory", merge=Merge.ALWAYS),
         working("min_dynamic_port", Kind.INT, "the lowest dynamic port", minimum=1, maximum=65_535),
         working("max_dynamic_port", Kind.INT, "the highest dynamic port", minimum=1, maximum=65_535),
         working("max_kill_timeout", Kind.DURATION, "the longest kill_timeout of a task", minimum=0),

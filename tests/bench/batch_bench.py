@@ -9,6 +9,7 @@ import tempfile
 import time
 from pathlib import Path
 
+from agent.client.mounts import unmount_below
 from tests.bench.figures import figure
 from tests.integration.agents import batch_job, server_agents
 from tests.integration.test_real_nomad import newest_nomad
@@ -34,6 +35,8 @@ def measure(nomad=None):
     """Return both times in seconds."""
     with contextlib.ExitStack() as stack:
         folders = [Path(stack.enter_context(tempfile.TemporaryDirectory(ignore_cleanup_errors=True))) for _ in range(2)]
+        for folder in folders:
+            stack.callback(unmount_below, folder)
         [server] = server_agents(folders[0], 1)
         (folders[0] / "alone.hcl").write_text(_ALONE)
         for agent in (server, *(client_of(folder, [server]) for folder in folders)):

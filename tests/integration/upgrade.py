@@ -14,6 +14,7 @@ from pathlib import Path
 
 import psutil
 
+from agent.client.mounts import unmount_below
 from tests.integration.agents import ADVERTISE, Agent, Ports, batch_job, leader_of, server_agents
 from tests.integration.watch import wait_until
 from tests.integration.writers import Writer, agreed, start_all
@@ -106,6 +107,7 @@ def main():
     options = parser.parse_args()
     with tempfile.TemporaryDirectory() as name, ExitStack() as ends:
         folder = Path(name)
+        ends.callback(unmount_below, folder)
         old = code_of(options.commit, folder / "old")
         servers = server_agents(folder, 3)
         client = client_of(folder, servers)

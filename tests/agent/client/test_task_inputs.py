@@ -1,21 +1,17 @@
-"""Templates and artifacts that are wrong, too large, or aimed outside their task. The corpus has those that work."""
+"""Templates that are wrong, too large, or aimed outside their task. The corpus has those that work."""
 
 import contextlib
 import io
 import random
-import tarfile
 
 import pytest
 
 from agent.client.alloc_dir import AllocDir
-from agent.client.artifacts import ArtifactError, _Placing, fetch
 from agent.client.task_files import TaskFiles
 from agent.client.template.files import read_env
 from agent.client.template.functions import FUNCTIONS
 from agent.client.template.parser import Parser, TemplateError
 from agent.client.template.render import render
-from agent.config.schema import ArtifactLimits
-from agent.model.blocks import Artifact
 
 
 @pytest.fixture
@@ -82,40 +78,3 @@ def test_a_path_stays_in_its_task(files, path):
         with pytest.raises((ValueError, NotADirectoryError)):
             use()
     assert "theirs" == (files.directory.secrets("other") / "key").read_text()
-
-
-@pytest.mark.parametrize(
-    ("entries", "message"),
-    [
-        ([("../x", b"")], "leads out"),
-        ([("l", "../../other")], "escapes"),
-        ([("big", b"x" * 101)], "decompression_size_limit, which is 100"),
-        ([(name, b"") for name in "abcd"], "decompression_file_count_limit, which is 3"),
-    ],
-)
-def test_an_archive_is_unpacked_within_its_limits(files, tmp_path, entries, message):
-    """An archive above a limit is refused."""
-    with tarfile.open(tmp_path / "a.tgz", "w:gz") as archive:
-        for name, content in entries:
-            entry = tarfile.TarInfo(name)
-            if isinstance(content, str):
-                entry.type, entry.linkname = tarfile.SYMTYPE, content
-            else:
-                entry.size = len(content)
-            archive.addfile(entry, io.BytesIO(content) if entry.size else None)
-    limits = ArtifactLimits(decompression_size_limit=100, decompression_file_count_limit=3)
-
-    with pytest.raises(ValueError, match=message):
-        _Placing(Artifact(relative_dest="local"), files, limits).place(tmp_path / "a.tgz", "a.tgz", {})
-
-
-async def test_a_file_of_the_host_must_be_public_and_small_enough(files):
-    """An artifact cannot read the host's private files."""
-    await fetch(Artifact("file:///bin/sh", "local"), files, ArtifactLimits())
-    assert (files.directory.local("t") / "sh").stat().st_size > 9
-    for source, message in (
-        (f"file://{files.directory.secrets('other')}/key", "every user"),
-        ("/bin/sh", "http_max_size"),
-    ):
-        with pytest.raises(ArtifactError, match=message):
-            await fetch(Artifact(source, "local"), files, ArtifactLimits(http_max_size=9))

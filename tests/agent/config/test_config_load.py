@@ -35,6 +35,19 @@ def error_of(
     return str(raised.value).replace(f"{tmp_path}/", "")
 
 
+def test_a_client_opens_only_the_directories_that_it_names(tmp_path):
+    """None by default; a relative one is refused."""
+    block = 'client {{ secrets_tmpfs = false artifact {{ local_dirs = ["{}"] }} }}'
+    usual, changed = (
+        settings_of(load_text(tmp_path, CLIENT, *more).config, tmp_path) for more in ([], [block.format("/srv")])
+    )
+
+    assert [((), True), (("/srv",), False)] == [
+        (each.artifact.local_dirs, each.secrets_tmpfs) for each in (usual, changed)
+    ]
+    assert 'local_dirs = "srv" must be an absolute path' in error_of(tmp_path, CLIENT, block.format("srv"))
+
+
 def test_dev_mode_is_server_and_client_on_loopback():
     """-dev alone gives Nomad's development agent: both parts, loopback, raw_exec, DEBUG, Prometheus metrics."""
     loaded = load([], AgentFlags(dev=True), {}, HOST)
