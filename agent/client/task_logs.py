@@ -1,16 +1,19 @@
-"""Keeps the logs of tasks within the sizes that their jobs allow.
+"""Limits the logs of tasks that write to their files directly, because an earlier release started them.
 
-Tasks write to their files directly, so that logging does not depend on the agent. A file that is too large is therefore
-copied and emptied in place; what a task writes in that moment can be lost. `<task>.stdout.0` is always the current file
-and `.1` the newest older one. Nomad, which writes the logs itself, counts upwards.
+A file that is too large is copied and emptied in place; what the task writes in that moment can be lost. Every other
+task has a `drivers.log_writer`, which loses nothing, and whose files are left alone here.
 """
 
 import contextlib
+import fcntl
 import os
 import shutil
+import sys
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path
+
+from agent.client.drivers.log_writer import move_up, numbered, open_log
 
 LOOK_SECONDS = 5.0
 
@@ -25,30 +28,28 @@ class TaskLog:
 
 
 def rotate_all(logs: Iterable[TaskLog]) -> None:
-    """Rotate every file that is too large; blocks while it copies. Missing files are skipped."""
+    """Rotate every file that is too large and has no writer; blocks while it copies. Missing files are skipped."""
     for log in logs:
-        with contextlib.suppress(FileNotFoundError):
+        with contextlib.suppress(FileNotFoundError, BlockingIOError):
             if log.path.stat().st_size > log.file_bytes_max:
-                rotate(log)
+                rotate(log, max(0, log.files_max * log.file_bytes_max))
 
 
-def rotate(log: TaskLog) -> None:
-    """Rename the older files to the next number, drop the oldest, and copy the current one to ".1"; raises OSError."""
-    if log.files_max > 1:
-        _numbered(log.path, log.files_max - 1).unlink(missing_ok=True)
-    for number in range(log.files_max - 2, 0, -1):
-        if (older := _numbered(log.path, number)).exists():
-            older.rename(_numbered(log.path, number + 1))
-    if log.files_max > 1:
-        shutil.copyfile(log.path, _numbered(log.path, 1), follow_symlinks=False)
-    with log.path.open("r+b") as file:
-        # With one file, its newer half is all that can stay.
-        file.seek(max(0, file.seek(0, os.SEEK_END) - log.file_bytes_max // 2))
-        kept = file.read(log.file_bytes_max) if log.files_max <= 1 else b""
+def rotate(log: TaskLog, bytes_max: int = sys.maxsize) -> None:
+    """Copy the current file to ".1", and drop the oldest output beyond *bytes_max* in all; raises OSError."""
+    path = str(log.path)
+    with os.fdopen(os.open(path, os.O_RDWR | os.O_NOFOLLOW), "r+b", buffering=0) as file:
+        fcntl.flock(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        size, kept = file.seek(0, os.SEEK_END), b""
+        if log.files_max > 1:
+            move_up(path, 1, log.files_max, bytes_max - size)
+            file.seek(max(0, size - bytes_max))
+            with os.fdopen(open_log(numbered(path, 1)), "wb") as older:
+                shutil.copyfileobj(file, older)
+        else:
+            # With one file, its newer half is all that can stay.
+            file.seek(max(0, size - log.file_bytes_max // 2))
+            kept = file.read(log.file_bytes_max)
         file.seek(0)
         file.write(kept)
         file.truncate()
-
-
-def _numbered(path: Path, number: int) -> Path:
-    return path.with_name(f"{path.name.removesuffix('.0')}.{number}")

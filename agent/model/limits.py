@@ -6,7 +6,7 @@ the job runs, and a warning says that they have no effect.
 
 from collections.abc import Iterator
 
-from agent.model import blocks
+from agent.model import blocks, driver_configs
 from agent.model.job import EphemeralDisk, Job, JobType, Resources, Task, TaskGroup
 
 _IDLE_IN_GROUP = ("disconnect", "max_client_disconnect", "stop_after_client_disconnect", "max_run_duration")
@@ -58,6 +58,7 @@ def _lacked_by_task(task: Task) -> Iterator[str]:
 def warnings(job: Job) -> str:
     """Return what of *job* has no effect here, as Nomad lists warnings; an empty text when all has."""
     found = [f'group "{group.name}": {text}' for group in job.task_groups for text in _of_group(job, group)]
+    found += driver_configs.warnings(job)
     if job.multiregion:
         found.append("multiregion has no effect: the job runs in this region alone")
     if job.all_at_once:

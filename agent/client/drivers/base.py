@@ -9,6 +9,8 @@ import msgspec
 
 from agent.errors import OutriderError
 from agent.model.alloc import PortMapping
+from agent.model.driver_configs import read_config
+from agent.model.job import LogConfig
 from agent.model.node import DriverInfo
 
 C = TypeVar("C", bound=msgspec.Struct)
@@ -77,6 +79,8 @@ class TaskSpec:
     """Volumes: the host's directory, where the task sees it, and whether it is read-only."""
     network: str = ""
     """The file of the network namespace; empty for the host's."""
+    log_limits: LogConfig | None = None
+    """Without limits, the task writes to `stdout` and `stderr` directly."""
 
     @property
     def shared_dir(self) -> Path:
@@ -136,15 +140,11 @@ class Driver(Protocol):
 
 
 def config_of(kind: type[C], spec: TaskSpec) -> C:
-    """Return the task's `config`; raises DriverError that names a key that is unknown or wrong."""
-    known = kind.__struct_fields__
+    """Return the task's `config`; raises DriverError that names a key that is wrong or unsafe to ignore."""
     try:
-        if not (unknown := sorted(spec.config.keys() - set(known))):
-            return msgspec.convert(spec.config, kind, strict=False)
-        problem = f'"{unknown[0]}" is no key of this driver here; it has {", ".join(sorted(known))}'
-    except msgspec.ValidationError as error:
-        problem = str(error)
-    raise DriverError(f"config of task {spec.name!r}: {problem}", recoverable=False)
+        return read_config(kind, spec.config)
+    except ValueError as error:
+        raise DriverError(f"config of task {spec.name!r}: {error}", recoverable=False) from error
 
 
 def status_of(name: str, now_text: str, problem: str = "") -> DriverInfo:

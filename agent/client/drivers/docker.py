@@ -29,10 +29,11 @@ from agent.client.drivers.base import (
     status_of,
 )
 from agent.client.drivers.cgroups import Cgroup
-from agent.client.drivers.docker_config import DockerConfig, container, flat, name_of, sandbox_of
+from agent.client.drivers.docker_config import container, flat, name_of, sandbox_of
 from agent.client.drivers.raw_exec import RawExec, plain_env
 from agent.config.schema import DockerSettings
 from agent.config.units import parse_duration
+from agent.model.driver_configs import DockerConfig
 from agent.model.node import DriverInfo
 
 CALL_SECONDS = 60.0

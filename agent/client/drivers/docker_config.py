@@ -10,52 +10,9 @@ import msgspec
 
 from agent.client.drivers.base import DriverError, TaskSpec
 from agent.config.schema import DockerSettings
-
-Block = dict[str, Any] | list[dict[str, Any]]
-"""HCL gives a list for `name { … }`, and an object for `name = { … }`."""
+from agent.model.driver_configs import Block, DockerConfig, Mount
 
 _CPU_PERIOD = 100_000
-
-
-class Mount(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A `mount` block."""
-
-    target: str
-    type: str = "volume"
-    source: str = ""
-    readonly: bool = False
-
-
-class DockerConfig(msgspec.Struct, frozen=True):
-    """The driver's block in a task."""
-
-    image: str
-    command: str = ""
-    args: list[str | int] = []
-    entrypoint: list[str] | None = None
-    work_dir: str = ""
-    ports: list[str] = []
-    volumes: list[str] = []
-    mount: list[Mount] = []
-    labels: Block = {}
-    auth: Block = {}
-    auth_soft_fail: bool = False
-    force_pull: bool = False
-    image_pull_timeout: str = "5m"
-    network_mode: str = ""
-    hostname: str = ""
-    dns_servers: list[str] = []
-    dns_search_domains: list[str] = []
-    extra_hosts: list[str] = []
-    privileged: bool = False
-    readonly_rootfs: bool = False
-    init: bool = False
-    cap_add: list[str] = []
-    cap_drop: list[str] = []
-    shm_size: int = 0
-    pids_limit: int = 0
-    cpu_hard_limit: bool = False
-    sysctl: Block = {}
 
 
 def flat(block: Block) -> dict[str, str]:
@@ -92,6 +49,7 @@ def container(spec: TaskSpec, config: DockerConfig, settings: DockerSettings) ->
         "Dns": config.dns_servers, "DnsSearch": config.dns_search_domains, "ExtraHosts": config.extra_hosts,
         "Privileged": config.privileged, "ReadonlyRootfs": config.readonly_rootfs, "Init": config.init,
         "CapDrop": ["ALL"], "CapAdd": _capabilities(config, settings), "Sysctls": flat(config.sysctl),
+        "OomScoreAdj": config.oom_score_adj,
         "LogConfig": {"Type": "json-file", "Config": {"max-file": "2", "max-size": "2m"}},
     }  # fmt: skip
     return {
@@ -116,7 +74,7 @@ def _ports(spec: TaskSpec, config: DockerConfig) -> dict[str, list[dict[str, str
 
 
 def _mounts(spec: TaskSpec, config: DockerConfig, settings: DockerSettings) -> list[dict[str, Any]]:
-    asked = list(config.mount)
+    asked = [*config.mount, *config.mounts]
     for text in config.volumes:
         source, target, mode = [*text.split(":"), "", ""][:3]
         if not target:

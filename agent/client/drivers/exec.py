@@ -12,8 +12,6 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
-import msgspec
-
 from agent.client import commands
 from agent.client.drivers.base import (
     Command,
@@ -28,20 +26,12 @@ from agent.client.drivers.base import (
 from agent.client.drivers.cgroups import Cgroup
 from agent.client.drivers.raw_exec import RawExec, plain_env
 from agent.client.files import write_atomically
+from agent.model.driver_configs import ExecConfig
 from agent.model.node import DriverInfo
 
 CHROOT = ("/bin", "/etc", "/lib", "/lib32", "/lib64", "/run/resolvconf", "/run/systemd/resolve", "/sbin", "/usr")
 _MOUNTED_IN_CONTAINERS = ("/etc/hosts", "/etc/resolv.conf")
 _JAIL = (sys.executable, "-IS", str(Path(__file__).with_name("jail.py")))
-
-
-class ExecConfig(msgspec.Struct, frozen=True):
-    """The driver's block in a task. A task has no capabilities, so `cap_drop` is always met."""
-
-    command: str
-    args: list[str | int] = []
-    work_dir: str = "/"
-    cap_drop: list[str] = []
 
 
 class Exec(RawExec):
@@ -75,7 +65,7 @@ class Exec(RawExec):
         # The shell stays outside and is root, so it must not get the job's environment. Its one child is process 1.
         outside = dataclasses.replace(spec, user="", env=plain_env(spec))
         command = [*_JAIL, str(_plan_file(spec.status_file)), "0", config.command, *map(str, config.args)]
-        return await self.launch(outside, command, "/", ("unshare", "--pid"))
+        return await self.launch(outside, command, "/", ("unshare", "--pid"), oom_score_adj=0)
 
     def _plan(self, spec: TaskSpec, config: ExecConfig, user: pwd.struct_passwd) -> dict[str, object]:
         seen = [(source, target) for source, target in self.chroot if Path(source).exists()]

@@ -7,8 +7,6 @@ import asyncio
 import itertools
 from collections.abc import Sequence
 
-import msgspec
-
 from agent.client.drivers.base import (
     Driver,
     DriverError,
@@ -20,21 +18,10 @@ from agent.client.drivers.base import (
     status_of,
 )
 from agent.config.units import parse_duration
+from agent.model.driver_configs import MockConfig
 from agent.model.node import DriverInfo
 
 NAME = "mock_driver"
-
-
-class MockConfig(msgspec.Struct, frozen=True):
-    """How a task behaves. Durations are written as in Nomad; with an empty `run_for` it runs until it is killed."""
-
-    run_for: str | int = ""
-    exit_code: int = 0
-    exit_signal: int = 0
-    start_error: str = ""
-    start_error_recoverable: bool = False
-    start_block_for: str | int = "0s"
-    kill_after: str | int = "0s"
 
 
 class MockDriver(Driver):

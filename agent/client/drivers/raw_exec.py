@@ -1,8 +1,8 @@
 """Runs a command in its own session, without isolation; off unless the operator enabled it.
 
 A small shell script starts the command, and writes its pid and exit code to a file of the agent. So an agent that was
-killed at any moment finds both after its restart, and never loses a task or starts it twice. An executor process in
-Python would do the same for 10 MB a task.
+killed at any moment finds both after its restart, and never loses a task or starts it twice. The task's output goes
+through pipes to a process that rotates the logs (`log_pipes`).
 
 Signals go to the whole session. A process that moves to another session does not get them; Nomad uses cgroups for that.
 A signal in the first milliseconds, before the shell has started the command, can be lost. The task is then killed after
@@ -22,11 +22,12 @@ import subprocess
 from collections.abc import Sequence
 from dataclasses import replace
 from pathlib import Path
-from typing import IO, Any
+from typing import Any
 
 import msgspec
 import psutil
 
+from agent.acl.rights import matches
 from agent.client.drivers.base import (
     Command,
     Driver,
@@ -38,21 +39,33 @@ from agent.client.drivers.base import (
     config_of,
     status_of,
 )
+from agent.client.drivers.log_pipes import LogPipes, readable
+from agent.client.drivers.log_writer import LOG_MODE
 from agent.client.proc import environ_of, stat_of, usage_by_session
+from agent.model.driver_configs import RawExecConfig
 from agent.model.node import DriverInfo
 
 NAME = "raw_exec"
 
 SHELL = "/bin/sh"
 
+_MARK = "NOMAD_ALLOC_ID"
+"""The variable by which `find` recognises a task's shell."""
+
 # Standard input is the status file, so the task's user needs no right to write to its directory. The traps keep the
 # shell alive when a signal ends the task; the task itself has the default handlers. The parentheses keep the shell's
 # own messages ("Terminated") out of the task's stderr, but not "not found": a shell redirects a plain command before it
-# forks, and its own messages with it.
+# forks, and its own messages with it. $1 is the task's OOM score, if it gets one. $2 names a variable that only the shell
+# may have.
 WRAPPER = """exec 3>&0 4>&2 0</dev/null 2>/dev/null
 trap : HUP INT QUIT USR1 USR2 ALRM TERM
 echo "pid $$" >&3
-( exec "$@" 2>&4 3>&- 4>&- )
+(
+  [ -z "$1" ] || echo "$1" >/proc/self/oom_score_adj || [ "$1" = 0 ] || echo "outrider: cannot set oom_score_adj" >&4
+  [ -z "$2" ] || unset "$2"
+  shift 2
+  exec "$@" 2>&4 3>&- 4>&-
+)
 code=$?
 echo "exit $code" >&3
 exit $code
@@ -60,17 +73,6 @@ exit $code
 
 EXIT_POLL_SECONDS = 0.2
 """Time between checks of a task on kernels without pidfd (before 5.3)."""
-
-LOG_MODE = 0o644
-"""A sidecar that ships logs may run as another user."""
-
-
-class RawExecConfig(msgspec.Struct, frozen=True):
-    """The driver's block in a task."""
-
-    command: str
-    args: list[str | int] = []
-    work_dir: str = ""
 
 
 class Status(msgspec.Struct, frozen=True):
@@ -90,6 +92,7 @@ class RawExec(Driver):
         self._logger = logger
         self._enabled = enabled
         self._children: dict[int, subprocess.Popen[bytes]] = {}
+        self._logs = LogPipes()
 
     def fingerprint(self, now_text: str) -> DriverInfo:
         """Return whether commands may be run here."""
@@ -103,15 +106,14 @@ class RawExec(Driver):
         config = config_of(RawExecConfig, spec)
         work_dir = config.work_dir or str(spec.task_dir)
         command = [_found(config.command, spec, work_dir), *map(str, config.args)]
-        return await self.launch(
-            replace(spec, user="") if spec.network else spec, command, work_dir, _into_network(spec)
-        )
+        outside = replace(spec, env=_allowed_env(spec), user="" if spec.network else spec.user)
+        return await self.launch(outside, command, work_dir, _into_network(spec), oom_score_adj=config.oom_score_adj)
 
     def command(self, handle: TaskHandle, spec: TaskSpec, words: Sequence[str], *, terminal: bool) -> Command:
         """Return how to run *words* as the task's user, in its directory and environment."""
         del handle, terminal
         identity = {} if spec.network else _identity(spec.user)
-        return [*_into_network(spec), *words], {"env": dict(spec.env), "cwd": spec.task_dir, **identity}
+        return [*_into_network(spec), *words], {"env": _allowed_env(spec), "cwd": spec.task_dir, **identity}
 
     def first_child(self, handle: TaskHandle) -> int:
         """Return the pid of the shell's command, or 0."""
@@ -121,10 +123,27 @@ class RawExec(Driver):
             )
         return 0
 
-    async def launch(self, spec: TaskSpec, command: list[str], work_dir: str, before: Sequence[str] = ()) -> TaskHandle:
-        """Start *command* under the shell, and the shell under the command *before*; raises DriverError."""
-        # Forking a process with much memory takes milliseconds, so not on the event loop.
-        child = await asyncio.to_thread(_spawn, spec, command, work_dir, before)
+    async def launch(
+        self,
+        spec: TaskSpec,
+        command: list[str],
+        work_dir: str,
+        before: Sequence[str] = (),
+        *,
+        oom_score_adj: int | None = None,
+    ) -> TaskHandle:
+        """Start *command* under the shell, and the shell under the command *before*; raises DriverError.
+
+        Without *oom_score_adj* the command inherits the agent's.
+        """
+        score = "" if oom_score_adj is None else str(oom_score_adj)
+        words = [*before, SHELL, "-c", WRAPPER, "task", score, "" if _MARK in spec.env else _MARK, *command]
+        try:
+            # Forking a process with much memory takes milliseconds, so not on the event loop.
+            child = await asyncio.to_thread(_spawn, spec, words, work_dir, self._logs)
+        except (OSError, ValueError, KeyError, subprocess.SubprocessError) as error:
+            await self._finish_logs(spec.status_file)
+            raise DriverError(f"cannot start {command[0]!r}: {error}") from error
         self._children[child.pid] = child
         stat = stat_of(child.pid)
         return TaskHandle(
@@ -136,10 +155,12 @@ class RawExec(Driver):
         )
 
     async def wait(self, handle: TaskHandle) -> ExitResult:
-        """Return how the task ended, after killing whatever is left of its session."""
+        """Return how the task ended, after killing whatever is left of its session and writing its last output."""
         if handle.pid:
             await self._ended(handle)
             self._sweep(handle)
+        if handle.status_file:
+            await self._finish_logs(Path(handle.status_file))
         code = self._reap(handle.pid) if handle.pid else None
         status = read_status(Path(handle.status_file)) if handle.status_file else Status()
         if status.exit_code is not None:
@@ -165,13 +186,19 @@ class RawExec(Driver):
         if not status.pid:
             return None
         stat = stat_of(status.pid)
-        ours = stat is not None and handle.task_id.startswith(f"{environ_of(status.pid).get('NOMAD_ALLOC_ID')}/")
+        ours = stat is not None and handle.task_id.startswith(f"{environ_of(status.pid).get(_MARK)}/")
         return msgspec.structs.replace(handle, pid=status.pid, started_ticks=stat.started_ticks if stat and ours else 0)
 
     def usages(self, handles: Sequence[TaskHandle]) -> dict[str, TaskUsage]:
         """Return the resource use of the sessions of *handles*."""
         found = usage_by_session({handle.pid for handle in handles if handle.pid and self._same(handle)})
         return {handle.task_id: found[handle.pid] for handle in handles if handle.pid in found}
+
+    async def _finish_logs(self, status_file: Path) -> None:
+        try:
+            await self._logs.finish(status_file)
+        except TimeoutError:
+            self._logger.warning("log writer does not finish, the last output may be missing: run=%s", status_file.name)
 
     def _same(self, handle: TaskHandle) -> bool:
         """Return whether the pid is still the task's: pids are reused, start times are not."""
@@ -192,7 +219,7 @@ class RawExec(Driver):
         try:
             # The pid may have been reused before the descriptor was opened, so check it now.
             if self.is_alive(handle):
-                await _readable(descriptor)
+                await readable(descriptor)
         finally:
             os.close(descriptor)
 
@@ -247,7 +274,17 @@ def exit_result(code: int) -> ExitResult:
 
 def plain_env(spec: TaskSpec) -> dict[str, str]:
     """Return the environment for a helper that runs as the agent's user; the job must not choose it."""
-    return {"PATH": os.environ.get("PATH", os.defpath), "NOMAD_ALLOC_ID": spec.task_id.partition("/")[0]}
+    return {"PATH": os.environ.get("PATH", os.defpath), _MARK: spec.task_id.partition("/")[0]}
+
+
+def _allowed_env(spec: TaskSpec) -> dict[str, str]:
+    """Return the task's environment without its `denied_envvars`; raises DriverError."""
+    denied = config_of(RawExecConfig, spec).denied_envvars
+    return {
+        name: value
+        for name, value in spec.env.items()
+        if not any(matches(each, name) if "*" in each else each == name for each in denied)
+    }
 
 
 def _into_network(spec: TaskSpec) -> list[str]:
@@ -273,25 +310,24 @@ def _found(command: str, spec: TaskSpec, work_dir: str) -> str:
     return found
 
 
-def _spawn(spec: TaskSpec, command: list[str], work_dir: str, before: Sequence[str]) -> subprocess.Popen[bytes]:
-    """Start the shell; raises DriverError."""
+def _spawn(spec: TaskSpec, words: list[str], work_dir: str, logs: LogPipes) -> subprocess.Popen[bytes]:
+    """Start the log writer, and then the shell: a task never has pipes without a reader."""
     with contextlib.ExitStack() as stack:
-        try:
-            status = stack.enter_context(_opened(spec.status_file, os.O_RDWR | os.O_APPEND | os.O_TRUNC))
-            stdout = stack.enter_context(_opened(spec.stdout, os.O_WRONLY | os.O_APPEND))
-            stderr = stack.enter_context(_opened(spec.stderr, os.O_WRONLY | os.O_APPEND))
-            return subprocess.Popen(
-                [*before, SHELL, "-c", WRAPPER, "task", *command],
-                stdin=status,
-                stdout=stdout,
-                stderr=stderr,
-                env=dict(spec.env),
-                cwd=work_dir,
-                start_new_session=True,
-                **_identity(spec.user),
-            )
-        except (OSError, ValueError, KeyError, subprocess.SubprocessError) as error:
-            raise DriverError(f"cannot start {command[0]!r}: {error}") from error
+        status = _opened(spec.status_file, os.O_RDWR | os.O_TRUNC, stack)
+        if spec.log_limits is None:
+            stdout, stderr = (_opened(path, os.O_WRONLY, stack) for path in (spec.stdout, spec.stderr))
+        else:
+            stdout, stderr = logs.start(spec, spec.log_limits, stack)
+        return subprocess.Popen(
+            words,
+            stdin=status,
+            stdout=stdout,
+            stderr=stderr,
+            env={_MARK: plain_env(spec)[_MARK], **spec.env},
+            cwd=work_dir,
+            start_new_session=True,
+            **_identity(spec.user),
+        )
 
 
 def _identity(user: str) -> dict[str, Any]:
@@ -304,21 +340,12 @@ def _identity(user: str) -> dict[str, Any]:
     return {"user": entry.pw_uid, "group": entry.pw_gid, "extra_groups": os.getgrouplist(user, entry.pw_gid)}
 
 
-def _opened(path: Path, flags: int) -> IO[bytes]:
-    descriptor = os.open(path, flags | os.O_CREAT | os.O_CLOEXEC | os.O_NOFOLLOW, LOG_MODE)
-    return os.fdopen(descriptor, "r+b" if flags & os.O_RDWR else "wb", buffering=0)
+def _opened(path: Path, flags: int, stack: contextlib.ExitStack) -> int:
+    descriptor = os.open(path, flags | os.O_APPEND | os.O_CREAT | os.O_NOFOLLOW, LOG_MODE)
+    stack.callback(os.close, descriptor)
+    return descriptor
 
 
 def _signal_group(pid: int, number: int) -> None:
     with contextlib.suppress(ProcessLookupError, PermissionError):
         os.killpg(pid, number)
-
-
-async def _readable(descriptor: int) -> None:
-    loop = asyncio.get_running_loop()
-    ended = asyncio.Event()
-    loop.add_reader(descriptor, ended.set)
-    try:
-        await ended.wait()
-    finally:
-        loop.remove_reader(descriptor)

@@ -7,10 +7,12 @@ import signal
 import subprocess
 import uuid
 
+import psutil
 import pytest
 
 from agent.client.drivers.base import DriverError, ExitResult, TaskHandle, TaskSpec
 from agent.client.drivers.raw_exec import RawExec
+from agent.model.job import LogConfig
 from tests.agent.client.leader import eventually
 
 pytestmark = pytest.mark.integration
@@ -34,8 +36,15 @@ def spec(tmp_path, script, **changes):
         "status_file": tmp_path / "status",
         "stdout": tmp_path / "out",
         "stderr": tmp_path / "err",
+        "log_limits": LogConfig(max_files=2, max_file_size_mb=1),
     }
     return TaskSpec(**{**body, **changes})
+
+
+def writers(tmp_path):
+    """Return the log writer's shell and the writer."""
+    shells = [each for each in psutil.Process().children() if f"logs:{ALLOC}/main/0" in each.cmdline()]
+    return [each for shell in shells if shell.cwd() == str(tmp_path) for each in (shell, *shell.children())]
 
 
 async def ran(task):
@@ -85,6 +94,7 @@ def test_a_command_that_cannot_be_started_says_why(tmp_path, changes, message, r
         asyncio.run(driver().start(spec(tmp_path, "", **changes)))
 
     assert recoverable is caught.value.recoverable
+    assert [] == writers(tmp_path)
 
 
 def test_a_disabled_driver_runs_nothing(tmp_path):
@@ -99,9 +109,7 @@ def test_a_disabled_driver_runs_nothing(tmp_path):
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root may become another user")
 def test_a_task_runs_as_its_user_with_that_users_groups(tmp_path):
     """A task of another user has neither the agent's user nor its groups."""
-    (tmp_path / "out").touch()
-
-    asyncio.run(ran(spec(tmp_path, "id -un; id -Gn", user="nobody", task_dir=tmp_path.parents[-1])))
+    asyncio.run(ran(spec(tmp_path, "id -un; id -Gn >/dev/stdout", user="nobody", task_dir=tmp_path.parents[-1])))
 
     assert "nobody\nnogroup\n" == (tmp_path / "out").read_text()
 
@@ -147,3 +155,68 @@ def test_a_run_that_never_began_is_not_found(tmp_path):
     unknown = TaskHandle("raw_exec", f"{ALLOC}/main/0", status_file=str(tmp_path / "status"))
 
     assert driver().find(unknown) is None
+
+
+async def test_logs_keep_their_limit_without_the_agent(tmp_path):
+    """A burst is rotated while no driver watches. Once the next driver reports the end, the last line is there."""
+    handle = await driver().start(spec(tmp_path, "seq 1000000; echo last >&2"))
+
+    await driver().wait(handle)
+
+    files = [file.read_bytes() for file in sorted(tmp_path.glob("out*"), reverse=True)]
+    numbers = list(map(int, b"".join(files).split()))
+    assert [True, True] == [len(each) <= 1 << 20 for each in files]
+    assert list(range(numbers[0], 1_000_001)) == numbers
+    assert ("last\n", [tmp_path / "status"]) == ((tmp_path / "err").read_text(), list(tmp_path.glob("status*")))
+
+
+async def test_a_killed_writer_is_replaced(tmp_path):
+    """The task gets no SIGPIPE, and what it wrote meanwhile reaches the log."""
+    one = driver()
+    handle = await one.start(spec(tmp_path, "echo one; until [ -e go ]; do sleep 0.02; done; echo two"))
+    await eventually((tmp_path / "out").read_text)
+    writers(tmp_path)[1].kill()
+    (tmp_path / "go").touch()
+
+    assert ExitResult(0) == await one.wait(handle)
+    assert "one\ntwo\n" == (tmp_path / "out").read_text()
+
+
+async def test_the_writer_ends_with_its_task(tmp_path, caplog):
+    """A process that left the session and holds the pipes keeps neither the task nor the writer alive."""
+    one = driver()
+    script = "setsid sh -c 'echo $$ >pid; exec sleep 30' & until [ -s pid ]; do sleep 0.02; done; printf last"
+
+    await one.wait(await one.start(spec(tmp_path, script)))
+
+    left = writers(tmp_path)
+    os.kill(int((tmp_path / "pid").read_text()), signal.SIGKILL)
+    assert ("last", [], []) == ((tmp_path / "out").read_text(), left, caplog.records)
+
+
+def test_a_task_without_a_writer_writes_to_its_files(tmp_path):
+    """Disabled logs go to /dev/null this way, and the tasks of earlier releases end this way."""
+    assert ExitResult(0) == asyncio.run(ran(spec(tmp_path, "[ -f /dev/stdout ] && echo file", log_limits=None)))
+    assert "file\n" == (tmp_path / "out").read_text()
+
+
+@pytest.mark.parametrize(
+    ("keys", "output"),
+    [
+        ({"oom_score_adj": 100}, "100 a b set"),
+        ({"oom_score_adj": "1000"}, "1000 a b set"),
+        ({"oom_score_adj": -500, "cgroup_v2_override": "x", "argz": []}, "0 a b set"),
+        ({"denied_envvars": ["KEY"]}, "0 b set"),
+        ({"denied_envvars": ["K*", "NOMAD_*"]}, "0"),
+    ],
+)
+def test_keys_of_the_config_reach_the_task(tmp_path, keys, output):
+    """The OOM score is set, denied variables are missing, and keys without effect do not fail the task."""
+    script = "echo $(cat /proc/self/oom_score_adj) $KEY $KEYS ${NOMAD_ALLOC_ID:+set}"
+    env = {"PATH": os.defpath, "NOMAD_ALLOC_ID": ALLOC, "KEY": "a", "KEYS": "b"}
+    user = "nobody" if os.geteuid() == 0 else ""
+    config = {"command": "sh", "args": ["-c", script], "work_dir": "/", **keys}
+
+    asyncio.run(ran(spec(tmp_path, "", config=config, env=env, user=user)))
+
+    assert (f"{output}\n", "") == ((tmp_path / "out").read_text(), (tmp_path / "err").read_text())

@@ -1,4 +1,4 @@
-# A misspelt key fails the task.
+# A misspelt key fails an isolated task.
 job "unknown-key" {
   type = "batch"
   group "g" {
@@ -8,7 +8,7 @@ job "unknown-key" {
       unlimited = false
     }
     task "t" {
-      driver = "raw_exec"
+      driver = "exec"
       config {
         command = "/bin/sh"
         args    = ["-c", "echo no"]

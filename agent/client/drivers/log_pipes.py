@@ -1,0 +1,102 @@
+"""Starts and ends the process that writes a task's logs (`log_writer`).
+
+The writer has its own session and outlives the agent, as the task does. Its standard input is a named pipe beside the
+status file. Through it any later agent asks the writer to finish, and sees that it has.
+"""
+
+import asyncio
+import contextlib
+import os
+import subprocess
+import sys
+from pathlib import Path
+
+from agent.client.drivers.base import TaskSpec
+from agent.client.drivers.log_writer import open_log
+from agent.model.job import LogConfig
+
+FINISH_SECONDS = 10.0
+"""The writer has at most the contents of two pipes left, so only a disk that hangs takes this long."""
+
+# The shell holds the pipes too. If the writer is killed, the task waits for the next one and gets no SIGPIPE. Both
+# ignore the signals of a shutdown, so that the task's last lines are written.
+_KEEPER = """trap '' HUP INT TERM
+until "$@"; do [ -p "$CONTROL" ] || exit; sleep 1; done
+"""
+_WRITER = (sys.executable, "-IS", str(Path(__file__).with_name("log_writer.py")))
+
+
+class LogPipes:
+    """The log writers of one driver's tasks."""
+
+    def __init__(self) -> None:
+        self._children: dict[Path, subprocess.Popen[bytes]] = {}
+
+    def start(self, spec: TaskSpec, limits: LogConfig, stack: contextlib.ExitStack) -> tuple[int, int]:
+        """Start a writer, and return the task's stdout and stderr, which *stack* closes. Blocks; raises OSError."""
+        control = _control_file(spec.status_file)
+        control.unlink(missing_ok=True)
+        os.mkfifo(control, 0o600)
+        stack.callback(os.close, requests := os.open(control, os.O_RDWR))
+        (out_source, out), (err_source, err) = (_pipe(log, stack) for log in (spec.stdout, spec.stderr))
+        sizes = (max(1, limits.max_file_size_mb) << 20, max(1, limits.max_files))
+        words = map(str, (*sizes, out_source, spec.stdout.name, err_source, spec.stderr.name))
+        env = {name: os.environ[name] for name in ("PATH", "LD_LIBRARY_PATH") if name in os.environ}
+        self._children[control] = subprocess.Popen(
+            ["/bin/sh", "-c", _KEEPER, f"logs:{spec.task_id}", *_WRITER, *words],
+            stdin=requests,
+            stdout=subprocess.DEVNULL,
+            stderr=subprocess.DEVNULL,
+            pass_fds=(out_source, err_source),
+            cwd=spec.stdout.parent,
+            env=env | {"CONTROL": str(control)},
+            start_new_session=True,
+        )
+        return out, err
+
+    async def finish(self, status_file: Path) -> None:
+        """Return once all output of an ended task is in its files; raises TimeoutError."""
+        control = _control_file(status_file)
+        try:
+            async with asyncio.timeout(FINISH_SECONDS):
+                with contextlib.suppress(OSError):  # the task had no writer, or the writer has ended
+                    await _ask_to_finish(control)
+            if (child := self._children.get(control)) is not None:
+                await asyncio.to_thread(child.wait)
+        finally:
+            self._children.pop(control, None)
+            control.unlink(missing_ok=True)
+
+
+async def readable(descriptor: int) -> None:
+    """Return once *descriptor* can be read, or its other end is closed."""
+    loop = asyncio.get_running_loop()
+    ended = asyncio.Event()
+    loop.add_reader(descriptor, ended.set)
+    try:
+        await ended.wait()
+    finally:
+        loop.remove_reader(descriptor)
+
+
+async def _ask_to_finish(control: Path) -> None:
+    descriptor = os.open(control, os.O_WRONLY | os.O_NONBLOCK)
+    try:
+        os.write(descriptor, b"\n")
+        await readable(descriptor)
+    finally:
+        os.close(descriptor)
+
+
+def _control_file(status_file: Path) -> Path:
+    return Path(f"{status_file}.logs").absolute()
+
+
+def _pipe(log: Path, stack: contextlib.ExitStack) -> tuple[int, int]:
+    # The log exists before the task starts, and a log that cannot be opened fails the start.
+    os.close(open_log(str(log)))
+    source, sink = os.pipe()
+    stack.callback(os.close, source)
+    stack.callback(os.close, sink)
+    os.fchmod(sink, 0o622)  # a task of any user may open /dev/stdout
+    return source, sink
