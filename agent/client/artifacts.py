@@ -108,10 +108,9 @@ async def _run(order: getter.Order, seconds: float) -> str:
 
 def _start(channel: socket.socket) -> "subprocess.Popen[bytes]":
     # It stays in the agent's session, because some kernels apply `nice` only within one.
-    # With a group id Python uses fork instead of vfork, which stops all threads until the child has had its turn.
     with channel:
         return subprocess.Popen(
             ["nice", "-n", "10", sys.executable, "-m", getter.__name__], cwd=_PACKAGES,
             stdin=channel.fileno(), stdout=channel.fileno(), stderr=subprocess.DEVNULL,
-            process_group=0, group=os.getegid(),
+            process_group=0,
         )  # fmt: skip
