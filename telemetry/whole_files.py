@@ -1,0 +1,290 @@
+"""Writes files for an operator: each one whole, and a set of them completely or not at all.
+
+Every file is first written as a draft in its folder, so a full disk stops the set before anything has changed. Then the
+drafts are renamed into place.
+
+A rename alone would leave the old content in each container that mounts the single file, because a mount follows the
+inode. So the old inode is kept under a second name, gets the new content while the draft has its place, and is renamed
+back. Its path leads to a whole file at every moment, and it keeps its owner, mode, ACL and hard links.
+"""
+
+import errno
+import os
+import signal
+import stat
+from collections.abc import Callable, Iterable
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass
+from enum import Enum, auto
+from pathlib import Path
+from typing import BinaryIO
+
+_STOP_SIGNALS = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP}
+_CLOSED_FOLDER = {errno.EACCES, errno.EPERM, errno.EROFS}
+_NO_LINK = {errno.EXDEV, errno.EPERM, errno.EOPNOTSUPP, errno.ENOSYS}
+"""The file is a mount point, or its file system has no hard links."""
+_NO_SPACE = {errno.ENOSPC, errno.EDQUOT, errno.EFBIG}
+
+
+class Way(Enum):
+    """What happens to a file that exists."""
+
+    REWRITE = auto()
+    """It keeps its inode. For configuration, which a program reads when it starts or reloads."""
+    REPLACE = auto()
+    """It gets a new inode. For files that a program may be reading at any moment."""
+    CREATE = auto()
+    """It is an error, and so is a missing folder."""
+
+
+@dataclass(frozen=True, slots=True)
+class File:
+    """A file to write. *content* is its text, its bytes, or a function that writes them; text is saved as UTF-8."""
+
+    path: Path
+    content: str | bytes | Callable[[BinaryIO], object]
+    way: Way = Way.REWRITE
+    mode: int = 0o666
+    """For a new file; the umask applies."""
+    secrets_of: Path | None = None
+    """The file whose secrets this one holds. Group and others may read it only if they may read that file."""
+
+
+class NotWritten(OSError):
+    """A file cannot be written; the text is one sentence with the file, the reason and the remedy."""
+
+    def __str__(self) -> str:
+        remedy = "free some space" if self.errno in _NO_SPACE else "check the path and its permissions"
+        return f"{self.filename} cannot be written: {self.strerror}; no file was changed; {remedy}"
+
+
+def write_files(files: Iterable[File]) -> list[Path]:
+    """Write all *files* or none, and return the paths of those that changed. Raises NotWritten.
+
+    A file that has its content already is not touched. Symbolic links are followed.
+    """
+    with ExitStack() as cleanup, ExitStack() as undo:
+        writes = [_Write(file, undo, cleanup) for file in files]
+        _each(writes, _Write.draft)
+        writes = [write for write in writes if write.has_changed]
+        cleanup.callback(
+            signal.pthread_sigmask, signal.SIG_SETMASK, signal.pthread_sigmask(signal.SIG_BLOCK, _STOP_SIGNALS)
+        )
+        _each(writes, _Write.publish)
+        for folder in {write.path.parent for write in writes}:
+            _sync(folder)
+        # All files grow before any loses a byte, because growing is the step that fails on a full disk.
+        _each(writes, _Write.grow)
+        _each(writes, _Write.overwrite)
+        _each(writes, _Write.restore_inode)
+        undo.pop_all()
+    return [write.file.path for write in writes]
+
+
+def _each(writes: Iterable["_Write"], step: Callable[["_Write"], None]) -> None:
+    for write in writes:
+        try:
+            step(write)
+        except OSError as error:
+            raise NotWritten(error.errno, error.strerror or str(error), str(write.file.path)) from error
+
+
+class _Write:
+    """The steps for one file. Each adds to *undo* what reverts it, and to *cleanup* the removal of its scratch files."""
+
+    def __init__(self, file: File, undo: ExitStack, cleanup: ExitStack) -> None:
+        self.file = file
+        self.path = file.path if file.way is Way.CREATE else Path(os.path.realpath(file.path))
+        self.has_changed = False
+        self._undo, self._cleanup = undo, cleanup
+        self._content = file.content.encode() if isinstance(file.content, str) else file.content
+        self._draft: Path | None = None
+        self._inode: Path | None = None
+        """A name of the old inode, if that gets the new content."""
+        self._old = self._new = b""
+
+    def draft(self) -> None:
+        """Write the content beside the file, unless the file has it already."""
+        old = None
+        if self.file.way is not Way.CREATE:
+            self._make(self.path.parent)
+            with suppress(FileNotFoundError):
+                old = self.file.path.stat()
+        if old is not None and not stat.S_ISREG(old.st_mode):
+            # A device such as /dev/null must never be replaced.
+            with self.file.path.open("wb") as device:
+                self._fill(device)
+            return
+        if old is not None:
+            if self.file.secrets_of is not None:
+                _narrow(self.path, self.path, old.st_mode, self.file.secrets_of)
+            if isinstance(self._content, bytes):
+                self._old, self._new = self.path.read_bytes(), self._content
+                if self._old == self._new:
+                    return
+                self._inode = self.path if self.file.way is Way.REWRITE else None
+        self.has_changed = True
+        draft = self._scratch()
+        is_private = old is not None or self.file.secrets_of is not None
+        try:
+            descriptor = os.open(draft, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600 if is_private else self.file.mode)
+        except OSError as error:
+            if self._inode is None or error.errno not in _CLOSED_FOLDER:
+                raise
+            return
+        with os.fdopen(descriptor, "wb") as opened:
+            self._set_access(descriptor, old)
+            self._fill(opened)
+            opened.flush()
+            os.fsync(descriptor)
+        self._draft = draft
+
+    def publish(self) -> None:
+        """Put the draft in the file's place. Where that is impossible, only the old inode is written."""
+        if self._inode is not None:
+            # A rename would also replace a file that is write-protected.
+            self._inode.open("r+b").close()
+        if self._draft is None:
+            return
+        if self.file.way is Way.CREATE:
+            # Unlike a rename, both of these fail if the name is taken.
+            is_linked = _link(self._draft, self.path)
+            if not is_linked:
+                self.path.touch(0o600, exist_ok=False)
+            self._on_failure(self.path.unlink)
+            if not is_linked:
+                self._draft.replace(self.path)
+        elif not self.path.exists():
+            self._draft.replace(self.path)
+            self._on_failure(self.path.unlink)
+        elif _link(self.path, kept := self._scratch()):
+            self._on_failure(lambda: kept.replace(self.path))
+            self._draft.replace(self.path)
+            self._inode = self._inode and kept
+        elif self._inode is None:
+            self._draft.replace(self.path)
+
+    def grow(self) -> None:
+        """Append to the old inode the part of the new content that lies beyond its end."""
+        if (inode := self._inode) is not None:
+            self._on_failure(lambda: os.truncate(inode, len(self._old)))
+            with inode.open("r+b") as opened:
+                opened.seek(len(self._old))
+                opened.write(self._new[len(self._old) :])
+
+    def overwrite(self) -> None:
+        """Give the old inode the new content."""
+        if self._inode is not None:
+            self._on_failure(lambda: _overwrite(self._inode or self.path, self._old))
+            _overwrite(self._inode, self._new)
+
+    def restore_inode(self) -> None:
+        """Put the old inode back in its place."""
+        if self._inode is not None and self._inode != self.path:
+            self._inode = self._inode.replace(self.path)
+
+    def _fill(self, opened: BinaryIO) -> None:
+        if isinstance(self._content, bytes):
+            opened.write(self._content)
+        else:
+            self._content(opened)
+
+    def _set_access(self, draft: int, old: os.stat_result | None) -> None:
+        """Give the empty *draft* the owner and mode of the *old* file, or else those of the source of its secrets."""
+        source = self.file.secrets_of
+        model = old or (source.stat() if source else None)
+        if model is None:
+            return
+        # Only root may give a file away, but any member of a group may choose that group.
+        for owner in ((-1, model.st_gid), (model.st_uid, -1)):
+            with suppress(OSError):
+                os.fchown(draft, *owner)
+        mode = old.st_mode if old else self.file.mode & ~_umask()
+        # Some file systems have no modes.
+        with suppress(PermissionError):
+            if source is None:
+                os.fchmod(draft, stat.S_IMODE(mode))
+            else:
+                _narrow(draft, self.path, mode, source)
+
+    def _make(self, folder: Path) -> None:
+        for each in reversed((folder, *folder.parents)):
+            if not each.exists():
+                each.mkdir(exist_ok=True)
+                # After the cleanup of the drafts in it.
+                self._cleanup.push(_if_failed(each.rmdir))
+
+    def _scratch(self) -> Path:
+        """Return an unused name beside the file, which no pattern such as *.yml matches."""
+        path = self.path.with_name(f".outrider-{os.urandom(8).hex()}.tmp")
+        self._cleanup.callback(_quietly, path.unlink)
+        return path
+
+    def _on_failure(self, revert: Callable[[], object]) -> None:
+        self._undo.callback(_quietly, revert)
+
+
+def _narrow(file: Path | int, place: Path, mode: int, source: Path) -> None:
+    """Give *file*, which is or will be at *place*, *mode*; close it to group and others if they cannot read *source*."""
+    ours, theirs, real = os.stat(file), source.stat(), Path(os.path.realpath(source))  # noqa: PTH116, also a descriptor
+    group, others = bool(theirs.st_mode & stat.S_IRGRP), bool(theirs.st_mode & stat.S_IROTH)
+    # A folder that is closed to others protects the source, but not a copy outside it.
+    for folder in set(real.parents) - set(place.parents):
+        found = folder.stat()
+        if not found.st_mode & stat.S_IXOTH:
+            others = False
+            group = group and bool(found.st_mode & stat.S_IXGRP) and found.st_gid == theirs.st_gid
+    if ours.st_gid != theirs.st_gid or _has_acl(file) or _has_acl(source):
+        # The group bits then stand for different users in the two files.
+        group = others = group and others
+    wanted = mode & (stat.S_IRWXU | stat.S_IRWXG * group | stat.S_IRWXO * others)
+    if wanted != stat.S_IMODE(ours.st_mode):
+        os.chmod(file, wanted)  # noqa: PTH101, also a descriptor
+
+
+def _has_acl(file: Path | int) -> bool:
+    try:
+        return "system.posix_acl_access" in os.listxattr(file)
+    except (OSError, AttributeError):  # only Linux has listxattr
+        return False
+
+
+def _umask() -> int:
+    mask = os.umask(0o077)
+    os.umask(mask)
+    return mask
+
+
+def _link(existing: Path, name: Path) -> bool:
+    """Give *existing* a second *name*; return False where it cannot have one."""
+    try:
+        name.hardlink_to(existing)
+    except OSError as error:
+        if error.errno not in _NO_LINK:
+            raise
+        return False
+    return True
+
+
+def _overwrite(path: Path, data: bytes) -> None:
+    with path.open("r+b") as opened:
+        opened.write(data)
+        opened.truncate()
+        os.fsync(opened.fileno())
+
+
+def _sync(folder: Path) -> None:
+    """Make the renames in *folder* survive a power loss, where its file system can."""
+    with suppress(OSError), ExitStack() as stack:
+        stack.callback(os.close, descriptor := os.open(folder, os.O_RDONLY))
+        os.fsync(descriptor)
+
+
+def _quietly(step: Callable[[], object]) -> None:
+    """Run a *step* of cleaning up. Its failure must not hide the error that caused it."""
+    with suppress(OSError):
+        step()
+
+
+def _if_failed(step: Callable[[], object]) -> Callable[..., None]:
+    return lambda kind, *_: _quietly(step) if kind else None
