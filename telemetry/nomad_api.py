@@ -20,8 +20,8 @@ import socket
 import ssl
 import tempfile
 import threading
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Sequence
+from contextlib import closing, contextmanager
 from dataclasses import dataclass, field, fields, replace
 from email.utils import parsedate_to_datetime
 from pathlib import Path
@@ -33,6 +33,7 @@ import urllib3
 
 from telemetry import answer_time
 from telemetry.clock import Clock, SystemClock
+from telemetry.tokens import can_be_sent, token_in, without_token
 
 DEFAULT_ADDRESS = "http://127.0.0.1:4646"
 _NOMAD_HEADER = "X-Nomad-Token"
@@ -81,8 +82,8 @@ class ApiMalformed(ApiFailure):
 class ApiSettings:
     """Where the API is and how to speak to it. An empty text means: not set.
 
-    Raises ValueError when the address is no http or https URL, or when only one of `client_cert` and `client_key`
-    is set.
+    Raises ValueError when the address is no http or https URL, when the token does not fit into a header, or when only
+    one of `client_cert` and `client_key` is set.
     """
 
     address: str = DEFAULT_ADDRESS
@@ -104,6 +105,8 @@ class ApiSettings:
         parts = urlsplit(self.address)
         if parts.scheme not in {"http", "https"} or not parts.hostname:
             raise ValueError(f"address {self.address!r} is no URL of an agent; write one such as {DEFAULT_ADDRESS}")
+        if not can_be_sent(self.token):
+            raise ValueError("the token has a space or a character outside ASCII; give only the token")
         if bool(self.client_cert) != bool(self.client_key):
             raise ValueError(
                 f"client certificate {self.client_cert!r} and client key {self.client_key!r}: set both or neither"
@@ -126,7 +129,7 @@ class ApiSettings:
             address=read("NOMAD_ADDR") or DEFAULT_ADDRESS,
             region=read("NOMAD_REGION", ""),
             namespace=read("NOMAD_NAMESPACE", ""),
-            token=read("NOMAD_TOKEN", ""),
+            token=token_in(read("NOMAD_TOKEN", ""), "NOMAD_TOKEN") if read("NOMAD_TOKEN", "").strip() else "",
             ca_cert=read("NOMAD_CACERT", ""),
             ca_path=read("NOMAD_CAPATH", ""),
             client_cert=read("NOMAD_CLIENT_CERT", ""),
@@ -230,10 +233,15 @@ class NomadApi:
     def download(self, path: str, into: BinaryIO, *, stale: bool = False) -> None:
         """Write the body at *path* to *into* as it comes; raises ApiFailure, also where it does not match its Digest."""
         query: dict[str, str | int] = {"stale": ""} if stale else {}
+        # The parts come from a generator, so that an error of *into* is not taken for one of the connection.
+        with closing(self._verified_parts(path, query)) as parts:
+            into.writelines(parts)
+
+    def _verified_parts(self, path: str, query: dict[str, str | int]) -> Generator[bytes, None, None]:
         with self._transfer("GET", path, query, None) as response:
             digest = hashlib.sha256()
             while part := response.raw.read1(answer_time.PART_BYTES):
-                into.write(part)
+                yield part
                 digest.update(part)
             stated = response.headers.get("Digest", "")
         if stated != f"sha-256={base64.b64encode(digest.digest()).decode()}":
@@ -319,10 +327,10 @@ class NomadApi:
             with self._session.request(
                 method, url, params=dict(query), data=data, timeout=limit, stream=True, allow_redirects=False
             ) as response:
-                body = _body(response, f"{method} {url}")
+                body = self._body(response, f"{method} {url}")
                 return _Raw(response.status_code, response.headers, body, f"{method} {url}")
         except (requests.RequestException, urllib3.exceptions.HTTPError, OSError) as error:
-            reason = _reason(error, url) + self._hint(error)
+            reason = without_token(_reason(error, url), self.settings.token) + self._hint(error)
             raise ApiUnreachable(f'{method.capitalize()} "{_full_url(url, query)}": {reason}') from error
 
     @contextmanager
@@ -343,13 +351,23 @@ class NomadApi:
                 method, url, params=query, data=file, timeout=timeout_seconds, stream=True, allow_redirects=False
             ) as response:
                 if response.status_code != 200:
-                    body = _body(response, f"{method} {url}")
+                    body = self._body(response, f"{method} {url}")
                     raise ApiError(response.status_code, body.decode("utf-8", "replace"))
                 answer_time.take_slowly(response)
                 yield response
         except (requests.RequestException, urllib3.exceptions.HTTPError, OSError) as error:
-            reason = _reason(error, url) + self._hint(error)
+            reason = without_token(_reason(error, url), self.settings.token) + self._hint(error)
             raise ApiUnreachable(f'{method.capitalize()} "{_full_url(url, query)}": {reason}') from error
+
+    def _body(self, response: requests.Response, request: str) -> bytes:
+        """Return the body; that of a refusal without the token, which a proxy may repeat."""
+        try:
+            body = answer_time.body_of(response, BODY_BYTES_MAX)
+        except answer_time.AnswerTooLarge as error:
+            raise ApiMalformed(f"{request}: {error}") from error
+        if response.status_code == 200:
+            return body
+        return without_token(body.decode("latin-1"), self.settings.token).encode("latin-1")
 
     def _hint(self, error: BaseException) -> str:
         """Return what may be behind a connection that ended without a word: few listeners say that they ask for more."""
@@ -381,6 +399,14 @@ class _Raw:
 def with_overrides(settings: ApiSettings, overrides: Mapping[str, Any]) -> ApiSettings:
     """Return *settings* with what *overrides* sets; its None and "" values change nothing. Raises ValueError."""
     return replace(settings, **{name: value for name, value in overrides.items() if value not in {None, ""}})
+
+
+def from_options(options: Mapping[str, Any], environment: Mapping[str, str] = os.environ) -> ApiSettings:
+    """Return what the *options* of a command say, and otherwise the NOMAD_* variables. Raises ValueError."""
+    if options.get("token"):
+        environment = {**environment, "NOMAD_TOKEN": ""}
+        options = {**options, "token": token_in(options["token"], "-token")}
+    return with_overrides(ApiSettings.from_environment(environment), options)
 
 
 def _items(answer: ApiAnswer, path: str) -> Sequence[Any]:
@@ -447,13 +473,6 @@ def _bundle(folder: str) -> "tempfile._TemporaryFileWrapper[bytes] | None":
     file.write(b"\n".join(certificates))
     file.flush()
     return file
-
-
-def _body(response: requests.Response, request: str) -> bytes:
-    try:
-        return answer_time.body_of(response, BODY_BYTES_MAX)
-    except answer_time.AnswerTooLarge as error:
-        raise ApiMalformed(f"{request}: {error}") from error
 
 
 def _answer(raw: _Raw, accept: Collection[int] = (), decode: Callable[[bytes], Any] = json.loads) -> ApiAnswer:
