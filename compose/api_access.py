@@ -1,11 +1,21 @@
 """How commands reach the agents that outrider.yaml names: as its `scrape` section says, unless they are told otherwise."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
 from compose.settings.yaml_reader import SettingsError
 from telemetry.nomad_api import ApiSettings
 from telemetry.scrape.access import Access
+from telemetry.scrape.description import ClusterDescription
+from telemetry.scrape.lookup import DnsLookup
+from telemetry.tokens import (
+    TokenError,
+    read_token,
+    shown_path,
+    why_not_bare,
+)
 
 
 def with_access(given: ApiSettings, access: Access, file: Path) -> ApiSettings:
@@ -22,12 +32,12 @@ def with_access(given: ApiSettings, access: Access, file: Path) -> ApiSettings:
         ("key_file", access.key_file, not has_pair, "NOMAD_CLIENT_KEY"),
     ):
         if path and is_used:
-            _read(path, file, name, f"name one that is here with {variable}")
+            with _reading(path, file, name, f"name one that is here with {variable}"):
+                Path(path).open("rb").close()
     token = given.token
     if not token and access.token_file:
-        token = (
-            _read(access.token_file, file, "token_file", "give the token with NOMAD_TOKEN").decode("latin-1").strip()
-        )
+        with _reading(shown_path(access.token_file), file, "token_file", "give the token with NOMAD_TOKEN"):
+            token = read_token(Path(access.token_file))
     return replace(
         given,
         token=token,
@@ -42,9 +52,26 @@ def named(given: ApiSettings, server_name: str) -> ApiSettings:
     return replace(given, tls_server_name=given.tls_server_name or server_name)
 
 
-def _read(path: str, file: Path, name: str, remedy: str) -> bytes:
+def prometheus_token_files(description: ClusterDescription) -> dict[str, str]:
+    """Return the token files that Prometheus reads, each with why it cannot use the file; empty if it can.
+
+    Files that cannot be read here are left out, because Prometheus may run on another machine.
+    """
+    lookups = (description.lookup, *(region.lookup for region in description.regions))
+    accesses = (description.access, *(each.access for each in lookups if each and not isinstance(each, DnsLookup)))
+    found = {}
+    for path in dict.fromkeys(access.token_file for access in accesses if access.token_file):
+        with suppress(OSError):
+            found[path] = why_not_bare(Path(path))
+    return found
+
+
+@contextmanager
+def _reading(path: str, file: Path, name: str, remedy: str) -> Iterator[None]:
     try:
-        return Path(path).read_bytes()
+        yield
+    except TokenError as error:
+        raise SettingsError(f"{file}: scrape.{name}: {error}") from None
     except OSError as error:
         raise SettingsError(
             f"{file}: scrape.{name} is {path}, which cannot be read on this machine ({error.strerror}); {remedy}"

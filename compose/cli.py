@@ -8,6 +8,7 @@ import click
 
 from agent.cli import COMMANDS, SHORTHANDS, SUMMARIES
 from agent.cli.process_list import hide_secrets
+from telemetry.whole_files import NotWritten
 
 _SUITE_COMMANDS: dict[str, tuple[str, str]] = {
     "alert": ("compose.commands.alert:alert_group", "List the alerts, or send a test notification."),
@@ -76,9 +77,11 @@ class LazyGroup(click.Group):
                 formatter.write_dl([(name, text) for name, (_, text) in commands.items()])
 
     def invoke(self, ctx: click.Context) -> object:
-        """Run a command; exits with a sentence when it needs the agent's packages and they are not installed."""
+        """Run a command; exits with a sentence when it cannot write a file, or the agent's packages are missing."""
         try:
             return super().invoke(ctx)
+        except NotWritten as error:
+            raise click.ClickException(str(error)) from None
         except ModuleNotFoundError as error:
             if (error.name or "").partition(".")[0] not in _AGENT_PACKAGES:
                 raise

@@ -11,10 +11,12 @@ from typing import Any
 import requests
 
 from telemetry.answer_time import cause_of
+from telemetry.tokens import without_token
 
 CONNECT_SECONDS = 3.0
 ANSWER_SECONDS = 20.0
 _NOT_FOUND, _NOT_ACCEPTABLE, _FIRST_REFUSAL = 404, 406, 300
+_SAID_MAX = 300
 _NEWER_ADDRESS = re.compile(r"/apis/dashboard\.grafana\.app/[\w/.-]+")
 _REMEDIES = {
     401: "the token is wrong or has expired: make a new one for a service account",
@@ -39,6 +41,7 @@ class Grafana:
         if not url.startswith(("http://", "https://")):
             raise GrafanaError(f"{url!r} is no address of a Grafana: write it as in a browser, https://host/")
         self._url = url.rstrip("/")
+        self._token = token
         self._session = requests.Session()
         # A password in .netrc would replace the token.
         self._session.trust_env = False
@@ -97,11 +100,11 @@ class Grafana:
             )
         except requests.RequestException as error:
             raise GrafanaError(
-                f"Grafana at {self._url} does not answer ({cause_of(error)}): is it running there?"
+                f"Grafana at {self._url} does not answer ({without_token(cause_of(error), self._token)}): is it running there?"
             ) from None
 
     def _read(self, answer: requests.Response, method: str, path: str) -> dict[str, Any] | None:
-        said = _said(answer)
+        said = without_token(_said(answer), self._token)[:_SAID_MAX]
         if answer.status_code == _NOT_FOUND and method == "GET":
             if not _is_object(answer):
                 raise self._stranger(path)
@@ -124,11 +127,11 @@ def _is_object(answer: requests.Response) -> bool:
 
 
 def _said(answer: requests.Response) -> str:
-    """Return Grafana's message, or the beginning of the body."""
+    """Return Grafana's message, or the body on one line."""
     try:
         found = answer.json()
     except ValueError:
-        return " ".join(answer.text.split())[:300]
+        return " ".join(answer.text.split())
     return str(found.get("message") or "") if isinstance(found, dict) else ""
 
 

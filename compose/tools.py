@@ -16,6 +16,7 @@ import click
 
 from alert_rules.versions import OLDEST
 from compose.settings.scrape import OLDEST_PROMETHEUS
+from telemetry.whole_files import File, Way, write_files
 
 TOOLS_FOLDER = Path(".outrider/tools")
 """Where the packages are unpacked, relative to the folder the command is run in."""
@@ -245,16 +246,14 @@ def relocate(program: Path, folder: Path) -> None:
     if image.startswith(b"#!") or _SHARED not in image:
         return
     moved = folder.resolve() / "usr" / "lib" / "relocated" / program.name
-    moved.parent.mkdir(parents=True, exist_ok=True)
-    moved.write_bytes(image.replace(_SHARED, _SHARED_BY_DESCRIPTOR))
-    moved.chmod(0o755)
-    program.write_text(
+    script = (
         "#!/bin/sh\n"
         "# Written by `outrider tools fetch`: opens the folder that the program's templates are in, then becomes it.\n"
         'usr=$(dirname "$(dirname "$(readlink -f "$0")")")\n'
-        'exec "$usr/lib/relocated/$(basename "$0")" "$@" 9< "$usr/share"\n',
-        "utf-8",
+        'exec "$usr/lib/relocated/$(basename "$0")" "$@" 9< "$usr/share"\n'
     )
+    copy = File(moved, image.replace(_SHARED, _SHARED_BY_DESCRIPTOR), Way.REPLACE, 0o755)
+    write_files([copy, File(program, script, Way.REPLACE)])
 
 
 @click.group()

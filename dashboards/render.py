@@ -15,7 +15,6 @@ from grafanalib import core
 from grafanalib._gen import DashboardEncoder
 
 from alert_rules.dialect import ROLE, Dialect
-from alert_rules.output.yaml_files import write_if_changed
 from alert_rules.settings import Links, RuleSettings
 from alert_rules.views import panel_id
 from dashboards.clients_work import CLIENTS_WORK
@@ -30,6 +29,7 @@ from dashboards.review import REVIEW
 from dashboards.scheduler_heartbeats import SCHEDULER_HEARTBEATS
 from dashboards.shapes import legend, query, ref_id, shape
 from dashboards.telemetry_health import TELEMETRY_HEALTH
+from telemetry.whole_files import File, write_files
 
 SCHEMA_VERSION = 39
 DASHBOARDS = (
@@ -72,8 +72,7 @@ def dashboard_files(settings: RuleSettings) -> dict[str, str]:
 def render_all(out: Path, settings: RuleSettings) -> list[Path]:
     """Write every dashboard below *out*, leave unchanged files untouched, and return their paths."""
     files = dashboard_files(settings)
-    for name, text in files.items():
-        write_if_changed(out / name, text)
+    write_files(File(out / name, text) for name, text in files.items())
     return [out / name for name in sorted(files)]
 
 

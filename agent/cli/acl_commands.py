@@ -11,6 +11,7 @@ from agent.cli.dashes import DashedGroup
 from agent.cli.session import AS_JSON, World, fail, show, text_of, told, uses_api
 from agent.model.base import nomad_name
 from telemetry.nomad_api import NomadApi
+from telemetry.tokens import TokenError, token_in
 
 Option = Callable[[Any], Any]
 
@@ -30,8 +31,13 @@ def acl() -> None:
 @uses_api
 def bootstrap(api: NomadApi, _world: World, *, file: str | None, as_json: bool) -> None:
     """Create the first management token. FILE, or - for standard input, has a UUID to use as its secret."""
+    text = text_of(file).strip() if file else ""
+    try:
+        secret = text and token_in(text, "standard input" if file == "-" else str(file))
+    except TokenError as error:
+        fail(f"Error bootstrapping: {error}")
     with told("Error bootstrapping"):
-        found = api.put("/v1/acl/bootstrap", {"BootstrapSecret": text_of(file).strip() if file else ""}).value
+        found = api.put("/v1/acl/bootstrap", {"BootstrapSecret": secret}).value
     show(found, TOKEN.text, as_json=as_json)
 
 

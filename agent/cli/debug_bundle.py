@@ -9,7 +9,7 @@ import re
 import tarfile
 import threading
 from pathlib import Path
-from typing import Any
+from typing import Any, BinaryIO
 
 import click
 
@@ -19,6 +19,7 @@ from agent.cli.session import World, fail, told, uses_api
 from agent.config.units import parse_duration
 from agent.redaction import HIDDEN, without_credentials
 from telemetry.nomad_api import ApiFailure, NomadApi
+from telemetry.whole_files import File, Way, write_files
 
 _ONCE = (
     "agent/self",
@@ -64,25 +65,28 @@ def debug(api: NomadApi, world: World, *, duration: float, interval: float, log_
     file, log = Path(output, f"{name}.tar.gz"), list[bytes]()
     threading.Thread(target=_follow, args=(api, log_level, log), name="debug-log", daemon=True).start()
     click.echo(f"Recording for {duration:g} s...")
-    file.touch(0o600)
     failures: dict[str, str] = {}
-    with tarfile.open(file, "w:gz") as archive:
 
-        def add(path: str, data: bytes) -> None:
-            entry = tarfile.TarInfo(f"{name}/{path}")
-            entry.size, entry.mtime = len(data), world.now()
-            archive.addfile(entry, io.BytesIO(data))
+    def record(into: BinaryIO) -> None:
+        with tarfile.open(file.name, "w:gz", into) as archive:
 
-        try:
-            for number in range(int(duration / interval) + 1):
-                world.pause(interval if number else 0)
-                for path in _REPEATED if number else (*_ONCE, *_REPEATED):
-                    folder = "cluster" if path in _ONCE else f"interval/{number:04}"
-                    add(f"{folder}/{path.replace('/', '-')}.json", _read(api, path, failures))
-            world.pause(duration % interval)
-        except KeyboardInterrupt:
-            click.echo("Interrupted.")
-        add("monitor.log", without_credentials(b"".join(log).decode(errors="replace")).encode())
+            def add(path: str, data: bytes) -> None:
+                entry = tarfile.TarInfo(f"{name}/{path}")
+                entry.size, entry.mtime = len(data), world.now()
+                archive.addfile(entry, io.BytesIO(data))
+
+            try:
+                for number in range(int(duration / interval) + 1):
+                    world.pause(interval if number else 0)
+                    for path in _REPEATED if number else (*_ONCE, *_REPEATED):
+                        folder = "cluster" if path in _ONCE else f"interval/{number:04}"
+                        add(f"{folder}/{path.replace('/', '-')}.json", _read(api, path, failures))
+                world.pause(duration % interval)
+            except KeyboardInterrupt:
+                click.echo("Interrupted.")
+            add("monitor.log", without_credentials(b"".join(log).decode(errors="replace")).encode())
+
+    write_files([File(file, record, Way.REPLACE, 0o600)])
     for path, reason in failures.items():
         click.echo(f"Not recorded: {path}: {reason}", err=True)
     click.echo(f"Created debug archive: {file}")

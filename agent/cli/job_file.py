@@ -1,5 +1,6 @@
 """Job files on the command line: read with their variables, checked by an agent, and a first one to begin with."""
 
+import os
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -10,6 +11,7 @@ from agent.cli.dashes import DashedCommand
 from agent.cli.session import World, fail, told, uses_api
 from agent.errors import ConfigError
 from telemetry.nomad_api import NomadApi
+from telemetry.whole_files import File, NotWritten, Way, write_files
 
 JOB_BYTES_MAX = 4 * 1024 * 1024
 """As much as an agent accepts."""
@@ -58,12 +60,9 @@ def init(*, file: str, brief: bool) -> None:
 
     lines = [line for line in JOB.splitlines(keepends=True) if not (brief and line.lstrip().startswith("#"))]
     try:
-        with Path(file).open("x", encoding="utf-8") as target:
-            target.writelines(lines)
-    except FileExistsError:
-        fail(f"Job '{file}' already exists")
-    except OSError as error:
-        fail(f"Failed to write '{file}': {error.strerror or error}")
+        write_files([File(Path(file), "".join(lines), Way.CREATE)])
+    except NotWritten as error:
+        fail(f"Job '{file}' already exists" if os.path.lexists(file) else str(error))
     click.echo(f"Example job file written to {file}")
 
 

@@ -12,7 +12,7 @@ from urllib.parse import quote
 import click
 
 from telemetry.clock import Clock, SystemClock
-from telemetry.nomad_api import ApiFailure, ApiSettings, NomadApi, with_overrides
+from telemetry.nomad_api import ApiFailure, NomadApi, from_options
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +62,7 @@ DETACH = click.option("--detach", is_flag=True, help="Print the evaluation's id,
 
 
 def taken_credentials(options: dict[str, Any]) -> dict[str, Any]:
-    """Take what `CREDENTIALS` put into *options* out of it, and return it as what `with_overrides` takes."""
+    """Take what `CREDENTIALS` put into *options* out of it, and return it as what `from_options` takes."""
     chosen = {name: options.pop(name) for name in _CREDENTIAL_NAMES}
     # A flag that is not given says nothing: what the environment skips stays skipped.
     return chosen | ({"tls_skip_verify": True} if options.pop("tls_skip_verify") else {})
@@ -75,7 +75,7 @@ def uses_api(command: Callable[..., None]) -> Callable[..., None]:
     def wrapped(*args: Any, **options: Any) -> None:
         overrides = {**{name: options.pop(name) for name in _PLACE_NAMES}, **taken_credentials(options)}
         try:
-            settings = with_overrides(ApiSettings.from_environment(), overrides)
+            settings = from_options(overrides)
         except ValueError as error:
             fail(f"Error initializing client: {error}")
         with NomadApi(settings) as api:

@@ -1,6 +1,6 @@
 """`outrider operator snapshot`: the state of the servers as a file, and a file as the state of the servers."""
 
-import contextlib
+import functools
 import os
 from datetime import datetime
 from pathlib import Path
@@ -11,6 +11,7 @@ from agent.cli.dashes import DashedGroup
 from agent.cli.session import World, fail, told, uses_api
 from agent.cli.tables import columns
 from telemetry.nomad_api import NomadApi
+from telemetry.whole_files import File, NotWritten, Way, write_files
 
 
 @click.group(cls=DashedGroup)
@@ -27,23 +28,13 @@ def save(api: NomadApi, world: World, *, stale: bool, file: Path | None) -> None
     path = file or Path(_default_name(world.now()))
     if os.path.lexists(path):
         fail(f'Destination file already exists: "{path}"')
-    partial = path.with_name(path.name + ".tmp")
+    download = functools.partial(api.download, "/v1/operator/snapshot", stale=stale)
     try:
-        # Readable for its owner alone: it has the secrets of all nodes.
-        descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC | os.O_NOFOLLOW | os.O_CLOEXEC, 0o600)
-    except OSError as error:
+        with told("Failed to get snapshot file"):
+            # Readable for its owner alone: it has the secrets of all nodes.
+            write_files([File(path, download, Way.CREATE, 0o600)])
+    except NotWritten as error:
         fail(f"Failed to create file: {error}")
-    try:
-        with told("Failed to get snapshot file"), os.fdopen(descriptor, "wb") as out:
-            api.download("/v1/operator/snapshot", out, stale=stale)
-            out.flush()
-            os.fsync(out.fileno())
-        partial.rename(path)
-    except OSError as error:
-        fail(f"Failed to write {partial}: {error}")
-    finally:
-        with contextlib.suppress(OSError):
-            partial.unlink()
     click.echo(f"State file written to {path}")
 
 

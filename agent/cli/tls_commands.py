@@ -22,6 +22,7 @@ from agent.tls.issue import (
     outlives,
 )
 from telemetry.clock import SystemClock
+from telemetry.whole_files import File, NotWritten, Way, write_files
 
 DOMAIN = "nomad"
 CA_DAYS = 1825
@@ -183,16 +184,8 @@ def _read(path: Path, word: str) -> bytes:
 def _save(issued: Issued, certificate: Path, key: Path) -> None:
     """Write both files, the key readable for its owner alone; writes neither if one fails."""
     try:
-        _write_new(key, issued.key, 0o600)
-        try:
-            _write_new(certificate, issued.certificate, 0o644)
-        except OSError:
-            key.unlink()
-            raise
-    except OSError as error:
-        fail(f"{error.filename or certificate}: cannot be written: {error.strerror}")
-
-
-def _write_new(path: Path, data: bytes, mode: int) -> None:
-    with os.fdopen(os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
-        file.write(data)
+        write_files(
+            [File(key, issued.key, Way.CREATE, 0o600), File(certificate, issued.certificate, Way.CREATE, 0o644)]
+        )
+    except NotWritten as error:
+        fail(str(error))

@@ -6,6 +6,8 @@ from typing import Any
 import yaml
 from yaml.representer import SafeRepresenter
 
+from telemetry.whole_files import File, write_files
+
 try:
     from yaml import CSafeDumper
 except ImportError:  # PyYAML without libyaml: the same text, ten times slower
@@ -54,8 +56,4 @@ def _dumped(document: dict[str, Any], dumper: Any) -> str:
 
 def write_if_changed(path: Path, text: str) -> bool:
     """Write *text* unless the file says it already; make the folder; say whether anything was written."""
-    if path.exists() and path.read_text(encoding="utf-8") == text:
-        return False
-    path.parent.mkdir(parents=True, exist_ok=True)
-    path.write_text(text, encoding="utf-8")
-    return True
+    return bool(write_files([File(path, text)]))

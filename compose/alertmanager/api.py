@@ -3,18 +3,22 @@
 Source: Alertmanager's api/v2/openapi.yaml, the same in 0.25 and 0.33 for what is used here.
 """
 
+import json
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
 
 import requests
+import urllib3
 
-from telemetry.answer_time import cause_of
+from telemetry.answer_time import AnswerTooLarge, body_of, cause_of
 
 CONNECT_SECONDS = 3.0
 """How long one that does not answer may take before the next one is asked."""
 ANSWER_SECONDS = 10.0
+ANSWER_BYTES_MAX = 64 * 1024 * 1024
+"""Enough for 100,000 silences."""
 _NO_CONTENT_TO_SHOW = 300
 
 
@@ -84,11 +88,11 @@ class Alertmanagers:
             "createdBy": silence.created_by,
             "comment": silence.comment,
         }
-        return str(self._ask("POST", "/api/v2/silences", body).json()["silenceID"])
+        return str(json.loads(self._ask("POST", "/api/v2/silences", body))["silenceID"])
 
     def silences(self) -> list[Silence]:
         """Return the silences that hold now or will, the one that ends first in front."""
-        found = [_silence(each) for each in self._ask("GET", "/api/v2/silences").json()]
+        found = [_silence(each) for each in json.loads(self._ask("GET", "/api/v2/silences"))]
         return sorted((each for each in found if each.state != "expired"), key=lambda each: (each.ends_at, each.id))
 
     def end_silence(self, silence_id: str) -> None:
@@ -99,24 +103,29 @@ class Alertmanagers:
         """Return the version, the peers and the loaded configuration as the API gives them; None for another answer."""
         answer = self._ask("GET", "/api/v2/status")
         try:
-            return answer.json()
-        except ValueError:
+            return json.loads(answer)
+        except (ValueError, RecursionError):
             return None
 
-    def _ask(self, method: str, path: str, body: Any = None) -> requests.Response:
+    def _ask(self, method: str, path: str, body: Any = None) -> bytes:
         """Return the answer of the first that gives one; raise AlertmanagerError when none does, or it refuses."""
         failures = []
         for url in self._urls:
             try:
-                answer = requests.request(method, url + path, json=body, timeout=(CONNECT_SECONDS, ANSWER_SECONDS))
-            except requests.RequestException as error:
+                with requests.request(
+                    method, url + path, json=body, timeout=(CONNECT_SECONDS, ANSWER_SECONDS), stream=True
+                ) as answer:
+                    data = body_of(answer, ANSWER_BYTES_MAX)
+            except AnswerTooLarge as error:
+                raise AlertmanagerError(f"Alertmanager at {url}: {error}; is this its address?") from None
+            except (requests.RequestException, urllib3.exceptions.HTTPError, OSError) as error:
                 failures.append(f"{url}: {cause_of(error)}")
                 continue
             self.last = url
             if answer.status_code >= _NO_CONTENT_TO_SHOW:
-                said = " ".join(answer.text.split())[:300]
+                said = " ".join(data.decode("utf-8", "replace").split())[:300]
                 raise AlertmanagerError(f"Alertmanager at {url} refused with {answer.status_code}: {said}")
-            return answer
+            return data
         raise AlertmanagerError(f"no Alertmanager answered ({'; '.join(failures)}): is it running there?")
 
 

@@ -13,6 +13,7 @@ import yaml
 
 from alert_rules.alertmanager.fragment import MARK_LABEL
 from compose.alertmanager.merge import node_at
+from compose.settings.yaml_loader import load_nodes
 
 _MATCHER = re.compile(r'\s*("?)([^"=!~,{}\s]+)\1\s*(=~|!~|!=|=)\s*(?:"((?:[^"\\]|\\.)*)"|([^",{}]*))\s*(?:,|\Z)')
 
@@ -54,7 +55,7 @@ def findings(text: str, ours: Iterable[OurAlert], places: Collection[str]) -> It
     *places* are the labels of cluster and region. Many alerts share them, so they do not count under `equal`.
     """
     alerts = tuple(ours)
-    top = yaml.compose(text, Loader=yaml.SafeLoader)
+    top = load_nodes(text)
     for rule in _items(node_at(top, "inhibit_rules")):
         sources, targets = (tuple(_conditions(rule, side)) for side in ("source", "target"))
         equal = [str(item.value) for item in _items(node_at(rule, "equal")) if item.value not in places]

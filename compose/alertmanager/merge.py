@@ -11,7 +11,8 @@ from typing import Any
 import yaml
 
 from alert_rules.settings import PREFIX
-from compose.settings.yaml_reader import SettingsError
+from compose.settings.yaml_loader import load_nodes
+from compose.settings.yaml_reader import SettingsError, read_nodes
 
 MERGED = (
     "# Merged by `outrider build --merge-alertmanager`: what is named {prefix}… is generated, all else is as it was.\n"
@@ -61,7 +62,7 @@ def replaced(existing: str, merged: str, *, prefix: str) -> list[str]:
 
 
 def _receivers_of(text: str, prefix: str) -> dict[str, str]:
-    receivers = node_at(yaml.compose(text, Loader=yaml.SafeLoader), "receivers")
+    receivers = node_at(read_nodes(text, "the merged alertmanager.yml"), "receivers")
     nodes = receivers.value if isinstance(receivers, yaml.SequenceNode) else []
     return {name: yaml.serialize(node) for node in nodes if (name := _text_of(node, "name")).startswith(prefix)}
 
@@ -99,11 +100,7 @@ def _check_receivers(top: yaml.MappingNode, wanted: Iterable[str], file: str) ->
 
 
 def _mapping(text: str, file: str) -> yaml.MappingNode:
-    try:
-        node = yaml.compose(text, Loader=yaml.SafeLoader)
-    except yaml.MarkedYAMLError as error:
-        line = error.problem_mark.line + 1 if error.problem_mark else 1
-        raise SettingsError(f"{file}:{line}: this is not YAML: {error.problem}; check the indentation") from None
+    node = read_nodes(text, file)
     if not isinstance(node, yaml.MappingNode):
         raise SettingsError(f"{file}:1: this is no Alertmanager configuration; name another file")
     _make_texts(node, set())
@@ -156,7 +153,7 @@ def _sequence(nodes: list[yaml.Node]) -> yaml.SequenceNode:
 
 def _node(value: Any) -> yaml.Node:
     """Return *value* as YAML nodes, in block style and in its own order."""
-    node = yaml.compose(yaml.safe_dump(value, sort_keys=False, default_flow_style=False, width=_LINE_WIDTH))
+    node = load_nodes(yaml.safe_dump(value, sort_keys=False, default_flow_style=False, width=_LINE_WIDTH))
     assert node is not None, "a value has a node"
     return node
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from typing import Any
 
-import yaml
+from compose.settings.yaml_loader import load_values
 
 _MATCHER = re.compile(r"""\s*"?(?P<name>[^"=!~\s]+)"?\s*(?P<operator>=~|!~|!=|=)\s*(?P<value>.*?)\s*\Z""", re.DOTALL)
 
@@ -28,9 +28,9 @@ class Routing:
 
 
 def read_routing(status: Any) -> Routing:
-    """Return the routing in an answer of /api/v2/status. Raises ValueError for what is none."""
+    """Return the routing in an answer of /api/v2/status. Raises ValueError for what is none, YamlError for its YAML."""
     try:
-        config = yaml.safe_load(status["config"]["original"])
+        config = load_values(status["config"]["original"])
         version = str(status["versionInfo"]["version"])
         notifying = tuple(
             str(receiver["name"])
@@ -38,7 +38,7 @@ def read_routing(status: Any) -> Routing:
             if any(name != "name" and configs for name, configs in receiver.items())
         )
         return Routing(version=version, route=dict(config["route"]), notifying=notifying)
-    except (KeyError, TypeError, AttributeError, yaml.YAMLError) as error:
+    except (KeyError, TypeError, AttributeError) as error:
         raise ValueError(f"this is no status of an Alertmanager: {error!r}") from None
 
 

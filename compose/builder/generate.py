@@ -13,7 +13,7 @@ from alert_rules.alertmanager.fragment import FRAGMENT_FILE, fragment, fragment_
 from alert_rules.alertmanager.routes import equal_labels
 from alert_rules.alertmanager.templates import TEMPLATES_FILE, message_templates
 from alert_rules.output.kubernetes import prometheus_rule
-from alert_rules.output.yaml_files import to_yaml, write_if_changed
+from alert_rules.output.yaml_files import to_yaml
 from alert_rules.receivers import Existing
 from alert_rules.rule_set import rule_files, rule_set
 from alert_rules.runbooks import runbook_pages
@@ -25,11 +25,12 @@ from compose.builder.own_checks import faults_in
 from compose.builder.provisioning import provisioning_files
 from compose.builder.scrape_labels import relabelled, unmet
 from compose.settings.file import Settings
-from compose.settings.yaml_reader import SettingsError
+from compose.settings.topology import read_text
 from compose.tools import Tool, ToolError, find_tool
 from dashboards.render import dashboard_files
 from telemetry.scrape.address import watcher
 from telemetry.scrape.configuration import fragment_scrape_configs, prometheus_config, target_files
+from telemetry.whole_files import File, write_files
 
 TEST_ALERT = "OutriderTest"
 """The alert that `outrider alert test` sends, which no rule gives."""
@@ -90,10 +91,7 @@ def merged_alertmanager(settings: Settings, existing: Path) -> dict[str, str]:
 
     Raises SettingsError when *existing* cannot be read or merged with.
     """
-    try:
-        text = existing.read_text(encoding="utf-8")
-    except (OSError, UnicodeDecodeError) as error:
-        raise SettingsError(f"{existing}: cannot be read: {error}") from None
+    text = read_text(existing)
     rules = settings.rules
     wanted = [each.channel.receiver for each in rules.receivers if isinstance(each.channel, Existing)]
     merged = merge(
@@ -111,7 +109,7 @@ def replaced_receivers(settings: Settings, existing: Path, merged: Mapping[str, 
     """Yield a sentence if *merged* lost or changed receivers of an earlier merge, maybe that of another settings file."""
     rules = settings.rules
     prefix = prefix_of(rules)
-    if names := replaced(existing.read_text(encoding="utf-8"), merged[MERGED_FILE], prefix=prefix):
+    if names := replaced(read_text(existing), merged[MERGED_FILE], prefix=prefix):
         yield (
             f"{existing}: had other Outrider receivers for cluster {rules.cluster}, which were replaced: {', '.join(names)}; "
             "if another outrider.yaml wrote them, give each file its own `cluster`, or list both regions in one file"
@@ -129,7 +127,7 @@ def foreign_inhibitions(settings: Settings, existing: Path) -> Iterator[str]:
         for rule in rule_set(rules).alerts
         if rule.severity in NOTIFYING
     ]
-    for found in findings(existing.read_text(encoding="utf-8"), ours, equal_labels(rules)):
+    for found in findings(read_text(existing), ours, equal_labels(rules)):
         first, *others = found.alerts
         more = f" and {len(others)} more of our alerts" if others else ""
         if found.label:
@@ -152,10 +150,14 @@ def build(settings: Settings, out: Path) -> list[Path]:
     return write(artefacts(settings), out)
 
 
-def write(files: dict[str, str], out: Path) -> list[Path]:
-    """Write *files* below *out*, leave unchanged ones untouched, and return their paths in the order given."""
-    for name, text in files.items():
-        write_if_changed(out / name, text)
+def write(files: dict[str, str], out: Path, existing: Path | None = None) -> list[Path]:
+    """Write all *files* below *out* or none, leave unchanged ones untouched, and return their paths in the order given.
+
+    *existing* is the Alertmanager configuration whose secrets the merged file holds. Raises NotWritten.
+    """
+    write_files(
+        File(out / name, text, secrets_of=existing if name == MERGED_FILE else None) for name, text in files.items()
+    )
     return [out / name for name in files]
 
 
@@ -164,7 +166,7 @@ def stale(settings: Settings, out: Path) -> list[Path]:
     return [
         out / name
         for name, text in artefacts(settings).items()
-        if not (out / name).exists() or (out / name).read_text(encoding="utf-8") != text
+        if not (out / name).is_file() or (out / name).read_text(encoding="utf-8", errors="replace") != text
     ]
 
 

@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Any
 
 import promql_parser
-import yaml
 
+from compose.settings.yaml_loader import YamlError, load_values
 from telemetry.scrape.address import is_host_port
 from telemetry.scrape.duration import parse_duration
 
@@ -20,7 +20,11 @@ _LABEL = re.compile(r"[a-zA-Z_][a-zA-Z0-9_]*\Z")
 
 def faults_in(path: Path) -> Iterator[str]:
     """Yield a sentence for each fault in *path*: a prometheus.yml, a file of rules or an alertmanager.yml."""
-    document: Any = yaml.load(path.read_text(encoding="utf-8"), Loader=getattr(yaml, "CSafeLoader", yaml.SafeLoader))  # noqa: S506, safe both
+    try:
+        document = load_values(path.read_text(encoding="utf-8"))
+    except YamlError as error:
+        yield str(error)
+        return
     if "groups" in document:
         yield from _of_rules(document)
     elif "receivers" in document:

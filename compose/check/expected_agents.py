@@ -7,6 +7,7 @@ from urllib.parse import urlsplit
 from alert_rules.dialect import CLUSTER, INSTANCE, REGION, ROLE, Dialect
 from compose.check.facts import Configured, Expected, PrometheusFacts, ScrapeTarget
 from compose.check.targets import agents_among, roles_of
+from compose.settings.topology import read_text
 from telemetry.catalogue.metric import Role
 from telemetry.scrape.description import SERVER_AND_CLIENT, AgentRole, ClusterDescription, Discovery
 
@@ -35,7 +36,7 @@ def agents_of(
 
 def expected_of(description: ClusterDescription, file: Path) -> dict[str, Expected]:
     """Return for each region how many servers *file* expects."""
-    text = file.read_text(encoding="utf-8").splitlines()
+    text = read_text(file).splitlines()
     return {
         f"{region.cluster or description.cluster}/{region.name}": Expected(
             region.expected_servers,
@@ -48,7 +49,7 @@ def expected_of(description: ClusterDescription, file: Path) -> dict[str, Expect
 
 
 def _listed(description: ClusterDescription, file: Path) -> Iterator[Configured]:
-    text = file.read_text(encoding="utf-8").splitlines()
+    text = read_text(file).splitlines()
     for region in description.regions:
         for word, role in _ROLES.items():
             for target in region.scraped(word):

@@ -233,6 +233,7 @@ class PrometheusFacts:
     """By name the labels of one series that belongs to no target, so that rules cannot join it with `up`."""
     relabelling: Mapping[str, Sequence[Mapping[str, Any]]] = field(default_factory=dict)
     """By scrape job its metric_relabel_configs."""
+    relabelling_error: str = ""
     head_series: int | None = None
     clock_seconds: float | None = None
     """How far its clock is ahead of ours."""
@@ -308,6 +309,8 @@ class Facts:
     """The labels of one critical alert of each region, as Alertmanager sees them."""
     has_unheard_pages: bool = False
     """Whether the receivers in the settings leave critical alerts to nobody."""
+    token_files: Mapping[str, str] = field(default_factory=dict)
+    """The token files of Prometheus that can be read here, each with why Prometheus cannot use it; empty if it can."""
     shortest_window_seconds: float = 60.0
     longest_scrape_interval_seconds: float = 15.0
 

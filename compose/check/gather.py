@@ -7,14 +7,13 @@ from dataclasses import dataclass, replace
 from http import HTTPStatus
 from typing import Any
 
-import yaml
-
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from compose.alertmanager.notified import read_routing
 from compose.api_access import named
 from compose.check.exporters import VIEW_QUERY
 from compose.check.facts import AgentFacts, AlertmanagerFacts, LoadedRule, PrometheusFacts, RegionFacts, ScrapeTarget
 from compose.check.needed import SeriesQueries
+from compose.settings.yaml_loader import YamlError, load_values
 from telemetry.catalogue.metric import Role
 from telemetry.catalogue.workload import SETTING_REFUSED
 from telemetry.clock import Clock, SystemClock
@@ -155,7 +154,7 @@ def _prometheus(url: str, ask: Callable[..., Any], clock: Clock) -> PrometheusFa
         head_series=int(ask("status/tsdb")["headStats"]["numSeries"]),
         clock_seconds=clock_seconds,
         alertmanagers=_alertmanagers(ask),
-        relabelling=_relabelling(ask),
+        **_relabelling(ask),
     )
 
 
@@ -187,11 +186,13 @@ def _job_problems(client: Prometheus, now: float) -> tuple[tuple[str, str, str],
 
 
 def _relabelling(ask: Callable[..., Any]) -> dict[str, Any]:
-    """Return the metric_relabel_configs of each scrape job; nothing where the configuration is not shown."""
+    """Return the metric_relabel_configs of each scrape job, or why they are unknown; nothing where they are not shown."""
     try:
-        jobs = yaml.safe_load(ask("status/config")["yaml"])["scrape_configs"] or ()
-        return {job["job_name"]: job.get("metric_relabel_configs") or () for job in jobs}
-    except (PrometheusFailure, yaml.YAMLError, KeyError, TypeError):
+        jobs = load_values(ask("status/config")["yaml"])["scrape_configs"] or ()
+        return {"relabelling": {job["job_name"]: job.get("metric_relabel_configs") or () for job in jobs}}
+    except YamlError as error:
+        return {"relabelling_error": f"its configuration cannot be read: {error}"}
+    except (PrometheusFailure, KeyError, TypeError):
         return {}
 
 
@@ -207,5 +208,7 @@ def ask_alertmanager(url: str) -> AlertmanagerFacts:
     """Return what the Alertmanager at *url* has loaded; an error is said in the facts, never raised."""
     try:
         return AlertmanagerFacts(url=url, routing=read_routing(Alertmanagers([url]).status()))
+    except YamlError as error:
+        return AlertmanagerFacts(url=url, error=f"its configuration cannot be read: {error}")
     except (AlertmanagerError, ValueError) as error:
         return AlertmanagerFacts(url=url, error=str(error))

@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from agent.cli.session import CREDENTIALS, taken_credentials
-from telemetry.nomad_api import ApiSettings, with_overrides
+from telemetry.nomad_api import ApiSettings, from_options, with_overrides
 
 _OPTIONS = (
     click.option(
@@ -29,7 +29,7 @@ def asks_agents(command: Callable[..., None]) -> Callable[..., None]:
     def wrapped(*args: Any, **options: Any) -> None:
         chosen = {**taken_credentials(options), "timeout_seconds": TIMEOUT_SECONDS}
         try:
-            api = with_overrides(ApiSettings.from_environment(), chosen)
+            api = from_options(chosen)
             for address in options["addresses"]:
                 with_overrides(api, {"address": address})
         except ValueError as error:

@@ -32,6 +32,11 @@ def _answers(prometheus: PrometheusFacts, _: Facts) -> Iterator[Seen]:
         yield Seen(Weight.ERROR, prometheus.url, prometheus.error)
 
 
+def _token_file(path: str, facts: Facts) -> Iterator[Seen]:
+    if facts.token_files[path]:
+        yield Seen(Weight.ERROR, path, facts.token_files[path])
+
+
 def _intervals(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     """Yield the scrape intervals that do not fit the rules, once for each job."""
     targets = agents_among(prometheus, facts.clusters, facts.dialect)
@@ -144,6 +149,14 @@ PROMETHEUS_CHECKS = (
         remedy="Start it, or correct its address in outrider.yaml or after --prometheus.",
         subjects=_asked,
         look=_answers,
+    ),
+    Check(
+        name="token-files",
+        what="Each token file that outrider.yaml names for Prometheus holds only the token, if it can be read here.",
+        why="Prometheus sends the whole file as the token, so its scrapes or its discovery fail.",
+        remedy="Save only the token in the file, as UTF-8 without a byte order mark.",
+        subjects=lambda facts: tuple(facts.token_files),
+        look=_token_file,
     ),
     Check(
         name="scrape-intervals",

@@ -1,5 +1,6 @@
 """`outrider build`: writes every configuration from outrider.yaml, or says what is out of date."""
 
+import stat
 import sys
 from collections.abc import Iterator
 from pathlib import Path
@@ -52,7 +53,7 @@ def build_command(file: Path, out: Path, existing: Path | None, *, check: bool) 
             merged = generate.merged_alertmanager(settings, existing)
             warnings += generate.foreign_inhibitions(settings, existing)
             warnings += generate.replaced_receivers(settings, existing, merged)
-    sys.exit(_check_current(settings, out) if check else _build(settings, out, merged, warnings))
+    sys.exit(_check_current(settings, out) if check else _build(settings, out, existing, merged, warnings))
 
 
 def _check_current(settings: Settings, out: Path) -> int:
@@ -63,9 +64,16 @@ def _check_current(settings: Settings, out: Path) -> int:
     return 1 if stale else 0
 
 
-def _build(settings: Settings, out: Path, merged: dict[str, str] | None, warnings: list[str]) -> int:
-    for path in (*generate.build(settings, out), *generate.write(merged or {}, out)):
+def _build(
+    settings: Settings, out: Path, existing: Path | None, merged: dict[str, str] | None, warnings: list[str]
+) -> int:
+    for path in generate.write(generate.artefacts(settings) | (merged or {}), out, existing):
         click.echo(f"wrote {path}")
+    if existing is not None and not (mode := (out / generate.MERGED_FILE).stat().st_mode) & stat.S_IROTH:
+        click.echo(
+            f"note: {out / generate.MERGED_FILE} has the secrets of {existing}, so its mode is {stat.S_IMODE(mode):04o}; "
+            "make sure that Alertmanager's user can read it"
+        )
     for severity in generate.unheard(settings):
         click.echo(
             f"note: nobody is notified of {severity} alerts of cluster {settings.cluster}; add a receiver under `receivers`"

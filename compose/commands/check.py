@@ -10,7 +10,7 @@ import click
 from click.core import ParameterSource
 
 from alert_rules.settings import ExpectedRegion, RuleSettings, Severity
-from compose.api_access import named, with_access
+from compose.api_access import named, prometheus_token_files, with_access
 from compose.builder.generate import unheard
 from compose.check import report
 from compose.check.alerts import verdicts
@@ -133,6 +133,9 @@ def _notes(facts: Facts, silent: Sequence[Silent], file: Path) -> Iterator[str]:
         yield from (f"not looked at: {reason}" for reason in region.errors)
     yield from (each.text for each in silent)
     yield from unscraped_watchers(facts)
+    for prometheus in facts.prometheus:
+        if prometheus.relabelling_error:
+            yield f"the metric relabelling of {prometheus.url} was not checked: {prometheus.relabelling_error}"
     for alertmanager in facts.alertmanagers:
         if alertmanager.error:
             yield f"the routes of {alertmanager.url} were not checked: {alertmanager.error}"
@@ -172,6 +175,7 @@ def gathered(
         alertmanagers=_asked_alertmanagers(settings, file),
         pages=pages_of(rules) if settings is not None else (),
         has_unheard_pages=settings is not None and _leaves_pages(settings, file),
+        token_files={} if settings is None else prometheus_token_files(settings.description),
         shortest_window_seconds=shortest_window_seconds(rules),
         longest_scrape_interval_seconds=rules.times.scrape_interval_seconds if settings else _LONGEST_SECONDS,
     )

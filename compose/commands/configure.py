@@ -7,15 +7,19 @@ import click
 
 from agent.cli.session import fail
 from alert_rules.output.yaml_files import write_if_changed
+from compose.api_access import prometheus_token_files
 from compose.configure.ask_nomad import ask_nomad
 from compose.configure.ask_watchers import ask_alertmanager, ask_grafana, ask_prometheus
 from compose.configure.found import ConfigureError, Found
 from compose.configure.options import Asked, asks_around
 from compose.configure.renewal import NotOurs, Renewal, first, renewed
-from compose.configure.report import changes, next_steps, notes
+from compose.configure.report import changes, next_steps, notes, token_notes
 from compose.configure.text import blocks, cluster_name
 from compose.settings.file import parse_settings
+from compose.settings.yaml_loader import BYTES_MAX
 from compose.settings.yaml_reader import SettingsError
+from telemetry.saved_text import NoText, read_saved
+from telemetry.whole_files import NotWritten
 
 
 @click.command("configure")
@@ -30,15 +34,14 @@ def configure_command(asked: Asked, file: Path) -> None:
         found = _found(asked)
         old = _old(file)
         new = _renewed(file, old, found, asked.command)
-        parse_settings(new.text, str(file))
+        settings = parse_settings(new.text, str(file))
         write_if_changed(file, new.text)
-    except ConfigureError as error:
+    except (ConfigureError, NotWritten) as error:
         fail(f"Error: {error}")
     except SettingsError as error:
         fail(f"Error: nothing was written, as it would not build: {error}")
-    except OSError as error:
-        fail(f"Error: {file} cannot be written: {error.strerror}; name another with -f")
-    for line in (*changes(file, old, new), *notes(found), *next_steps(found, file)):
+    tokens = token_notes(prometheus_token_files(settings.description))
+    for line in (*changes(file, old, new), *notes(found), *tokens, *next_steps(found, file)):
         click.echo(line)
 
 
@@ -54,9 +57,13 @@ def _found(asked: Asked) -> Found:
 
 def _old(file: Path) -> str:
     try:
-        return file.read_text(encoding="utf-8") if file.exists() else ""
-    except UnicodeDecodeError:
-        raise ConfigureError(f"{file} is no text, so it stays as it is; name another with -f") from None
+        return read_saved(file, BYTES_MAX)
+    except FileNotFoundError:
+        return ""
+    except OSError as error:
+        raise ConfigureError(f"{file} cannot be read: {error.strerror}; name another with -f") from None
+    except NoText as error:
+        raise ConfigureError(f"{file} {error}, so it stays as it is; name another with -f") from None
 
 
 def _renewed(file: Path, old: str, found: Found, command: str) -> Renewal:

@@ -16,6 +16,7 @@ from compose.settings.file import load_settings
 from compose.settings.yaml_reader import SettingsError
 from dashboards.lint import lint
 from dashboards.render import DASHBOARDS, TAG, dashboard_files, document_of
+from telemetry.tokens import GRAFANA_NAMES, TokenError, read_token, shown_path
 
 FOLDER_UID = "outrider"
 _KEPT_BY_GRAFANA = frozenset({"id", "version", "iteration"})
@@ -184,11 +185,10 @@ def _short(value: Any) -> str:
 def _token(path: Path) -> str:
     """Return the token in a file; raises GrafanaError if there is none."""
     try:
-        token = path.read_text(encoding="utf-8").strip()
-    except (OSError, UnicodeDecodeError) as error:
-        raise GrafanaError(f"{path}: the token cannot be read: {error}") from None
-    if not token or not token.isascii() or any(sign.isspace() for sign in token):
+        return read_token(path, GRAFANA_NAMES)
+    except OSError as error:
         raise GrafanaError(
-            f"{path}: holds {'no token' if not token else 'more than a token'}; write it as its one line"
-        )
-    return token
+            f"{shown_path(path)}: the token cannot be read: {error.strerror}; name its file with --token-file"
+        ) from None
+    except TokenError as error:
+        raise GrafanaError(str(error)) from None

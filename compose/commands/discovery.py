@@ -25,6 +25,7 @@ from telemetry.scrape.discovery import ROUND_SECONDS, TIMEOUT_SECONDS, Discovery
 from telemetry.scrape.duration import format_duration
 from telemetry.scrape.endpoint import DiscoveryServer, read_found, write_found
 from telemetry.scrape.members import ABSENT_ANSWERS, Known
+from telemetry.whole_files import NotWritten
 
 DEFAULT_LISTEN = "127.0.0.1:4651"
 
@@ -119,8 +120,8 @@ def write_command(file: Path, out: Path, interval: float, *, once: bool) -> None
         if once:
             sys.exit(0 if write() else 1)
         _until_stopped(write, interval)
-    except OSError as error:
-        raise click.ClickException(f"cannot write {error.filename}: {error.strerror}") from error
+    except NotWritten as error:
+        raise click.ClickException(str(error)) from error
 
 
 def _until_stopped(work: Callable[[], object], seconds: float) -> None:

@@ -44,6 +44,7 @@ from compose.tools import ToolError
 from telemetry.clock import SystemClock
 from telemetry.nomad_api import ApiFailure
 from telemetry.scrape.duration import format_duration
+from telemetry.whole_files import File, write_files
 
 PROCESSES = "processes"
 COMPOSE = "compose"
@@ -478,12 +479,12 @@ def _joined(kept: Scoreboard, board: Scoreboard, file: Path | None, *, adds: boo
 
 def _write(board: Scoreboard, out: Path, page: Path | None) -> None:
     """Write the scoreboard in every form."""
-    out.mkdir(parents=True, exist_ok=True)
-    (out / "scoreboard.json").write_bytes(to_json(board))
-    (out / "scoreboard.html").write_text(html.board_html(board), "utf-8")
-    (out / "scoreboard.txt").write_text(text.board_text(board), "utf-8")
-    if page is not None:
-        page.write_text(markdown.board_markdown(board), "utf-8")
+    files = [
+        File(out / "scoreboard.json", to_json(board)),
+        File(out / "scoreboard.html", html.board_html(board)),
+        File(out / "scoreboard.txt", text.board_text(board)),
+    ]
+    write_files(files if page is None else [*files, File(page, markdown.board_markdown(board))])
 
 
 def _printer(*, to_stderr: bool) -> Callable[[str], None]:

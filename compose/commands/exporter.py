@@ -2,7 +2,6 @@
 
 import gc
 import logging
-import os
 import signal
 import threading
 from collections.abc import Callable
@@ -23,8 +22,9 @@ from compose.settings.topology import load_consuls, load_regions
 from compose.settings.yaml_reader import SettingsError
 from telemetry.exporter import Exporter
 from telemetry.exporting.settings import CHECKS_PER_SECOND, ConsulSettings, ExporterSettings
-from telemetry.nomad_api import ApiSettings, with_overrides
+from telemetry.nomad_api import ApiSettings, from_options
 from telemetry.scrape.description import Region, Target
+from telemetry.tokens import read_token, shown_path
 
 DEFAULT_LISTEN = "127.0.0.1:4650"
 GC_OBJECTS = 50_000
@@ -234,16 +234,12 @@ def _on(number: signal.Signals, act: Callable[[], None]) -> None:
 
 def _api(token_file: Path | None, credentials: dict[str, Any]) -> ApiSettings:
     """Return token and TLS. Options override the environment. Raises ClickException."""
-    token = credentials["token"]
-    if token_file is not None:
-        try:
-            token = token_file.read_text(encoding="utf-8").strip()
-        except (OSError, UnicodeDecodeError) as error:
-            raise click.ClickException(f"{token_file}: the token cannot be read: {error}") from None
-        if not token:
-            raise click.ClickException(f"{token_file}: holds no token; write one, or leave -token-file out")
     try:
-        api = with_overrides(ApiSettings.from_environment(os.environ), {**credentials, "token": token})
+        api = from_options({**credentials, "token": read_token(token_file)} if token_file else credentials)
+    except OSError as error:
+        raise click.ClickException(
+            f"{shown_path(token_file or '')}: the token cannot be read: {error.strerror}; name its file with -token-file"
+        ) from None
     except ValueError as error:
         raise click.ClickException(str(error)) from None
     for path in (api.ca_cert, api.client_cert, api.client_key):

@@ -12,6 +12,7 @@ from compose.alertmanager.notified import Routing, read_routing
 from compose.check.facts import ScrapeTarget
 from compose.configure.found import ConfigureError, FoundAlertmanager, FoundCluster, FoundPrometheus
 from compose.configure.scraping import scraping_of, selector
+from compose.settings.yaml_loader import YamlError
 from telemetry.prometheus_api import Prometheus, PrometheusFailure
 
 _WATCHERS = ("prometheus", "alertmanager")
@@ -54,6 +55,8 @@ def ask_alertmanager(url: str, cluster: str, regions: Sequence[str]) -> FoundAle
         routing = read_routing(Alertmanagers([url]).status())
     except AlertmanagerError as error:
         raise ConfigureError(f"--alertmanager {url}: {error}") from None
+    except YamlError as error:
+        raise ConfigureError(f"--alertmanager {url}: its configuration cannot be read: {error}") from None
     except ValueError:
         raise ConfigureError(f"{url} answers, and not as an Alertmanager does; name the address of one") from None
     theirs = tuple(name for name in routing.notifying if not name.startswith(PREFIX))

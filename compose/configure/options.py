@@ -15,7 +15,8 @@ import click
 from agent.cli.session import CREDENTIALS, taken_credentials
 from compose.commands.shared import DEFAULT_FILE
 from compose.configure.renewal import command_in
-from telemetry.nomad_api import ApiSettings, with_overrides
+from compose.settings.topology import read_text
+from telemetry.nomad_api import ApiSettings, from_options, with_overrides
 
 TIMEOUT_SECONDS = 10.0
 _NOT_OURS = frozenset({"NOMAD_REGION", "NOMAD_NAMESPACE"})
@@ -74,9 +75,8 @@ def asks_around(command: Callable[[Asked, Path], None]) -> Callable[..., None]:
         address = given.pop("nomad")
         environment = {name: text for name, text in os.environ.items() if name not in _NOT_OURS}
         try:
-            api = with_overrides(
-                ApiSettings.from_environment(environment),
-                {**taken_credentials(given), "address": address, "timeout_seconds": TIMEOUT_SECONDS},
+            api = from_options(
+                {**taken_credentials(given), "address": address, "timeout_seconds": TIMEOUT_SECONDS}, environment
             )
         except ValueError as error:
             raise click.UsageError(str(error)) from None
@@ -93,8 +93,8 @@ def asks_around(command: Callable[[Asked, Path], None]) -> Callable[..., None]:
 def _remembered(file: Path) -> Mapping[str, str]:
     """Return the options in the command that wrote *file*."""
     words: list[str] = []
-    with contextlib.suppress(OSError, ValueError):
-        words = shlex.split(command_in(file.read_text(encoding="utf-8")))[2:]
+    with contextlib.suppress(ValueError):
+        words = shlex.split(command_in(read_text(file)))[2:]
     return {
         option.removeprefix("--").replace("-", "_"): text for option, text in zip(words[::2], words[1::2], strict=False)
     }

@@ -11,6 +11,8 @@ from dataclasses import dataclass
 
 import yaml
 
+from compose.settings.yaml_loader import YamlError, load_nodes
+
 _HEAD = (
     "# Written by `{command}`.\n"
     "# Change what you like. `outrider configure` alone asks the same again: it renews what you left as it was, keeps what\n"
@@ -86,10 +88,9 @@ def _inserted(blocks: Mapping[str, str], key: str, text: str, order: list[str]) 
 def _parts(text: str) -> tuple[str, dict[str, str]]:
     """Return the paragraph at the top, and each key of the file with its value and the comment above it."""
     try:
-        node = yaml.compose(text, Loader=yaml.SafeLoader)
-    except yaml.MarkedYAMLError as error:
-        line = error.problem_mark.line + 1 if error.problem_mark else 1
-        raise NotOurs(f"is not YAML in line {line}: {error.problem}") from None
+        node = load_nodes(text)
+    except YamlError as error:
+        raise NotOurs(f"cannot be read ({error})") from None
     if not isinstance(node, yaml.MappingNode) or node.flow_style or not node.value:
         raise NotOurs("has no settings, one key a line")
     lines = text.splitlines()

@@ -1,7 +1,7 @@
 """What `outrider configure` says: what changed in the file, what to know of the cluster, and what to do next; pure."""
 
 import difflib
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping
 from pathlib import Path
 
 from compose.configure.found import Found
@@ -40,6 +40,13 @@ def notes(found: Found) -> Iterator[str]:
     yield from _about_prometheus(found)
     if found.alertmanager is None or not found.alertmanager.notified:
         yield "note: nobody is notified yet; choose a receiver in the file, or name your Alertmanager with --alertmanager"
+
+
+def token_notes(files: Mapping[str, str]) -> Iterator[str]:
+    """Yield a note for each of Prometheus's token *files* that has a problem."""
+    for path, problem in files.items():
+        if problem:
+            yield f"note: Prometheus cannot use {path}: {problem}; save only the token in it, as UTF-8 without a byte order mark"
 
 
 def _about_prometheus(found: Found) -> Iterator[str]:

@@ -10,11 +10,12 @@ from typing import Any
 import msgspec
 import yaml
 
-from compose.builder.generate import build
+from compose.builder.generate import artefacts
 from compose.local.receiver import RUNBOOKS_PATH
 from compose.local.settings import LOOPBACK, LocalAgent, LocalRole, LocalSettings, client_config, server_config
-from compose.settings.file import load_settings
+from compose.settings.file import parse_settings
 from telemetry.scrape.duration import format_duration
+from telemetry.whole_files import File, write_files
 
 _NOT_REMEMBERED = {
     "directory",
@@ -37,7 +38,7 @@ _NOT_REMEMBERED = {
 def remember(settings: LocalSettings) -> None:
     """Write the cluster's options beside its processes."""
     text = msgspec.json.format(msgspec.json.encode(options_of(settings)))
-    (settings.directory / "cluster.json").write_bytes(text + b"\n")
+    write_files([File(settings.directory / "cluster.json", text + b"\n")])
 
 
 def recall(directory: Path) -> LocalSettings:
@@ -61,17 +62,19 @@ def write_configuration(settings: LocalSettings) -> list[Path]:
     The rules are the shipped ones; only scrape, evaluation and group times may differ.
     """
     folder = settings.directory
-    agents = folder / "agents"
-    agents.mkdir(parents=True, exist_ok=True)
-    written = []
-    for agent in settings.agents:
-        is_server = agent.role is LocalRole.SERVER
-        path = agents / f"{agent.name}.hcl"
-        path.write_text(server_config(settings, agent) if is_server else client_config(settings, agent), "utf-8")
-        written.append(path)
-    description = folder / "outrider.yaml"
-    description.write_text(outrider_yaml(settings), "utf-8")
-    return [*written, description, *build(load_settings(description), folder / "config")]
+    files = [
+        File(
+            folder / "agents" / f"{agent.name}.hcl",
+            server_config(settings, agent) if agent.role is LocalRole.SERVER else client_config(settings, agent),
+            mode=0o600 if settings.acl_token else 0o666,
+        )
+        for agent in settings.agents
+    ]
+    description, text = folder / "outrider.yaml", outrider_yaml(settings)
+    built = artefacts(parse_settings(text, str(description)))
+    files += [File(description, text), *(File(folder / "config" / name, each) for name, each in built.items())]
+    write_files(files)
+    return [file.path for file in files]
 
 
 def outrider_yaml(settings: LocalSettings) -> str:

@@ -15,6 +15,7 @@ import msgspec
 import psutil
 
 from telemetry.clock import Clock
+from telemetry.whole_files import File, Way, write_files
 
 TERM_SECONDS = 8.0
 """How long a process may take to end after SIGTERM before it is killed."""
@@ -185,10 +186,8 @@ class ProcessTable:
 
     def _write_state(self) -> None:
         """Replace the state file in one step, so that a killed command leaves the old or the new one."""
-        path = self._folder / "state.json"
-        scratch = path.with_suffix(".tmp")
-        scratch.write_bytes(msgspec.json.format(msgspec.json.encode(list(self._started.values()))) + b"\n")
-        scratch.replace(path)
+        text = msgspec.json.format(msgspec.json.encode(list(self._started.values()))) + b"\n"
+        write_files([File(self._folder / "state.json", text, Way.REPLACE)])
 
 
 def _read_state(folder: Path) -> list[Started]:

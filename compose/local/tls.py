@@ -5,13 +5,13 @@ file is replaced whole, so that nobody reads half of one.
 """
 
 import math
-import os
 from pathlib import Path
 
 from agent.tls.identity import TlsRole
 from agent.tls.issue import CertificateRequest, Issued, issue_authority, issue_certificate
 from compose.local.settings import LocalAgent, LocalRole, LocalSettings, TlsFiles
 from telemetry.nomad_api import ApiSettings
+from telemetry.whole_files import File, Way, write_files
 
 DAY_SECONDS = 86_400.0
 AUTHORITY_DAYS = 1_825
@@ -31,8 +31,7 @@ def make_certificates(settings: LocalSettings, now: float) -> None:
         return
     files.folder.mkdir(mode=0o700, parents=True)
     authority = issue_authority(now, AUTHORITY_DAYS)
-    _replace(files.authority_key, authority.key, 0o600)
-    _replace(files.authority, authority.certificate, 0o644)
+    _save(authority, files.authority, files.authority_key)
     for name in (*(agent.name for agent in settings.agents), files.command_line):
         renew_certificate(settings, name, now)
 
@@ -53,8 +52,7 @@ def renew_certificate(settings: LocalSettings, name: str, now: float, seconds: f
     # Certificates are made for whole days: one that ends earlier began earlier.
     days = math.ceil(seconds / DAY_SECONDS)
     issued = issue_certificate(now + seconds - days * DAY_SECONDS, days, request, authority)
-    _replace(files.key(name), issued.key, 0o600)
-    _replace(files.certificate(name), issued.certificate, 0o644)
+    _save(issued, files.certificate(name), files.key(name))
 
 
 def files_of(settings: LocalSettings) -> TlsFiles:
@@ -92,10 +90,5 @@ def credential_flags(settings: LocalSettings) -> tuple[str, ...]:
     )
 
 
-def _replace(path: Path, data: bytes, mode: int) -> None:
-    """Write *data* to *path*, readable by whom *mode* says from its first byte on."""
-    fresh = path.with_suffix(".new")
-    fresh.unlink(missing_ok=True)
-    with os.fdopen(os.open(fresh, os.O_WRONLY | os.O_CREAT | os.O_EXCL, mode), "wb") as file:
-        file.write(data)
-    fresh.replace(path)
+def _save(issued: Issued, certificate: Path, key: Path) -> None:
+    write_files([File(key, issued.key, Way.REPLACE, 0o600), File(certificate, issued.certificate, Way.REPLACE, 0o644)])

@@ -13,6 +13,8 @@ from typing import Any
 import requests
 
 from telemetry.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
+from telemetry.tokens import CONSUL_NAMES, NOMAD_NAMES, read_token
+from telemetry.whole_files import File, write_files
 
 SECRETS, EXPORTER_TOKEN = Path("/secrets"), Path("/monitoring/exporter.token")
 CONSUL = "https://consul-a:8501"
@@ -29,7 +31,7 @@ CONSUL_POLICIES = {
 
 
 def _token(name: str) -> str:
-    return (SECRETS / f"{name}.token").read_text(encoding="utf-8").strip()
+    return read_token(SECRETS / f"{name}.token", CONSUL_NAMES if name.startswith("consul") else NOMAD_NAMES)
 
 
 def _consul(path: str, body: Any = None) -> Any:
@@ -80,7 +82,7 @@ def main() -> None:
         rules = files("compose.exporter").joinpath("policy.hcl").read_text(encoding="utf-8")
         api.put("/v1/acl/policy/exporter", {"Name": "exporter", "Rules": rules})
         token = api.put("/v1/acl/token", {"Name": "exporter", "Type": "client", "Policies": ["exporter"]}).value
-    EXPORTER_TOKEN.write_text(token["SecretID"], encoding="utf-8")
+    write_files([File(EXPORTER_TOKEN, token["SecretID"])])
 
 
 if __name__ == "__main__":

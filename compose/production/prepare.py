@@ -13,6 +13,7 @@ from pathlib import Path
 from agent.tls.identity import TlsRole
 from agent.tls.issue import CertificateRequest, Issued, issue_authority, issue_certificate
 from telemetry.clock import SystemClock
+from telemetry.whole_files import File, Way, write_files
 
 AUTHORITY_DAYS, CERTIFICATE_DAYS = 1825, 365
 CERTIFICATES = {
@@ -74,8 +75,7 @@ def _kept_pair(certificate: Path, key: Path, new: Issued) -> Issued:
 
 def _write(path: Path, data: bytes) -> None:
     path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-    (fresh := path.with_suffix(".new")).write_bytes(data)
-    fresh.replace(path)
+    write_files([File(path, data, Way.REPLACE)])
 
 
 if __name__ == "__main__":

@@ -5,8 +5,10 @@ from dataclasses import replace
 from pathlib import Path
 
 from compose.settings.scrape import Lookups, read_access, read_lookups
+from compose.settings.yaml_loader import BYTES_MAX
 from compose.settings.yaml_reader import Section, SettingsError, read_sections
 from telemetry.exporting.settings import ConsulSettings
+from telemetry.saved_text import NoText, read_saved
 from telemetry.scrape.access import Access
 from telemetry.scrape.address import remedy
 from telemetry.scrape.description import AgentRole, Region, Target
@@ -17,11 +19,13 @@ DEFAULT_REGION = "global"
 def read_text(path: Path) -> str:
     """Return what *path* holds; raise SettingsError when it cannot be read."""
     try:
-        return path.read_text(encoding="utf-8")
+        return read_saved(path, BYTES_MAX)
     except FileNotFoundError:
         raise SettingsError(f"{path}: there is no such file; name another with -f, or write one") from None
-    except (OSError, UnicodeDecodeError) as error:
-        raise SettingsError(f"{path}: cannot be read: {error}") from None
+    except OSError as error:
+        raise SettingsError(f"{path}: cannot be read: {error.strerror}") from None
+    except NoText as error:
+        raise SettingsError(f"{path}: cannot be read: it {error}; check that it is the right file") from None
 
 
 def load_regions(path: Path) -> tuple[tuple[Region, ...], Access]:

@@ -10,11 +10,11 @@ from typing import TypeVar
 
 import yaml
 
+from compose.settings.yaml_loader import YamlError, load_nodes, pairs_of, value_of
 from telemetry.scrape.duration import parse_duration
 
 _T = TypeVar("_T")
 _BOOLEANS = {"true": True, "false": False}
-_TYPED = {f"tag:yaml.org,2002:{kind}" for kind in ("int", "float", "bool", "null")}
 
 
 class SettingsError(ValueError):
@@ -33,7 +33,7 @@ class Section:
         self._values: dict[str, yaml.Node] = {}
         self._lines: dict[str, int] = {}
         """Of every field, those that are null included: null is "not given", as tools write it for an unset value."""
-        for key, value in node.value if node is not None else ():
+        for key, value in pairs_of(node) if node is not None else ():
             name = str(key.value)
             line = key.start_mark.line + 1
             if name in self._lines:
@@ -170,7 +170,7 @@ class Section:
     def plain(self, name: str) -> object:
         """Return what stands under *name* as YAML has it: mappings, lists, texts, numbers."""
         self._known.append(name)
-        return _construct(self._values[name])
+        return value_of(self._values[name])
 
     def error_at(self, path: Sequence[str | int], problem: str) -> SettingsError:
         """Make the error that says *problem* of what *path*, which begins with a key of this section, leads to."""
@@ -180,7 +180,7 @@ class Section:
                 node, field = node.value[step], f"{field}[{step}]"
                 line = node.start_mark.line + 1
             elif isinstance(node, yaml.MappingNode):
-                key, node = next((key, value) for key, value in node.value if str(key.value) == step)
+                key, node = next((key, value) for key, value in pairs_of(node) if str(key.value) == step)
                 line, field = key.start_mark.line + 1, f"{field}.{step}"
         return SettingsError(f"{self._file}:{line}: {field} {problem}")
 
@@ -222,26 +222,17 @@ def _is_null(node: yaml.Node) -> bool:
     return isinstance(node, yaml.ScalarNode) and node.tag == "tag:yaml.org,2002:null" and node.value != ""
 
 
-def _construct(node: yaml.Node) -> object:
-    """Return the value of *node*; what only YAML 1.1 takes for a number in base 60, such as 10:30, stays a text."""
-    match node:
-        case yaml.MappingNode():
-            return {str(key.value): _construct(value) for key, value in node.value}
-        case yaml.SequenceNode():
-            return [_construct(item) for item in node.value]
-        case yaml.ScalarNode(value=text) if ":" not in text and node.tag in _TYPED:
-            return yaml.constructor.SafeConstructor().construct_object(node)
-        case _:
-            return str(node.value)
+def read_nodes(text: str, file: str) -> yaml.Node | None:
+    """Return the document in a YAML *text*; *file* names it in errors."""
+    try:
+        return load_nodes(text)
+    except YamlError as error:
+        raise SettingsError(f"{file}:{error.line}: {error.problem}") from None
 
 
 def read_sections(text: str, file: str) -> Section:
     """Return the top section of a YAML *text*; *file* names it in errors."""
-    try:
-        node = yaml.compose(text, Loader=yaml.SafeLoader)
-    except yaml.MarkedYAMLError as error:
-        line = error.problem_mark.line + 1 if error.problem_mark else 1
-        raise SettingsError(f"{file}:{line}: this is not YAML: {error.problem}; check the indentation") from None
+    node = read_nodes(text, file)
     if not isinstance(node, yaml.MappingNode):
         raise SettingsError(f"{file}:1: there are no settings; start with `cluster: NAME`")
     return Section(file, "", node)

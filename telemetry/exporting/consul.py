@@ -13,6 +13,7 @@ import msgspec
 from telemetry.exporting.bodies import BodyError
 from telemetry.exporting.settings import ConsulSettings
 from telemetry.nomad_api import ApiAnswer, ApiError, ApiFailure, ApiSettings, NomadApi
+from telemetry.tokens import CONSUL_NAMES, TokenError, read_token, shown_path
 
 Results = dict[str, dict[str, bool]]
 """Whether the checks pass, by allocation ID and service name."""
@@ -22,7 +23,6 @@ _PROXY = "-sidecar-proxy"
 """Consul appends this to both ID and name of a service for its Connect proxy."""
 _MAINTENANCE = ("_node_maintenance", "_service_maintenance:")
 _HEADER = "X-Consul-Token"
-_TOKEN = re.compile(r"[!-~]+")
 _RIGHTS = 'give the token in token_file the policy "read" for node_prefix "" and service_prefix ""'
 
 
@@ -127,12 +127,11 @@ def _token(file: str) -> str:
         return ""
     remedy = "name a file with the token in consul_checks.token_file"
     try:
-        token = Path(file).read_text(encoding="latin-1").strip()
+        return read_token(Path(file), CONSUL_NAMES)
     except OSError as error:
-        raise ApiFailure(f"{file}: Consul's token cannot be read ({error.strerror}); {remedy}") from None
-    if not _TOKEN.fullmatch(token):
-        raise ApiFailure(f"{file}: holds no token for Consul, or more than the token; {remedy}")
-    return token
+        raise ApiFailure(f"{shown_path(file)}: Consul's token cannot be read ({error.strerror}); {remedy}") from None
+    except TokenError as error:
+        raise ApiFailure(f"{error} (consul_checks.token_file)") from None
 
 
 def _index(answer: ApiAnswer) -> int:

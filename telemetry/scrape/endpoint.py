@@ -12,7 +12,6 @@ Source: Prometheus, "Writing HTTP service discovery", and file_sd_config: files 
 import contextlib
 import json
 import logging
-import os
 from collections.abc import Mapping
 from http import HTTPStatus
 from pathlib import Path
@@ -24,6 +23,7 @@ from telemetry.scrape.configuration import jobs
 from telemetry.scrape.description import SERVER_AND_CLIENT, AgentRole, ClusterDescription, Target
 from telemetry.scrape.discovery import FOLLOWED, Discovery, Place
 from telemetry.scrape.members import Known
+from telemetry.whole_files import File, Way, write_files
 
 CONNECTIONS_MAX = 32
 REQUEST_TIMEOUT_SECONDS = 10.0
@@ -94,34 +94,20 @@ def read_found(description: ClusterDescription, folder: Path) -> dict[Place, Kno
 
 
 def write_found(description: ClusterDescription, discovery: Discovery, folder: Path) -> list[Path]:
-    """Write what was found below *folder*, and return the files that changed; raises OSError.
+    """Write what was found below *folder*, and return the files that changed; raises NotWritten.
 
     A file is replaced whole, so that nobody reads a half of it, and left alone while a region of its never answered.
     """
-    written = []
-    for job in jobs(description):
-        groups = discovery.found_of(job) if job.role in FOLLOWED else None
-        if groups is not None and write_groups(folder / job.discovered_file, groups):
-            written.append(folder / job.discovered_file)
-    return written
+    return write_files(
+        File(folder / job.discovered_file, _json(groups), Way.REPLACE)
+        for job in jobs(description)
+        if job.role in FOLLOWED and (groups := discovery.found_of(job)) is not None
+    )
 
 
 def write_groups(path: Path, groups: list[dict[str, Any]]) -> bool:
-    """Replace a file of targets if its content has changed; return whether it has. Raises OSError."""
-    text = _json(groups)
-    if path.exists() and path.read_text(encoding="utf-8") == text:
-        return False
-    path.parent.mkdir(parents=True, exist_ok=True)
-    draft = path.with_name(f".{path.name}.{os.getpid()}")
-    try:
-        with draft.open("w", encoding="utf-8") as file:
-            file.write(text)
-            file.flush()
-            os.fsync(file.fileno())
-        draft.replace(path)
-    finally:
-        draft.unlink(missing_ok=True)
-    return True
+    """Replace a file of targets if its content has changed; return whether it has. Raises NotWritten."""
+    return bool(write_files([File(path, _json(groups), Way.REPLACE)]))
 
 
 def _json(groups: list[dict[str, Any]]) -> str:

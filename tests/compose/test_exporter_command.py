@@ -156,7 +156,7 @@ def test_an_option_and_its_variable_mean_the_same(told, option, variable, field,
 def test_the_file_says_how_its_servers_are_reached(told, file, tmp_path):
     """As for discovery and checks: https, whom to trust, the name of the region's certificates and the token."""
     for name in ("ca", "token"):
-        (tmp_path / name).write_text(f"the {name}\n")
+        (tmp_path / name).write_text(f"the-{name}\n")
     scrape = (
         f"scheme: https, ca_file: {tmp_path}/ca, server_name: '{{role}}.{{region}}.nomad', token_file: {tmp_path}/token"
     )
@@ -166,7 +166,7 @@ def test_the_file_says_how_its_servers_are_reached(told, file, tmp_path):
     given = told("-f", str(file), "-region", "east", "-token", "mine", "-tls-server-name", "n")
 
     api = told_by_file.api
-    assert ("https", f"{tmp_path}/ca", "server.east.nomad", "the token") == (
+    assert ("https", f"{tmp_path}/ca", "server.east.nomad", "the-token") == (
         told_by_file.scheme,
         api.ca_cert,
         api.tls_server_name,

@@ -85,7 +85,7 @@ def test_save_overwrites_nothing(snapshot, snapshots, tmp_path):
     for name in ("a.snap", "b.snap"):
         result = snapshot("save", name)
         assert (1, f'Destination file already exists: "{name}"\n') == (result.exit_code, result.output)
-    assert "Failed to create file: [Errno 2] No such file or directory" in snapshot("save", "nowhere/a.snap").output
+    assert "nowhere/a.snap cannot be written: No such file or directory" in snapshot("save", "nowhere/a.snap").output
 
     assert ("mine", []) == ((tmp_path / "a.snap").read_text(), snapshots.seen)
 

@@ -74,6 +74,7 @@ def healthy():
     )
     return Facts(
         agents=agents,
+        token_files={"/etc/prometheus/token": ""},
         regions=(
             RegionFacts(
                 name="demo/global",

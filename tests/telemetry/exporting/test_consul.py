@@ -135,7 +135,7 @@ def test_old_results_do_not_hide_a_failure(server, consul, answer):
         consul.read()
 
 
-@pytest.mark.parametrize("text", [None, "", "SecretID: a\nAccessorID: b"])
+@pytest.mark.parametrize("text", [None, "", "SecretID: a\nSecretID: b"])
 def test_a_token_file_that_cannot_be_used(consul, token, text):
     """The error names the file and the setting."""
     token.unlink()

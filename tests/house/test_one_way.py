@@ -1,0 +1,32 @@
+"""Files are written, and YAML is loaded, in one place each."""
+
+import re
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parents[2]
+PAGES = {"alerts_page.py", "receivers_page.py", "checks.py", "render.py"}
+"""They write the pages of this repository, for `make generated`."""
+
+
+@pytest.mark.parametrize(
+    ("pattern", "allowed"),
+    [
+        (r"""\.write_(text|bytes)\(|open\([^)]*["'][wx]b?["']|O_CREAT""", {"whole_files.py", *PAGES}),
+        (r"yaml\.(\w*load|compose|parse|scan)\w*\(", {"yaml_loader.py"}),
+    ],
+    ids=["write_files", "load_nodes"],
+)
+def test_commands_use_the_one_writer_and_the_one_loader(pattern, allowed):
+    """The drill is exempt: it works on scratch files that it made itself."""
+    found = {
+        str(path.relative_to(ROOT))
+        for package in ("agent/cli", "telemetry", "alert_rules", "dashboards", "compose")
+        for path in (ROOT / package).rglob("*.py")
+        if path.name not in allowed
+        and path.relative_to(ROOT).parts[1] != "drill"
+        and re.search(pattern, path.read_text())
+    }
+
+    assert set() == found
