@@ -105,9 +105,10 @@ def ended(server, name, count=1):
 
     def allocs():
         found = server.get(f"/v1/job/{name}/allocations").json()
-        return sum(each["ClientStatus"] in {"complete", "failed"} for each in found) == count and found
+        return sum(each["ClientStatus"] in {"complete", "failed", "lost"} for each in found) >= count and found
 
-    return [event["DisplayMessage"] for event in wait_until(allocs, 600, name)[1][0]["TaskStates"]["t"]["Events"]]
+    states = wait_until(allocs, 600, name)[1][0]["TaskStates"] or {}
+    return [event["DisplayMessage"] for state in states.values() for event in state["Events"] or ()]
 
 
 @contextlib.contextmanager
@@ -162,7 +163,7 @@ def all_at_once(server, client, sources, harmless):
     growth, stats = process.memory_info().rss - before, client.get("/v1/agent/self").json()["stats"]["client"]
     print(
         f"{8 * len(sources)} artifacts in {time.monotonic() - began:.0f} s: {len(seconds)} health checks, the slowest "
-        f"{max(seconds) * 1000:.0f} ms; client {growth / 1e6:+.0f} MB"
+        f"{max(seconds) * 1000:.0f} ms; client {growth / 1e6:+.0f} MB; load of the machine {os.getloadavg()[0]:.0f}"
     )
     if max(seconds) > HEALTH_SECONDS_MAX or growth > GROWTH_BYTES_MAX:
         yield "the client was slow, or grew"
