@@ -116,7 +116,8 @@ class Member:
         if (health := allocation.DeploymentStatus) is not None and health.Healthy is not None:
             judged_at = seconds_of(health.Timestamp) or self.since
             self.healthy_at = min(self.healthy_at, judged_at if health.Healthy else OPEN)
-            self.unhealthy_at = OPEN if health.Healthy else judged_at
+            if self.desired == "run":  # Nomad also calls one unhealthy that it stops during its start.
+                self.unhealthy_at = OPEN if health.Healthy else judged_at
         self.failures = sorted({*self.failures, *failures(allocation)})[-HISTORY_MAX:]
         states = allocation.TaskStates or {}
         main = {name: state for name, state in states.items() if name not in roles}
@@ -164,7 +165,8 @@ class Member:
 
 def _runs(known: list[Span], state: TaskState, changed_at: float, created_at: float) -> list[Span]:
     """Return when a task ran, by its *state* and the runs that are *known* from earlier states."""
-    marks = [(span.start, True) for span in known] + [(span.end, False) for span in known if span.end != OPEN]
+    marks = [(span.start, True) for span in known if span.start < span.end]
+    marks += [(span.end, False) for span in known if span.end != OPEN]
     events = (event for event in state.Events or () if event.Type == "Started" or event.Type in _ENDS)
     marks += [(event.Time / NANOSECONDS, event.Type == "Started") for event in events]
     if started_at := seconds_of(state.StartedAt):

@@ -132,7 +132,7 @@ def _last_grace(history: History, served: list[Span], since: float | None) -> tu
     # A check that fails at its first read may never have passed, so that ends no run.
     ends = {span.end for each in history.members for span in each.spans} | set(history.broken_at) if until else ()
     for start, end in served:
-        if start <= until and (since is None or start > since) and end in ends:
+        if start < end and start <= until and (since is None or start > since) and end in ends:
             since, until = end, _grace_until(history, end)
     return since, until
 

@@ -93,6 +93,36 @@ def test_a_replacement_that_is_replaced_in_turn_gets_a_grace_of_its_own(runs_sec
     assert ["replacing", "down"] == [stage.state_after(seconds)[0] for seconds in (DEADLINE - 1, 32)]
 
 
+def test_a_replacement_that_is_stopped_during_its_start_does_not_end_the_grace():
+    """Nomad calls it unhealthy."""
+    stage = Stage()
+    nomad = stage.nomad
+    nomad.start_seconds = NEVER
+    nomad.replace(is_drain=True)
+    stage.after(15)
+    [first] = nomad.live()
+    first.healthy, first.judged = False, nomad.now
+    nomad.replace(is_drain=False)
+
+    assert ["replacing", "down"] == [stage.state_after(seconds)[0] for seconds in (DEADLINE - 16, 32)]
+
+
+def test_short_runs_never_join_into_service_whichever_events_nomad_has_dropped():
+    """The exporter starts at each second of a crash loop of a group that has never served."""
+    for second in range(70, 110):
+        nomad = SimulatedGroup(Random(0))
+        vars(nomad).update(
+            count=1, mains=["main"], others=[], has_check=False, lifetime=3, restart_delay=15, attempts=99
+        )
+        nomad.want(1)
+        for _ in range(second):
+            nomad.tick()
+        watcher = Watcher(nomad)
+        for _ in range(60):
+            nomad.tick()
+            assert "starting" == watcher.tick()[series.STATE_SECONDS].labels[3], second
+
+
 def test_the_outage_of_a_replacement_that_served_begins_at_its_crash():
     """Not at the deadline, which passed while it ran."""
     stage = Stage()
