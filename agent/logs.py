@@ -10,6 +10,7 @@ import sys
 from typing import TextIO
 
 from agent.model.times import rfc3339
+from telemetry.terminal import printable
 
 LEVELS = {
     "TRACE": logging.DEBUG,
@@ -33,7 +34,7 @@ class _TextFormatter(logging.Formatter):
     def format(self, record: logging.LogRecord) -> str:
         moment = rfc3339(record.created)
         level = _NAMES.get(record.levelno, f"[{record.levelname}]")
-        line = f"    {moment[:23]}Z {level} {record.name}: {record.getMessage()}"
+        line = f"    {moment[:23]}Z {level} {record.name}: {printable(record.getMessage())}"
         if record.exc_info:
             line += "\n" + self.formatException(record.exc_info)
         return line

@@ -11,6 +11,7 @@ from agent.cli.dashes import DashedGroup
 from agent.cli.session import AS_JSON, World, fail, show, text_of, told, uses_api
 from agent.model.base import nomad_name
 from telemetry.nomad_api import NomadApi
+from telemetry.terminal import say
 from telemetry.tokens import TokenError, token_in
 
 Option = Callable[[Any], Any]
@@ -62,7 +63,7 @@ def apply(api: NomadApi, _world: World, *, name: str, file: str, description: st
         body["JobACL"] = {"Namespace": namespace, "JobID": tasks["job"], "Group": tasks["group"], "Task": tasks["task"]}
     with told("Error writing ACL policy"):
         api.put(POLICY.path(name), body)
-    click.echo(f'Successfully wrote "{name}" ACL policy!')
+    say(f'Successfully wrote "{name}" ACL policy!')
 
 
 def _writable(kind: Kind, *options: Option, fields: Callable[..., dict[str, Any]] | None = None) -> click.Group:

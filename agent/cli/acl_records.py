@@ -13,6 +13,7 @@ from agent.cli.formats import boolean
 from agent.cli.session import AS_JSON, World, show, told, uses_api
 from agent.cli.tables import columns, key_values
 from telemetry.nomad_api import NomadApi
+from telemetry.terminal import say
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,7 +79,7 @@ class Kind:
         def delete(api: NomadApi, _world: World, *, key: str) -> None:
             with told(f"Error deleting ACL {self.name}"):
                 api.delete(self.path(key))
-            click.echo(f"Successfully deleted {key} {self.name}!")
+            say(f"Successfully deleted {key} {self.name}!")
 
         return group
 

@@ -9,6 +9,7 @@ import click
 
 from agent.cli.dashes import DashedCommand
 from agent.errors import ConfigError
+from telemetry.terminal import say_lines
 
 
 @click.command("agent", cls=DashedCommand)
@@ -76,7 +77,7 @@ def agent(configs: tuple[str, ...], meta: tuple[str, ...], **given: object) -> N
         # asyncio's own loop: with uvloop, a leader accepts no more jobs a second.
         sys.exit(asyncio.run(run(read(), read)))
     except ConfigError as error:
-        click.echo(f"==> Error: {error}", err=True)
+        say_lines(f"==> Error: {error}", err=True)
         sys.exit(1)
 
 

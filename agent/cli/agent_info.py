@@ -5,6 +5,7 @@ import click
 from agent.cli.dashes import DashedCommand
 from agent.cli.session import World, show_json, told, uses_api
 from telemetry.nomad_api import NomadApi
+from telemetry.terminal import say
 
 
 @click.command("agent-info", cls=DashedCommand)
@@ -18,6 +19,6 @@ def agent_info(api: NomadApi, _world: World, *, as_json: bool) -> None:
         show_json(info)
         return
     for section, values in sorted(info["stats"].items()):
-        click.echo(section)
+        say(section)
         for name, value in sorted(values.items()):
-            click.echo(f"  {name} = {value}")
+            say(f"  {name} = {value}")

@@ -9,6 +9,7 @@ from agent.cli.dashes import DashedCommand
 from agent.cli.node_choice import found
 from agent.cli.session import World, told, uses_api
 from telemetry.nomad_api import NomadApi
+from telemetry.terminal import say_lines
 
 
 @click.command(cls=DashedCommand)
@@ -28,4 +29,5 @@ def monitor(api: NomadApi, _world: World, *, log_level: str, node_id: str | None
         for part in api.follow("/v1/agent/monitor", params):
             *frames, rest = (rest + part).split(b"}")
             for frame in frames:
-                click.echo(base64.b64decode(json.loads(frame + b"}").get("Data", "")), nl=False)
+                data = base64.b64decode(json.loads(frame + b"}").get("Data", ""))
+                click.echo(data, nl=False) if as_json else say_lines(data.decode(errors="backslashreplace"), nl=False)

@@ -10,6 +10,7 @@ from agent.cli.dashes import DashedCommand
 from agent.cli.monitor import Monitor
 from agent.cli.session import World, fail, told, uses_api
 from telemetry.nomad_api import NomadApi
+from telemetry.terminal import say
 
 
 @click.command(cls=DashedCommand)
@@ -22,7 +23,7 @@ def stop(api: NomadApi, world: World, *, wanted: str, detach: bool) -> None:
     with told("Error stopping allocation"):
         answer = api.put(f"/v1/allocation/{alloc['ID']}/stop", {}).value
     if detach:
-        click.echo(answer["EvalID"])
+        say(answer["EvalID"])
         return
     raise SystemExit(Monitor(api, world, alloc["Namespace"]).follow(answer["EvalID"]))
 

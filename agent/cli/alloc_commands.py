@@ -13,6 +13,7 @@ from agent.cli.job_status import allocs_table
 from agent.cli.session import World, even_prefix, one_of, show_json, told, uses_api
 from agent.cli.tables import columns, key_values
 from telemetry.nomad_api import ApiFailure, NomadApi
+from telemetry.terminal import printable, say_lines
 
 
 @click.group(cls=DashedGroup)
@@ -35,7 +36,7 @@ def alloc_status(api: NomadApi, world: World, *, alloc_id: str | None, as_json: 
         params = {"prefix": even_prefix(alloc_id)} if alloc_id else None
         stubs = api.get("/v1/allocations", params).value
     if alloc_id is None:
-        show_json(stubs) if as_json else click.echo(allocs_table(stubs, world.now()))
+        show_json(stubs) if as_json else say_lines(allocs_table(stubs, world.now()))
         return
     stub = one_of(stubs, alloc_id, "allocation", lambda: allocs_table(stubs, world.now()))
     with told("Error querying allocation"):
@@ -43,15 +44,15 @@ def alloc_status(api: NomadApi, world: World, *, alloc_id: str | None, as_json: 
     if as_json:
         show_json(found)
         return
-    click.echo(key_values(_basics(found, world.now(), verbose=verbose)))
+    say_lines(key_values(_basics(found, world.now(), verbose=verbose)))
     if ports := ((found.get("AllocatedResources") or {}).get("Shared") or {}).get("Ports"):
         rows = [
             (port["Label"], f"{port['HostIP']}:{port['Value']}" + (f" -> {port['To']}" if port.get("To") else ""))
             for port in ports
         ]
-        click.echo("\nAllocation Addresses:\n" + columns([("Label", "Address"), *rows]))
+        say_lines("\nAllocation Addresses:\n" + columns([("Label", "Address"), *rows]))
     for section in _tasks(found, _usage(api, found)):
-        click.echo(section)
+        say_lines(section)
 
 
 @alloc.command()
@@ -62,9 +63,9 @@ def checks(api: NomadApi, world: World, *, wanted: str) -> None:
     stub = find_alloc(api, world, wanted)
     with told("Error querying allocation checks"):
         found = api.get(f"/v1/client/allocation/{stub['ID']}/checks").value or {}
-    click.echo(f"Status of {len(found)} Nomad Service Checks")
+    say_lines(f"Status of {len(found)} Nomad Service Checks")
     for each in found.values():
-        click.echo(
+        say_lines(
             "\n"
             + key_values(
                 (name, each.get(name, "")) for name in ("Check", "Task", "Service", "Status", "Mode", "Output")
@@ -118,7 +119,7 @@ def _tasks(found: Mapping[str, Any], usage: Mapping[str, Any]) -> Iterator[str]:
     resources = (found.get("AllocatedResources") or {}).get("Tasks") or {}
     disk = ((found.get("AllocatedResources") or {}).get("Shared") or {}).get("DiskMB", 0)
     for name, state in sorted((found.get("TaskStates") or {}).items()):
-        yield f'\nTask "{name}" is "{state["State"]}"'
+        yield f'\nTask "{printable(name)}" is "{state["State"]}"'
         if name in resources:
             task = resources[name]
             cpu, memory = f"{task['Cpu']['CpuShares']} MHz", mebibytes(task["Memory"]["MemoryMB"])

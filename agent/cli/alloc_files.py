@@ -15,6 +15,7 @@ from agent.cli.job_status import allocs_table, find_job
 from agent.cli.session import World, even_prefix, fail, job_path, one_of, told, uses_api
 from agent.cli.tables import columns
 from telemetry.nomad_api import ApiFailure, NomadApi
+from telemetry.terminal import printable, say_lines
 
 TAIL_LINES = 10
 LINE_BYTES = 120
@@ -100,7 +101,7 @@ def fs(api: NomadApi, world: World, *, wanted: str, path: str, stat_only: bool) 
         (each["FileMode"], each["Size"], stamp(each["ModTime"]), each["Name"] + ("/" if each["IsDir"] else ""))
         for each in (found if isinstance(found, list) else [found])
     ]
-    click.echo(columns([("Mode", "Size", "Modified Time", "Name"), *rows]))
+    say_lines(columns([("Mode", "Size", "Modified Time", "Name"), *rows]))
 
 
 def find_alloc(api: NomadApi, world: World, wanted: str) -> Mapping[str, Any]:
@@ -116,7 +117,7 @@ def alloc_of_job(api: NomadApi, wanted: str) -> Mapping[str, Any]:
     with told("Error querying allocations"):
         allocs = api.get(f"{job_path(job['ID'])}/allocations", {"namespace": job["Namespace"]}).value
     if not allocs:
-        fail(f'No allocations for job "{job["ID"]}" found')
+        fail(f'No allocations for job "{printable(job["ID"])}" found')
     found: Mapping[str, Any] = max(allocs, key=lambda each: (each["ClientStatus"] == "running", each["CreateIndex"]))
     return found
 
@@ -129,7 +130,7 @@ def task_of(alloc: Mapping[str, Any], wanted: str | None) -> str:
     if not names:
         fail(f'Allocation "{short(alloc["ID"])}" has not started any task yet')
     if len(names) > 1:
-        listed = "\n".join(f"  * {name}" for name in names)
+        listed = "\n".join(f"  * {printable(name)}" for name in names)
         fail(f'Allocation "{short(alloc["ID"])}" has several tasks; name one of them:\n{listed}')
     return names[0]
 

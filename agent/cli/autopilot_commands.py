@@ -8,6 +8,7 @@ from agent.cli.dashes import DashedCommand
 from agent.cli.formats import boolean
 from agent.cli.session import World, fail, show_json, told, uses_api
 from telemetry.nomad_api import NomadApi
+from telemetry.terminal import say
 
 _PATH = "/v1/operator/autopilot/configuration"
 
@@ -36,7 +37,7 @@ def get_config(api: NomadApi, _world: World, *, as_json: bool) -> None:
         return
     for name in _SETTINGS:
         value = found[name]
-        click.echo(f"{name} = {boolean(value) if isinstance(value, bool) else value}")
+        say(f"{name} = {boolean(value) if isinstance(value, bool) else value}")
 
 
 @click.command("set-config", cls=DashedCommand)
@@ -65,4 +66,4 @@ def set_config(api: NomadApi, _world: World, **options: Any) -> None:
         updated = api.put(_PATH, {**found, **wanted}, {"cas": found["ModifyIndex"]}).value
     if not updated:
         fail("Configuration could not be atomically updated, please try again")
-    click.echo("Configuration updated!")
+    say("Configuration updated!")

@@ -19,6 +19,7 @@ from agent.cli.session import World, fail, told, uses_api
 from agent.config.units import parse_duration
 from agent.redaction import HIDDEN, without_credentials
 from telemetry.nomad_api import ApiFailure, NomadApi
+from telemetry.terminal import say
 from telemetry.whole_files import File, Way, write_files
 
 _ONCE = (
@@ -64,7 +65,7 @@ def debug(api: NomadApi, world: World, *, duration: float, interval: float, log_
     name = f"outrider-debug-{wall_time(int(world.now() * NANOSECONDS)).replace(':', '')}"
     file, log = Path(output, f"{name}.tar.gz"), list[bytes]()
     threading.Thread(target=_follow, args=(api, log_level, log), name="debug-log", daemon=True).start()
-    click.echo(f"Recording for {duration:g} s...")
+    say(f"Recording for {duration:g} s...")
     failures: dict[str, str] = {}
 
     def record(into: BinaryIO) -> None:
@@ -83,13 +84,13 @@ def debug(api: NomadApi, world: World, *, duration: float, interval: float, log_
                         add(f"{folder}/{path.replace('/', '-')}.json", _read(api, path, failures))
                 world.pause(duration % interval)
             except KeyboardInterrupt:
-                click.echo("Interrupted.")
+                say("Interrupted.")
             add("monitor.log", without_credentials(b"".join(log).decode(errors="replace")).encode())
 
     write_files([File(file, record, Way.REPLACE, 0o600)])
     for path, reason in failures.items():
-        click.echo(f"Not recorded: {path}: {reason}", err=True)
-    click.echo(f"Created debug archive: {file}")
+        say(f"Not recorded: {path}: {reason}", err=True)
+    say(f"Created debug archive: {file}")
 
 
 def _read(api: NomadApi, path: str, failures: dict[str, str]) -> bytes:

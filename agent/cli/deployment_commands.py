@@ -12,6 +12,7 @@ from agent.cli.monitor import Monitor
 from agent.cli.session import AS_JSON, DETACH, World, even_prefix, fail, job_path, one_of, show, told, uses_api
 from agent.cli.tables import columns, key_values
 from telemetry.nomad_api import NomadApi
+from telemetry.terminal import say
 
 _HEADINGS = ("ID", "Job ID", "Job Version", "Status", "Description")
 _WANTED = click.argument("wanted", metavar="DEPLOYMENT")
@@ -63,7 +64,7 @@ def mark_failed(api: NomadApi, _world: World, *, wanted: str) -> None:
     """Give a deployment up. With auto_revert, its job returns to the last stable version."""
     found = _find(api, wanted)
     version = _change(api, found, "fail", {})["RevertedJobVersion"]
-    click.echo(
+    say(
         f'Deployment "{found["ID"]}" failed' + ("" if version is None else f". Auto-reverted to job version {version}.")
     )
 
@@ -74,7 +75,7 @@ def mark_failed(api: NomadApi, _world: World, *, wanted: str) -> None:
 def pause(api: NomadApi, _world: World, *, wanted: str) -> None:
     """Replace no more allocations until the deployment is resumed."""
     _change(api, found := _find(api, wanted), "pause", {"Pause": True})
-    click.echo(f'Deployment "{found["ID"]}" paused')
+    say(f'Deployment "{found["ID"]}" paused')
 
 
 @deployment.command()
@@ -84,7 +85,7 @@ def pause(api: NomadApi, _world: World, *, wanted: str) -> None:
 def resume(api: NomadApi, _world: World, *, wanted: str) -> None:
     """Continue a paused deployment."""
     _change(api, found := _find(api, wanted), "pause", {"Pause": False})
-    click.echo(f'Deployment "{found["ID"]}" resumed')
+    say(f'Deployment "{found["ID"]}" resumed')
 
 
 @click.command("deployments", cls=DashedCommand)

@@ -11,6 +11,7 @@ from agent.cli.placements import placement_reasons
 from agent.cli.session import World, even_prefix, one_of, show_json, told, uses_api
 from agent.cli.tables import columns, key_values
 from telemetry.nomad_api import NomadApi
+from telemetry.terminal import say, say_lines
 
 
 @click.group("eval", cls=DashedGroup)
@@ -30,7 +31,7 @@ def eval_list(api: NomadApi, _world: World, *, as_json: bool, expression: str | 
     if as_json:
         show_json(found)
         return
-    click.echo(_table(found) if found else "No evals found")
+    say_lines(_table(found) if found else "No evals found")
 
 
 @evaluation.command("status")
@@ -47,14 +48,14 @@ def eval_status(api: NomadApi, world: World, *, eval_id: str, as_json: bool) -> 
     if as_json:
         show_json(found)
         return
-    click.echo(key_values(_basics(found, world.now())))
+    say_lines(key_values(_basics(found, world.now())))
     failed = found.get("FailedTGAllocs") or {}
     if failed:
-        click.echo("\nFailed Placements")
+        say_lines("\nFailed Placements")
     for group, metric in sorted(failed.items()):
         count = metric.get("CoalescedFailures", 0) + 1
-        click.echo(f'Task Group "{group}" (failed to place {count} allocation{"s" if count > 1 else ""}):')
-        click.echo("\n".join(placement_reasons(metric)))
+        say(f'Task Group "{group}" (failed to place {count} allocation{"s" if count > 1 else ""}):')
+        say(*placement_reasons(metric))
 
 
 def _basics(found: Mapping[str, Any], now: float) -> list[tuple[str, object]]:

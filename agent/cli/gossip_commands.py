@@ -9,6 +9,7 @@ from agent.cli.dashes import DashedGroup
 from agent.cli.session import World, told, uses_api
 from agent.cli.tables import columns
 from telemetry.nomad_api import NomadApi
+from telemetry.terminal import say, say_lines
 
 KEY_BYTES = 32
 
@@ -26,14 +27,14 @@ def keyring() -> None:
 @keyring.command()
 def generate() -> None:
     """Print a new key, for `encrypt` in the configuration or for `install`."""
-    click.echo(base64.b64encode(os.urandom(KEY_BYTES)).decode())
+    say(base64.b64encode(os.urandom(KEY_BYTES)).decode())
 
 
 @keyring.command("list")
 @uses_api
 def list_keys(api: NomadApi, _world: World) -> None:
     """List the keys, how many servers have each, and which one encrypts."""
-    click.echo("Gathering installed encryption keys...")
+    say("Gathering installed encryption keys...")
     with told("error"):
         found = api.get("/v1/agent/keyring/list").value
     primary = found.get("PrimaryKeys") or {}
@@ -41,7 +42,7 @@ def list_keys(api: NomadApi, _world: World) -> None:
         (key, f"{count}/{found['NumNodes']}", f"{primary.get(key, 0)}/{found['NumNodes']}")
         for key, count in sorted((found["Keys"] or {}).items())
     ]
-    click.echo(columns([("Key", "Servers", "Primary"), *rows]))
+    say_lines(columns([("Key", "Servers", "Primary"), *rows]))
 
 
 @keyring.command()
@@ -69,6 +70,6 @@ def remove(api: NomadApi, _world: World, *, key: str) -> None:
 
 
 def _change(api: NomadApi, operation: str, key: str, doing: str) -> None:
-    click.echo(doing)
+    say(doing)
     with told("error"):
         api.put(f"/v1/agent/keyring/{operation}", {"Key": key})

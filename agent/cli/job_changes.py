@@ -12,6 +12,7 @@ from agent.cli.monitor import Monitor
 from agent.cli.session import World, fail, job_path, show_json, told, uses_api
 from agent.cli.tables import key_values
 from telemetry.nomad_api import NomadApi
+from telemetry.terminal import printable, say_lines
 
 
 @click.command(cls=DashedCommand)
@@ -34,7 +35,7 @@ def history(api: NomadApi, _world: World, *, job_id: str, with_diff: bool, wante
     if as_json:
         show_json(shown)
         return
-    click.echo("\n\n".join(_version(version, diffs if with_diff else {}) for version in shown))
+    say_lines("\n\n".join(_version(version, diffs if with_diff else {}) for version in shown))
 
 
 def _version(version: dict[str, Any], diffs: dict[int, Any]) -> str:
@@ -46,7 +47,7 @@ def _version(version: dict[str, Any], diffs: dict[int, Any]) -> str:
         ]
     )
     diff = diffs.get(version["Version"])
-    return "\n".join([head, "Diff        =", *diff_lines(diff)]) if diff else head
+    return "\n".join([head, "Diff        =", *map(printable, diff_lines(diff))]) if diff else head
 
 
 @click.command(cls=DashedCommand)

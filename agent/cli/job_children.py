@@ -10,6 +10,7 @@ from agent.cli.job_status import find_job
 from agent.cli.monitor import Monitor
 from agent.cli.session import DETACH, World, job_path, pairs, told, uses_api
 from telemetry.nomad_api import NomadApi
+from telemetry.terminal import say
 
 
 @click.command(cls=DashedCommand)
@@ -38,7 +39,7 @@ def dispatch(
         answer = api.put(
             f"{job_path(job['ID'])}/dispatch", body, {"namespace": job["Namespace"], "idempotency_token": once}
         ).value
-    click.echo(f"Dispatched Job ID = {answer['DispatchedJobID']}")
+    say(f"Dispatched Job ID = {answer['DispatchedJobID']}")
     if answer["EvalID"]:
         Monitor(api, world, job["Namespace"]).finish(answer["EvalID"], detach=detach)
 

@@ -14,6 +14,7 @@ from agent.cli.job_status import find_job, status
 from agent.cli.monitor import Monitor
 from agent.cli.session import World, job_path, show_json, told, uses_api
 from telemetry.nomad_api import ApiFailure, NomadApi
+from telemetry.terminal import printable, say, say_lines
 
 
 @click.group(cls=DashedGroup)
@@ -48,12 +49,12 @@ def run(api: NomadApi, world: World, *, file: str, detach: bool, check_index: in
     with told("Error submitting job"):
         answer = api.put("/v1/jobs", body, {"namespace": namespace}).value
     if answer.get("Warnings"):
-        click.echo(f"Job Warnings:\n{answer['Warnings']}\n")
+        say_lines(f"Job Warnings:\n{answer['Warnings']}\n")
     eval_id = answer.get("EvalID") or ""
     if not eval_id or detach:
-        click.echo("Job registration successful")
+        say("Job registration successful")
         if eval_id:
-            click.echo(f"Evaluation ID: {eval_id}")
+            say(f"Evaluation ID: {eval_id}")
         else:
             _next_launch(api, world, spec, namespace)
         return
@@ -70,14 +71,14 @@ def stop(api: NomadApi, world: World, *, job_id: str, purge: bool, detach: bool,
     """Stop a job, and show what happens."""
     found = find_job(api, job_id)
     if found["ID"] != job_id and not yes:
-        click.confirm(f'Are you sure you want to stop job "{found["ID"]}"?', abort=True)
+        click.confirm(f'Are you sure you want to stop job "{printable(found["ID"])}"?', abort=True)
     params = {"namespace": found["Namespace"], **({"purge": "true"} if purge else {})}
     with told("Error deregistering job"):
         answer = api.delete(job_path(found["ID"]), params).value
     if not answer["EvalID"]:
         return
     if detach:
-        click.echo(answer["EvalID"])
+        say(answer["EvalID"])
         return
     raise SystemExit(Monitor(api, world, found["Namespace"]).follow(answer["EvalID"]))
 
@@ -102,4 +103,4 @@ def _next_launch(api: NomadApi, world: World, spec: Mapping[str, Any], namespace
     text = (found.get("Periodic") or {}).get("NextLaunch")
     at = unix_seconds(text)
     if at is not None:
-        click.echo(f"Approximate next launch time: {text} ({ago(round(at * NANOSECONDS), world.now())})")
+        say(f"Approximate next launch time: {text} ({ago(round(at * NANOSECONDS), world.now())})")

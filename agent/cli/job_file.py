@@ -11,6 +11,7 @@ from agent.cli.dashes import DashedCommand
 from agent.cli.session import World, fail, told, uses_api
 from agent.errors import ConfigError
 from telemetry.nomad_api import NomadApi
+from telemetry.terminal import say, say_lines
 from telemetry.whole_files import File, NotWritten, Way, write_files
 
 JOB_BYTES_MAX = 4 * 1024 * 1024
@@ -46,8 +47,8 @@ def validate(api: NomadApi, _world: World, *, file: str, **reading: Any) -> None
         lines = "\n".join(f"  * {problem}" for problem in problems)
         fail(f"Job validation errors:\n{lines}")
     if answer.get("Warnings"):
-        click.echo(f"Job Warnings:\n{answer['Warnings']}\n")
-    click.echo("Job validation successful")
+        say_lines(f"Job Warnings:\n{answer['Warnings']}\n")
+    say("Job validation successful")
 
 
 @click.command(cls=DashedCommand)
@@ -63,7 +64,7 @@ def init(*, file: str, brief: bool) -> None:
         write_files([File(Path(file), "".join(lines), Way.CREATE)])
     except NotWritten as error:
         fail(f"Job '{file}' already exists" if os.path.lexists(file) else str(error))
-    click.echo(f"Example job file written to {file}")
+    say(f"Example job file written to {file}")
 
 
 def read_job(

@@ -3,6 +3,7 @@
 Source: Nomad, command/job_plan.go; recorded output of Nomad 2.0.5.
 """
 
+import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any
 
@@ -13,6 +14,7 @@ from agent.cli.job_file import names_job_file, read_job
 from agent.cli.placements import placement_reasons
 from agent.cli.session import World, fail, job_path, uses_api
 from telemetry.nomad_api import ApiFailure, NomadApi
+from telemetry.terminal import say, say_lines
 
 Json = Mapping[str, Any]
 
@@ -50,12 +52,12 @@ def plan(api: NomadApi, _world: World, *, file: str, diff: bool, verbose: bool, 
     except ApiFailure as error:
         fail(f"Error during plan: {error}", FAILURE)
     if diff and found.get("Diff"):
-        click.echo("\n".join(diff_lines(found["Diff"], verbose=verbose)) + "\n")
-    click.echo("Scheduler dry-run:")
-    click.echo("\n".join(_dry_run(found)) + "\n")
+        say(*diff_lines(found["Diff"], verbose=verbose), "")
+    say("Scheduler dry-run:")
+    say(*_dry_run(found), "")
     if found.get("Warnings"):
-        click.echo(f"Job Warnings:\n{found['Warnings']}\n")
-    click.echo(_CHECKED.format(index=found["JobModifyIndex"], file=file))
+        say_lines(f"Job Warnings:\n{found['Warnings']}\n")
+    say_lines(_CHECKED.format(index=found["JobModifyIndex"], file=shlex.quote(file)))
     raise SystemExit(_exit_code(found))
 
 

@@ -11,6 +11,7 @@ from agent.cli.placements import placement_reasons
 from agent.cli.session import World, fail, job_path, show_json, told, uses_api
 from agent.cli.tables import NONE, columns, key_values
 from telemetry.nomad_api import ApiError, NomadApi
+from telemetry.terminal import printable, say_lines
 
 Json = Mapping[str, Any]
 
@@ -30,7 +31,7 @@ def status(api: NomadApi, world: World, *, job_id: str | None, as_json: bool, br
         if as_json:
             show_json(jobs)
             return
-        click.echo(jobs_table(jobs) if jobs else "No running jobs")
+        say_lines(jobs_table(jobs) if jobs else "No running jobs")
         return
     found = find_job(api, job_id)
     with told("Error querying job"):
@@ -72,9 +73,9 @@ def jobs_table(jobs: Iterable[Json]) -> str:
 
 def _show_job(api: NomadApi, world: World, job: Json, *, brief: bool) -> None:
     path, params = job_path(job["ID"]), {"namespace": job["Namespace"]}
-    click.echo(key_values(_basics(job)))
+    say_lines(key_values(_basics(job)))
     summary = api.get(f"{path}/summary", params).value
-    click.echo(_summary(job, summary))
+    say_lines(_summary(job, summary))
     if brief:
         return
     allocs = api.get(f"{path}/allocations", params).value
@@ -88,7 +89,7 @@ def _show_job(api: NomadApi, world: World, job: Json, *, brief: bool) -> None:
     )
     for section in sections:
         if section:
-            click.echo(section)
+            say_lines(section)
 
 
 def _basics(job: Json) -> list[tuple[str, object]]:
@@ -139,7 +140,7 @@ def _placement_failures(evals: Sequence[Json]) -> str:
     latest = max(failed, key=lambda found: int(found["CreateIndex"]))
     lines = ["\nPlacement Failure"]
     for group, metric in sorted(latest["FailedTGAllocs"].items()):
-        lines += [f'Task Group "{group}":', *placement_reasons(metric)]
+        lines += [f'Task Group "{printable(group)}":', *placement_reasons(metric)]
     return "\n".join(lines)
 
 

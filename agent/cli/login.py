@@ -14,6 +14,7 @@ from agent.cli.acl_records import TOKEN
 from agent.cli.dashes import DashedCommand
 from agent.cli.session import AS_JSON, World, fail, show, text_of, told, uses_api
 from telemetry.nomad_api import NomadApi
+from telemetry.terminal import say
 
 LOGIN_SECONDS = 600.0
 CALLBACK = "/oidc/callback"
@@ -73,7 +74,7 @@ def _in_browser(api: NomadApi, method: str, address: str) -> Any:
     with server, contextlib.ExitStack() as stack:
         stack.callback(server.shutdown)
         page = api.put("/v1/acl/oidc/auth-url", asked).value["AuthURL"]
-        click.echo(f"Log in at {page}", err=True)
+        say(f"Log in at {page}", err=True)
         webbrowser.open(page)
         done.wait(LOGIN_SECONDS)
     if "code" not in returned:

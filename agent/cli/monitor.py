@@ -6,12 +6,11 @@ Source: Nomad, command/monitor.go.
 from collections.abc import Mapping
 from typing import Any
 
-import click
-
 from agent.cli.formats import NANOSECONDS, short, wall_time
 from agent.cli.placements import placement_reasons
 from agent.cli.session import World, job_path, told
 from telemetry.nomad_api import NomadApi
+from telemetry.terminal import say
 
 POLL_SECONDS = 0.25
 """Between two looks; a placement on an idle cluster takes less."""
@@ -48,7 +47,7 @@ class Monitor:
         """End a command: with *detach* print the evaluation's id, otherwise follow it."""
         if not detach:
             raise SystemExit(self.follow(eval_id))
-        click.echo(f"Evaluation ID: {eval_id}")
+        say(f"Evaluation ID: {eval_id}")
 
     def follow_deployment(self, deployment_id: str) -> int:
         """Say how a deployment progresses until it ends or needs an operator; returns the exit code."""
@@ -113,16 +112,16 @@ class Monitor:
             noun = "allocation" if count == 1 else "allocations"
             self._line(f'Task Group "{group}" (failed to place {count} {noun}):')
             for reason in placement_reasons(metric, prefix="      "):
-                click.echo(reason)
+                say(reason)
         if found.get("BlockedEval"):
             self._line(f'Evaluation "{short(found["BlockedEval"])}" waiting for additional capacity to place remainder')
         return PLACEMENT_FAILED
 
     def _head(self, text: str) -> None:
-        click.echo(f"==> {self._now()}: {text}")
+        say(f"==> {self._now()}: {text}")
 
     def _line(self, text: str) -> None:
-        click.echo(f"    {self._now()}: {text}")
+        say(f"    {self._now()}: {text}")
 
     def _now(self) -> str:
         return wall_time(int(self._world.now()) * NANOSECONDS)

@@ -18,6 +18,7 @@ from agent.config.schema_keys import Kind
 from agent.model.base import nomad_name
 from telemetry.nomad_api import NomadApi
 from telemetry.scrape.address import join_host_port
+from telemetry.terminal import say
 
 _KEYS = {
     "name", "description", "quota", "meta", "capabilities", "node_identity_ttl", "enabled_task_drivers",
@@ -99,7 +100,7 @@ def _group(name: str, noun: str, path: str, info: str) -> click.Group:
             api.put(
                 f"{path}/{quote(name, safe='')}", known | ({} if description is None else {"Description": description})
             )
-        click.echo(f'Successfully applied {noun} "{name}"!')
+        say(f'Successfully applied {noun} "{name}"!')
 
     @group.command(help=f"Remove the {noun} NAME, if nothing uses it.")
     @click.argument("name")
@@ -107,7 +108,7 @@ def _group(name: str, noun: str, path: str, info: str) -> click.Group:
     def delete(api: NomadApi, _world: World, *, name: str) -> None:
         with told(f"Error deleting {noun}"):
             api.delete(f"{path}/{quote(name, safe='')}")
-        click.echo(f'Successfully deleted {noun} "{name}"!')
+        say(f'Successfully deleted {noun} "{name}"!')
 
     return group
 

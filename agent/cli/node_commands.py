@@ -15,6 +15,7 @@ from agent.cli.node_drain import drain_text, node_drain
 from agent.cli.session import World, even_prefix, fail, one_of, show_json, told, uses_api
 from agent.cli.tables import columns, key_values
 from telemetry.nomad_api import NomadApi
+from telemetry.terminal import say, say_lines
 
 _TERMINAL = frozenset({"complete", "failed", "lost"})
 
@@ -36,7 +37,7 @@ def purge(api: NomadApi, _world: World, *, node_id: str) -> None:
     with told("Error purging node"):
         whole_id = node_choice.found(api, node_id)["ID"]
         api.put(f"/v1/node/{whole_id}/purge", None)
-    click.echo(f'Node "{whole_id}" purged')
+    say(f'Node "{whole_id}" purged')
 
 
 @node.command("status")
@@ -67,7 +68,7 @@ def node_status(
         if as_json:
             show_json(nodes)
         elif nodes:
-            click.echo(table(nodes, verbose=verbose))
+            say_lines(table(nodes, verbose=verbose))
         return
     stub = one_of(nodes, node_id, "node", lambda: table(nodes, verbose=verbose))
     with told("Error querying node"):
@@ -77,13 +78,13 @@ def node_status(
         return
     with told("Error querying node allocations"):
         allocs = api.get(f"/v1/node/{stub['ID']}/allocations").value
-    click.echo(key_values(_basics(details)))
-    click.echo(_events(details["Events"] or ()))
-    click.echo(_allocated(details, allocs))
+    say_lines(key_values(_basics(details)))
+    say_lines(_events(details["Events"] or ()))
+    say_lines(_allocated(details, allocs))
     if stats:
         with told("Error fetching node stats"):
-            click.echo(_stats(api.get("/v1/client/stats", {"node_id": stub["ID"]}).value))
-    click.echo("\nAllocations\n" + (allocs_table(allocs, world.now()) if allocs else "No allocations placed"))
+            say_lines(_stats(api.get("/v1/client/stats", {"node_id": stub["ID"]}).value))
+    say_lines("\nAllocations\n" + (allocs_table(allocs, world.now()) if allocs else "No allocations placed"))
 
 
 @node.command("eligibility")
@@ -103,7 +104,7 @@ def node_eligibility(
         meant = found(api, wanted)
         body = {"Eligibility": "eligible" if enable else "ineligible"}
         api.put(f"/v1/node/{meant['ID']}/eligibility", body)
-    click.echo(f'Node "{meant["ID"]}" scheduling eligibility set: {body["Eligibility"]} for scheduling')
+    say(f'Node "{meant["ID"]}" scheduling eligibility set: {body["Eligibility"]} for scheduling')
 
 
 _HELP = "For additional help try 'outrider node eligibility -h'"

@@ -14,6 +14,7 @@ from agent.cli.node_choice import chosen, found
 from agent.cli.session import World, fail, told, uses_api
 from agent.config.units import parse_duration_nanoseconds
 from telemetry.nomad_api import NomadApi
+from telemetry.terminal import say
 
 DEADLINE_NS = 3_600 * NANOSECONDS
 """Where none is given: an hour, as Nomad's."""
@@ -72,7 +73,7 @@ def node_drain(
     with told("Error updating drain specification"):
         api.put(f"/v1/node/{node['ID']}/drain", {"DrainSpec": spec, "MarkEligible": not keep_ineligible, "Meta": {}})
     if disable or detach:
-        click.echo(f'Node "{node["ID"]}" drain strategy {"set" if enable else "unset"}')
+        say(f'Node "{node["ID"]}" drain strategy {"set" if enable else "unset"}')
         return
     _Follow(api, world, node["ID"], ignore_system=ignore_system).run()
 
@@ -119,9 +120,9 @@ def _confirm(verb: str, node_id: str) -> None:
     if answer == "y":
         return
     if not answer or answer[0].lower() == "n":
-        click.echo("Canceling drain toggle")
+        say("Canceling drain toggle")
         raise SystemExit(0)
-    click.echo("No confirmation detected. For confirmation, an exact 'y' is required.")
+    say("No confirmation detected. For confirmation, an exact 'y' is required.")
     raise SystemExit(0 if answer[0].lower() == "y" else 1)
 
 
@@ -184,7 +185,7 @@ class _Follow:
         return not going
 
     def _say(self, text: str) -> None:
-        click.echo(f"{wall_time(int(self._world.now()) * NANOSECONDS)}: {text}")
+        say(f"{wall_time(int(self._world.now()) * NANOSECONDS)}: {text}")
 
 
 def _news(before: Mapping[str, Any], now: Mapping[str, Any]) -> str:

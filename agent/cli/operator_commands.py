@@ -1,6 +1,7 @@
 """`outrider operator`: Raft, autopilot, metrics; gossip, snapshots and autopilot's settings have modules of their own."""
 
 import json
+import sys
 from typing import Any
 
 import click
@@ -16,6 +17,7 @@ from agent.cli.session import World, fail, show_json, told, uses_api
 from agent.cli.snapshot_commands import snapshot
 from agent.cli.tables import columns
 from telemetry.nomad_api import NomadApi
+from telemetry.terminal import say, say_lines
 
 
 @click.group(cls=DashedGroup)
@@ -50,7 +52,7 @@ def list_peers(api: NomadApi, _world: World, *, stale: bool, as_json: bool) -> N
         )
         for peer in sorted(found["Servers"], key=lambda peer: (peer["Node"], peer["ID"]))
     ]  # fmt: skip
-    click.echo(columns([("Node", "ID", "Address", "State", "Voter", "RaftProtocol"), *rows]))
+    say_lines(columns([("Node", "ID", "Address", "State", "Voter", "RaftProtocol"), *rows]))
 
 
 @raft.command("remove-peer")
@@ -66,7 +68,7 @@ def remove_peer(api: NomadApi, _world: World, *, peer_id: str, peer_address: str
         fail("Error removing peer: name it either with -peer-id or with -peer-address")
     with told("Error removing peer"):
         api.delete("/v1/operator/raft/peer", {"id": peer_id} if peer_id else {"address": peer_address})
-    click.echo(f'Removed peer with {"id" if peer_id else "address"} "{peer_id or peer_address}"')
+    say(f'Removed peer with {"id" if peer_id else "address"} "{peer_id or peer_address}"')
 
 
 @raft.command("transfer-leadership")
@@ -86,7 +88,7 @@ def transfer_leadership(api: NomadApi, _world: World, *, peer_id: str, peer_addr
     with told(doing):
         api.put("/v1/operator/raft/transfer-leadership", None, params)
     named = f'id "{peer_id}"' if peer_id else f'address "{peer_address}"'
-    click.echo(f"Transferred leadership to peer with {named}")
+    say(f"Transferred leadership to peer with {named}")
 
 
 @operator.group(cls=DashedGroup)
@@ -108,16 +110,16 @@ def autopilot_health(api: NomadApi, _world: World, *, as_json: bool) -> None:
     if as_json:
         show_json(found)
         return
-    click.echo(f"Healthy: {boolean(found['Healthy'])}")
-    click.echo(f"FailureTolerance: {found['FailureTolerance']}")
-    click.echo(f"Leader: {found['Leader']}")
-    click.echo("Voters:  \n\t" + "\n".join(found["Voters"] or ()))
-    click.echo("Servers: ")
+    say(f"Healthy: {boolean(found['Healthy'])}")
+    say(f"FailureTolerance: {found['FailureTolerance']}")
+    say(f"Leader: {found['Leader']}")
+    say_lines("Voters:  \n\t" + "\n".join(found["Voters"] or ()))
+    say("Servers: ")
     header = (
         "ID", "Name", "Address", "SerfStatus", "Version", "Leader", "Voter", "Healthy", "LastContact", "LastTerm",
         "LastIndex", "StableSince",
     )  # fmt: skip
-    click.echo(columns([header, *(_server(server) for server in found["Servers"] or ())]) + "\n")
+    say_lines(columns([header, *(_server(server) for server in found["Servers"] or ())]) + "\n")
 
 
 def _server(server: dict[str, Any]) -> tuple[object, ...]:
@@ -138,4 +140,7 @@ def metrics(api: NomadApi, _world: World, *, wanted: str | None, pretty: bool) -
     """Print the metrics of the agent."""
     with told("Error getting metrics"):
         text = api.get_text("/v1/metrics", {"format": wanted} if wanted else None)
-    click.echo(json.dumps(json.loads(text), indent=4) if pretty and not wanted else text, nl=not wanted)
+    if wanted and sys.stdout.isatty():
+        say_lines(text, nl=False)  # unlike JSON, this format leaves control characters in labels as they are
+    else:
+        click.echo(json.dumps(json.loads(text), indent=4) if pretty and not wanted else text, nl=not wanted)

@@ -6,6 +6,8 @@ Source: Nomad, command/monitor.go (formatAllocMetrics).
 from collections.abc import Mapping
 from typing import Any
 
+from telemetry.terminal import printable
+
 
 def placement_reasons(metric: Mapping[str, Any], prefix: str = "  ") -> list[str]:
     """Return one line for each reason in the metrics of a failed placement, sorted within each kind."""
@@ -27,7 +29,7 @@ def placement_reasons(metric: Mapping[str, Any], prefix: str = "  ") -> list[str
     lines += [f'Class "{name}" exhausted on {count} nodes' for name, count in _sorted(metric, "ClassExhausted")]
     lines += [f'Dimension "{name}" exhausted on {count} nodes' for name, count in _sorted(metric, "DimensionExhausted")]
     lines += [f'Quota limit hit "{name}"' for name in metric.get("QuotaExhausted") or ()]
-    return [f"{prefix}* {line}" for line in lines]
+    return [f"{prefix}* {printable(line)}" for line in lines]
 
 
 def _sorted(metric: Mapping[str, Any], name: str) -> list[tuple[str, int]]:

@@ -10,6 +10,7 @@ from agent.cli.formats import wall_time
 from agent.cli.session import World, told, uses_api
 from agent.cli.tables import columns
 from telemetry.nomad_api import NomadApi
+from telemetry.terminal import say, say_lines
 
 
 @click.group(cls=DashedGroup)
@@ -48,11 +49,11 @@ def remove(api: NomadApi, _world: World, *, key: str, force: bool) -> None:
     """Remove a key that is not in use."""
     with told("Error removing the key"):
         api.delete(f"/v1/operator/keyring/key/{quote(key, safe='')}", {"force": "true"} if force else {})
-    click.echo(f"removed encryption key {key}")
+    say(f"removed encryption key {key}")
 
 
 def _print(keys: list[Any]) -> None:
-    click.echo(
+    say_lines(
         columns(
             [
                 ("Key", "State", "Create Time"),

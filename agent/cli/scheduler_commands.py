@@ -10,6 +10,7 @@ from agent.cli.session import AS_JSON, World, fail, show, told, uses_api
 from agent.cli.tables import key_values
 from agent.model.base import nomad_name
 from telemetry.nomad_api import NomadApi
+from telemetry.terminal import say
 
 _PATH = "/v1/operator/scheduler/configuration"
 
@@ -57,4 +58,4 @@ def set_config(api: NomadApi, _world: World, *, check_index: int | None, **optio
         index = found["ModifyIndex"] if check_index is None else check_index
         if not api.put(_PATH, found | wanted, {"cas": index}).value["Updated"]:
             fail("Scheduler configuration could not be atomically updated, please try again")
-    click.echo("Scheduler configuration updated!")
+    say("Scheduler configuration updated!")

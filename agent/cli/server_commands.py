@@ -11,6 +11,7 @@ from agent.cli.formats import boolean
 from agent.cli.session import World, fail, show_json, told, uses_api
 from agent.cli.tables import columns
 from telemetry.nomad_api import ApiFailure, NomadApi
+from telemetry.terminal import say, say_lines
 
 
 @click.group(cls=DashedGroup)
@@ -33,7 +34,7 @@ def members(api: NomadApi, _world: World, *, detailed: bool, as_json: bool) -> N
     found.sort(key=lambda member: member["Name"])
     leaders, errors = _leaders(api, {member["Tags"].get("region", "") for member in found})
     rows = [_detailed(member, leaders) if detailed else _standard(member, leaders) for member in found]
-    click.echo(columns([_DETAILED if detailed else _STANDARD, *rows]))
+    say_lines(columns([_DETAILED if detailed else _STANDARD, *rows]))
     if errors:
         several = f"{len(errors)} error{'s' if len(errors) > 1 else ''} occurred:"
         fail("\n".join([f"\nError determining leaders: {several}", *(f"\t* {error}" for error in errors), "\n"]))
@@ -50,7 +51,7 @@ def join(api: NomadApi, _world: World, *, addresses: tuple[str, ...]) -> None:
         found = api.put(f"/v1/agent/join?{query}", None).value
     if found["error"]:
         fail(f"Error joining: {found['error']}")
-    click.echo(f"Joined {found['num_joined']} servers successfully")
+    say(f"Joined {found['num_joined']} servers successfully")
 
 
 @server.command("force-leave")

@@ -13,6 +13,7 @@ import click
 
 from telemetry.clock import Clock, SystemClock
 from telemetry.nomad_api import ApiFailure, NomadApi, from_options
+from telemetry.terminal import say_lines
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,7 +90,7 @@ def uses_api(command: Callable[..., None]) -> Callable[..., None]:
 
 def fail(message: str, code: int = 1) -> NoReturn:
     """Say *message* on standard error and end."""
-    click.echo(message, err=True)
+    say_lines(message, err=True)
     raise SystemExit(code)
 
 
@@ -109,7 +110,7 @@ def show_json(value: Any) -> None:
 
 def show(value: Any, text: Callable[[Any], str], *, as_json: bool) -> None:
     """Print *value* as JSON, or as its *text*."""
-    show_json(value) if as_json else click.echo(text(value))
+    show_json(value) if as_json else say_lines(text(value))
 
 
 def text_of(file: str) -> str:

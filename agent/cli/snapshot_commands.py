@@ -11,6 +11,7 @@ from agent.cli.dashes import DashedGroup
 from agent.cli.session import World, fail, told, uses_api
 from agent.cli.tables import columns
 from telemetry.nomad_api import NomadApi
+from telemetry.terminal import say, say_lines
 from telemetry.whole_files import File, NotWritten, Way, write_files
 
 
@@ -35,7 +36,7 @@ def save(api: NomadApi, world: World, *, stale: bool, file: Path | None) -> None
             write_files([File(path, download, Way.CREATE, 0o600)])
     except NotWritten as error:
         fail(f"Failed to create file: {error}")
-    click.echo(f"State file written to {path}")
+    say(f"State file written to {path}")
 
 
 @snapshot.command()
@@ -52,7 +53,7 @@ def restore(api: NomadApi, _world: World, *, file: Path) -> None:
             api.upload("/v1/operator/snapshot", content)
     except OSError as error:
         fail(f"Error opening snapshot file: {error}")
-    click.echo("Snapshot Restored")
+    say("Snapshot Restored")
 
 
 @snapshot.command()
@@ -69,7 +70,7 @@ def inspect(file: Path) -> None:
     except ArchiveError as error:
         fail(f"Error verifying snapshot: {file}: {error}")
     rows = (("ID", meta.id), ("Size", meta.size), ("Index", meta.index), ("Term", meta.term), ("Version", meta.version))
-    click.echo(columns(rows))
+    say_lines(columns(rows))
 
 
 def _default_name(now_seconds: float) -> str:

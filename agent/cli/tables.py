@@ -5,12 +5,14 @@ Source: github.com/ryanuber/columnize as Nomad configures it: columns two spaces
 
 from collections.abc import Iterable, Sequence
 
+from telemetry.terminal import printable
+
 NONE = "<none>"
 
 
 def columns(rows: Iterable[Sequence[object]], glue: str = "  ", empty: str = NONE) -> str:
-    """Return *rows* under each other, an empty cell as *empty*; rows of different lengths are fine."""
-    cells = [[str(cell).strip() or empty for cell in row] for row in rows]
+    """Return *rows* under each other, each as one line, an empty cell as *empty*; rows may differ in length."""
+    cells = [[printable(str(cell).strip()) or empty for cell in row] for row in rows]
     width: dict[int, int] = {}
     for row in cells:
         for at, cell in enumerate(row):

@@ -22,6 +22,7 @@ from agent.tls.issue import (
     outlives,
 )
 from telemetry.clock import SystemClock
+from telemetry.terminal import say, say_lines
 from telemetry.whole_files import File, NotWritten, Way, write_files
 
 DOMAIN = "nomad"
@@ -92,8 +93,8 @@ def create_ca(
     except IssueError as error:
         fail(str(error))
     _save(issued, certificate, key)
-    click.echo(f"==> CA certificate saved to: {certificate}")
-    click.echo(f"==> CA certificate key saved to: {key}")
+    say(f"==> CA certificate saved to: {certificate}")
+    say(f"==> CA certificate key saved to: {key}")
 
 
 @cert.command("create")
@@ -148,20 +149,18 @@ def create_cert(
         role=role, region=region, domain=domain, names=_given(names), addresses=_given(addresses)
     )
     if role is TlsRole.SERVER:
-        click.echo(_SERVER_WARNING, err=True)
-    click.echo(f"==> Using CA file {authority_files[0]} and CA key {authority_files[1]}")
+        say_lines(_SERVER_WARNING, err=True)
+    say(f"==> Using CA file {authority_files[0]} and CA key {authority_files[1]}")
     try:
         issued = issue_certificate(SystemClock().wall(), days, request, authority)
     except IssueError as error:
         fail(str(error))
     if outlives(issued, authority):
-        click.echo(
-            f"==> WARNING: the CA ends before these {days} days are over, and all that it signed with it", err=True
-        )
+        say(f"==> WARNING: the CA ends before these {days} days are over, and all that it signed with it", err=True)
     _save(issued, certificate, key)
     word = role.value.capitalize()
-    click.echo(f"==> {word} Certificate saved to {certificate}")
-    click.echo(f"==> {word} Certificate key saved to {key}")
+    say(f"==> {word} Certificate saved to {certificate}")
+    say(f"==> {word} Certificate key saved to {key}")
 
 
 def _given(texts: tuple[str, ...]) -> tuple[str, ...]:

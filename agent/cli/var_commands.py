@@ -13,6 +13,7 @@ from agent.cli.formats import wall_time
 from agent.cli.session import World, fail, pairs, show, told, uses_api
 from agent.cli.tables import columns, key_values
 from telemetry.nomad_api import ApiError, NomadApi
+from telemetry.terminal import say
 
 _CHECK = click.option("--check-index", type=int, metavar="N", help="Only if the variable's modify index is N.")
 _OUT = click.option("--out", type=click.Choice(["table", "json"]), default="table", help="The format. [table]")
@@ -42,7 +43,7 @@ def put(
         fail(f"Error reading a value: {error}")
     with _writing("Error creating variable"):
         found = api.put(_path(path), {"Items": values}, {} if force else {"cas": check_index or 0}).value
-    click.echo(f'Wrote variable "{path}" with modify index {found["ModifyIndex"]}')
+    say(f'Wrote variable "{path}" with modify index {found["ModifyIndex"]}')
 
 
 @var.command()
@@ -86,7 +87,7 @@ def purge(api: NomadApi, _world: World, *, path: str, check_index: int | None) -
     """Remove a variable."""
     with _writing("Error purging variable"):
         api.delete(_path(path), {} if check_index is None else {"cas": check_index})
-    click.echo(f'Successfully purged variable "{path}"!')
+    say(f'Successfully purged variable "{path}"!')
 
 
 @contextmanager

@@ -5,9 +5,10 @@ from importlib.metadata import version as installed_version
 import click
 
 from agent.cli.dashes import DashedCommand
+from telemetry.terminal import say
 
 
 @click.command(cls=DashedCommand)
 def version() -> None:
     """Show the version."""
-    click.echo(f"Outrider v{installed_version('outrider')}")
+    say(f"Outrider v{installed_version('outrider')}")

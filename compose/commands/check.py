@@ -33,6 +33,7 @@ from telemetry.catalogue.metric import Role
 from telemetry.nomad_api import ApiSettings
 from telemetry.scrape.address import watcher
 from telemetry.scrape.description import Discovery
+from telemetry.terminal import say
 
 SECOND_LOOK_SECONDS = 5.0
 """Pause before missing series are looked for again: those that are updated once a minute may expire for a moment."""
@@ -84,10 +85,9 @@ def check_group(
         cannot_fire = silent_as_json(silent)
         click.echo(report.as_json(findings, things, answering, unasked=unasked, cannot_fire=cannot_fire, **further))
     else:
-        for line in (*(each.text for each in alerts), *report.lines(findings, things, answering)):
-            click.echo(line)
+        say(*(each.text for each in alerts), *report.lines(findings, things, answering))
         for note in _notes(facts, silent, file or DEFAULT_FILE):
-            click.echo(f"note: {note}", err=True)
+            say(f"note: {note}", err=True)
     if not answering:
         sys.exit(report.COULD_NOT_LOOK)
     sys.exit(report.FOUND if findings else report.FOUND_NOTHING)
@@ -113,9 +113,9 @@ def _architecture(
     if as_json:
         click.echo(report.as_json(findings, things, answering, unasked=unasked))
     else:
-        click.echo("\n".join((*report.lines(findings, things, answering), *report.first_change(findings))))
+        say(*report.lines(findings, things, answering), *report.first_change(findings))
         for note in unasked:
-            click.echo(f"note: {note}", err=True)
+            say(f"note: {note}", err=True)
     return report.COULD_NOT_LOOK if not answering else report.FOUND if findings else report.FOUND_NOTHING
 
 
@@ -262,7 +262,7 @@ def catalogue_command(*, file: Path | None, api: ApiSettings, addresses: tuple[s
     for agent in agents:
         for error in (agent.self_error, agent.scrape_error):
             if error:
-                click.echo(f"Error: {agent.place}: {error}", err=True)
+                say(f"Error: {agent.place}: {error}", err=True)
     looked = [agent for agent in agents if agent.scrape is not None and agent.body]
     differences = compared(
         looked, lambda agent: ask_agent(agent.address, named(api, names[agent.address]), place=agent.place)
@@ -274,8 +274,7 @@ def catalogue_command(*, file: Path | None, api: ApiSettings, addresses: tuple[s
     if as_json:
         click.echo(report.as_json(findings, checked, len(looked), counts=counts))
     else:
-        for line in report.lines(findings, checked, len(looked)):
-            click.echo(line)
+        say(*report.lines(findings, checked, len(looked)))
     if len(looked) < len(agents):
         sys.exit(report.COULD_NOT_LOOK)
     sys.exit(report.FOUND if findings else report.FOUND_NOTHING)

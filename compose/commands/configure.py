@@ -19,6 +19,7 @@ from compose.settings.file import parse_settings
 from compose.settings.yaml_loader import BYTES_MAX
 from compose.settings.yaml_reader import SettingsError
 from telemetry.saved_text import NoText, read_saved
+from telemetry.terminal import say_lines
 from telemetry.whole_files import NotWritten
 
 
@@ -42,7 +43,7 @@ def configure_command(asked: Asked, file: Path) -> None:
         fail(f"Error: nothing was written, as it would not build: {error}")
     tokens = token_notes(prometheus_token_files(settings.description))
     for line in (*changes(file, old, new), *notes(found), *tokens, *next_steps(found, file)):
-        click.echo(line)
+        say_lines(line)
 
 
 def _found(asked: Asked) -> Found:

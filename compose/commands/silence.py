@@ -27,6 +27,7 @@ from telemetry.clock import Clock, SystemClock
 from telemetry.prometheus_api import Prometheus, PrometheusFailure
 from telemetry.scrape.address import watcher
 from telemetry.scrape.duration import format_duration, parse_duration
+from telemetry.terminal import say
 
 LONGEST_SECONDS = 24 * 3_600.0
 """A longer silence needs --yes: if it is forgotten, it hides the next fault."""
@@ -106,9 +107,9 @@ def add_command(
         plan = _plan(settings, name, Where(region=region, cluster=cluster), clock, with_risk=with_risk)
         alertmanagers = _alertmanagers(settings, alertmanager)
         for line in add(alertmanagers, plan, seconds, comment, clock):
-            click.echo(line)
+            say(line)
         for line in _fit(settings, plan, clock):
-            click.echo(line)
+            say(line)
 
 
 @silence_group.command("list")
@@ -119,10 +120,10 @@ def list_command(file: Path, alertmanager: str | None) -> None:
         alertmanagers = _alertmanagers(None if alertmanager else load_settings(file), alertmanager)
         silences = alertmanagers.silences()
         if not silences:
-            click.echo(f"Nothing is silenced at {alertmanagers.last}.")
+            say(f"Nothing is silenced at {alertmanagers.last}.")
         for silence in silences:
-            click.echo(f"{silence.id}  {silence.state}  until {_shown(silence.ends_at)}  {_matchers(silence)}")
-            click.echo(f"    {silence.comment} ({silence.created_by})")
+            say(f"{silence.id}  {silence.state}  until {_shown(silence.ends_at)}  {_matchers(silence)}")
+            say(f"    {silence.comment} ({silence.created_by})")
 
 
 @silence_group.command("end")
@@ -138,7 +139,7 @@ def end_command(silence_id: str, file: Path, alertmanager: str | None) -> None:
                 f"there is no silence {silence_id!r} at {alertmanagers.last}; `outrider silence list` shows those that hold"
             )
         alertmanagers.end_silence(silence_id)
-        click.echo(f"Ended {silence_id}.")
+        say(f"Ended {silence_id}.")
 
 
 def add(alertmanagers: Alertmanagers, plan: Plan, seconds: float, comment: str | None, clock: Clock) -> Iterator[str]:

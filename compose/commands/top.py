@@ -17,6 +17,7 @@ from telemetry.clock import SystemClock
 from telemetry.nomad_api import ApiSettings, with_overrides
 from telemetry.prometheus_api import Prometheus
 from telemetry.scrape.duration import parse_duration
+from telemetry.terminal import printable, say
 
 LED, LEADERLESS, COULD_NOT_LOOK = 0, 1, 2
 """Exit codes."""
@@ -89,7 +90,7 @@ def top_command(
     try:
         facts = looked()
     except NobodyAnswered as error:
-        click.echo(f"Error: {error}", err=True)
+        say(f"Error: {error}", err=True)
         sys.exit(COULD_NOT_LOOK)
     _print(console, facts, is_json=as_json)
     sys.exit(LED if facts.leader else LEADERLESS)
@@ -111,7 +112,7 @@ def watch(looked: Callable[[], Facts], every_seconds: float, console: Console, *
                 try:
                     _print(console, looked(), is_json=is_json)
                 except NobodyAnswered as error:
-                    click.echo(f"Error: {error}", err=True)
+                    say(f"Error: {error}", err=True)
                 sys.stdout.flush()
                 pause(every_seconds)
         with Live(console=console, screen=True, auto_refresh=False) as live:
@@ -119,7 +120,7 @@ def watch(looked: Callable[[], Facts], every_seconds: float, console: Console, *
                 try:
                     live.update(screen(looked()), refresh=True)
                 except NobodyAnswered as error:
-                    live.update(Text.assemble(("Error: ", "bold red"), str(error)), refresh=True)
+                    live.update(Text.assemble(("Error: ", "bold red"), printable(str(error))), refresh=True)
                 pause(every_seconds)
     except KeyboardInterrupt:
         return

@@ -2,7 +2,7 @@
 
 import json
 from collections.abc import Iterator
-from dataclasses import asdict
+from dataclasses import asdict, fields, is_dataclass, replace
 from datetime import UTC, datetime
 from typing import Any
 
@@ -13,6 +13,7 @@ from rich.table import Table
 from rich.text import Text
 
 from compose.top.facts import ALIVE, Alert, Facts, Server
+from telemetry.terminal import printable
 
 _GOOD, _CAUTION, _BAD, _DIM = "green", "yellow", "bold red", "dim"
 ALERTS_MAX = 10
@@ -45,6 +46,7 @@ class _Widest:
 
 def screen(facts: Facts) -> RenderableType:
     """Return what `outrider top` shows of *facts*."""
+    facts = _printable(facts)
     parts: list[RenderableType] = [_head(facts), _summary(facts), Text(), _servers(facts)]
     if facts.alerts:
         parts += [Text(), _alerts(facts.alerts)]
@@ -57,6 +59,19 @@ def as_json(facts: Facts) -> str:
     """Return *facts* as one line of JSON; null where nobody said."""
     body: dict[str, Any] = asdict(facts) | {"alive": facts.alive}
     return json.dumps(body, ensure_ascii=False)
+
+
+def _printable(value: Any) -> Any:
+    """Return *value* with every text in it made `printable`: rich passes escape sequences on to the terminal."""
+    if isinstance(value, str):
+        return printable(value)
+    if isinstance(value, tuple):
+        return tuple(map(_printable, value))
+    if isinstance(value, dict):
+        return dict(map(_printable, value.items()))
+    if is_dataclass(value) and not isinstance(value, type):
+        return replace(value, **{each.name: _printable(getattr(value, each.name)) for each in fields(value)})
+    return value
 
 
 def _head(facts: Facts) -> Text:
@@ -157,7 +172,7 @@ def _server_table(facts: Facts, without: frozenset[str]) -> Table:
     for server in facts.servers:
         cells: dict[str, str | Text] = {
             "server": Text(server.name, style="bold" if server.is_leader else ""),
-            "address": server.address,
+            "address": Text(server.address),
             "state": _state(server, facts),
             "contact": "-" if server.contact_seconds is None else spoken(server.contact_seconds),
             "behind": _behind(server),
@@ -200,7 +215,7 @@ def _alerts(alerts: tuple[Alert, ...]) -> Table:
         about.setdefault((alert.name, alert.severity), []).append(alert.about)
     for (name, severity), subjects in list(about.items())[:ALERTS_MAX]:
         style = _BAD if severity == "critical" else _CAUTION
-        table.add_row(name, Text(severity, style=style), Text(_named(list(dict.fromkeys(subjects)))))
+        table.add_row(Text(name), Text(severity, style=style), Text(_named(list(dict.fromkeys(subjects)))))
     if len(about) > ALERTS_MAX:
         table.add_row(f"and {len(about) - ALERTS_MAX} more", "", "")
     return table

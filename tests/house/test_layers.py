@@ -66,3 +66,16 @@ def test_a_command_of_the_agent_says_what_to_install(command):
     assert 1 == finished.returncode
     assert "pip install 'outrider[agent]'" in finished.stderr
     assert "Traceback" not in finished.stderr
+
+
+def test_nomads_commands_print_raw_only_json_and_bytes():
+    """Everything else goes through `say` or `say_lines` of telemetry/terminal.py, which escape control characters."""
+    raw = {path.name: path.read_text().count("click.echo(") for path in (ROOT / "agent/cli").glob("*.py")}
+
+    assert {
+        "agent_log.py": 1,
+        "alloc_exec.py": 1,
+        "operator_commands.py": 1,
+        "session.py": 1,
+        "var_commands.py": 1,
+    } == {name: count for name, count in raw.items() if count}
