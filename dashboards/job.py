@@ -24,8 +24,12 @@ from dashboards.selecting import (
 )
 from telemetry.catalogue.metric import Unit
 
-_OF = f'{WHERE}, namespace="$namespace", exported_job=~"$job(/.*)?"'
-"""The job, and the runs that a periodic or parameterized one started."""
+_OF = f'{WHERE}, namespace="$namespace", exported_job=~`${{job:regex}}(/(periodic|dispatch)-.*)?`'
+"""The job, and the runs that a periodic or parameterized one started.
+
+Grafana's format `regex` puts one backslash before each special character. Only a string in backticks takes that, and it
+also takes quotes and line breaks.
+"""
 _ALLOCATION = "allocation, task"
 
 
@@ -320,7 +324,7 @@ JOB = Dashboard(
             "Deployments",
             marked(f'outrider_job_deployment_seconds{{status!="failed", {_OF}}}'),
             "Deployment: {{status}}",
-            "{{exported_job}}",
+            "{{namespace}}",  # not the job's name: Grafana reads this text as HTML
             Color.PLAIN,
         ),
     ),

@@ -31,6 +31,7 @@ VARIABLES = {
     "$role": "role",
     "$instance": "instance",
     "$job": "job",
+    "${job:regex}": "job",
     "$namespace": "namespace",
 }
 """Grafana's variables that a query may hold, with a value that stands for each when the query is checked."""

@@ -242,9 +242,12 @@ def _thresholds(steps: tuple[tuple[float | None, Any], ...], unit: Unit) -> dict
 
 def _data_link(lead: Lead, panel: Panel, dialect: Dialect) -> dict[str, Any]:
     """Return the link from a value: the dashboard with the value's labels, and the time and data source of this one."""
+    # Without a format, Grafana leaves `&`, `#` and `+` in a name as they are.
     place = "__data.fields" if panel.kind is PanelKind.TABLE else "__field.labels"
     filled = [
-        f"var-{name}=${{{place}.{dialect.label(label_of(name))}}}" if name in lead.labels else f"${{{name}:queryparam}}"
+        f"var-{name}=${{{place}.{dialect.label(label_of(name))}:percentencode}}"
+        if name in lead.labels
+        else f"${{{name}:queryparam}}"
         for name in lead.view.variables
         if dialect.label(name) and (name in lead.labels or name in {"cluster", "region"})
     ]

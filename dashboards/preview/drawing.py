@@ -66,7 +66,7 @@ def states(panel: Panel, series: Sequence[Series], shown: Range, step: float, ma
                 y=[name] * len(stretches),
                 width=0.8,
                 marker={"color": [_state_color(panel, each, value) for _, _, value in stretches], "line": {"width": 0}},
-                text=texts if panel.options.get("showValue") not in {"never", None} else None,
+                text=list(map(_shown, texts)) if panel.options.get("showValue") not in {"never", None} else None,
                 textposition="inside",
                 insidetextanchor="start",
                 hovertext=[

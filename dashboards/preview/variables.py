@@ -138,6 +138,10 @@ def in_query(text: str, chosen: Mapping[str, Chosen], special: Mapping[str, str]
                 return ",".join(values)
             case "pipe":
                 return "|".join(values)
+            case "regex":
+                # A backtick would end the string of PromQL in which this format stands.
+                patterns = [literal_regex(each).replace("`", r"\x60") for each in values]
+                return "".join(patterns) if len(patterns) < 2 else f"({'|'.join(patterns)})"
             case "text":
                 return found.text
             case _:
@@ -172,7 +176,7 @@ def in_link(url: str, chosen: Mapping[str, Chosen], times: Sequence[tuple[str, s
 
 def escaped(value: str) -> str:
     """Return *value* as it stands between the quotes of PromQL."""
-    return value.replace("\\", "\\\\").replace('"', '\\"')
+    return value.replace("\\", "\\\\").replace('"', '\\"').replace("\n", "\\n")
 
 
 def literal_regex(value: str) -> str:

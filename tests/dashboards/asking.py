@@ -65,7 +65,7 @@ class Asker:
         values["$__interval"] = f"{STEP_SECONDS}s"
         values |= {f"${choice.name}": ".*" for choice in dashboard.choices if choice.has_all}
         # The page of one job takes a pattern: all are asked about at once.
-        values |= {"$namespace": values.get("$namespace", "default"), "$job": ".*"}
+        values |= {"$namespace": values.get("$namespace", "default"), "${job:regex}": ".*"}
         interval = max(4 * self.scrape_seconds, STEP_SECONDS + self.scrape_seconds)
         values["$__rate_interval"] = f"{math.ceil(interval)}s"
         for row, panel, series in _queries(dashboard):
