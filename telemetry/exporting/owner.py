@@ -1,9 +1,11 @@
 """What the owner of a job chose about its alerts, in the job's `meta`, over the defaults of outrider.yaml. Pure."""
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass, fields, replace
 from fnmatch import fnmatchcase
 from typing import Any
+from urllib.parse import quote
 
 from telemetry.scrape.duration import parse_duration
 
@@ -13,6 +15,8 @@ DOWN_AFTER_SECONDS = 30.0
 DOWN_AFTER_SECONDS_MAX = 86_400.0
 LETTERS_MAX = 200
 SEVERITIES = {"critical": "critical", "warning": "warning", "info": "info", "page": "critical", "ticket": "warning"}
+_NOT_IN_URL = re.compile(r'[ "<>\\`{|}]')
+"""Characters that a URL must percent-encode. In a notification they would end the link and begin other mark-up."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -87,7 +91,7 @@ def problem_of(name: str, value: str) -> str:
 def _understood(name: str, value: str) -> dict[str, Any]:
     """Return the field that *name* sets; raise ValueError with what to write instead."""
     match name:
-        case "team" if value and len(value) <= LETTERS_MAX:
+        case "team" if value and len(value) <= LETTERS_MAX and value.isprintable():
             return {"team": value}
         case "team":
             raise ValueError("write the name of a team")
@@ -105,9 +109,9 @@ def _understood(name: str, value: str) -> dict[str, Any]:
                 raise ValueError('write "on" or "off"')
             return {"alerts": value.lower() == "on"}
         case "runbook":
-            if not value.startswith(("http://", "https://")) or len(value) > LETTERS_MAX:
+            if not value.startswith(("http://", "https://")) or len(value) > LETTERS_MAX or not value.isprintable():
                 raise ValueError("write the URL of a page")
-            return {"runbook": value}
+            return {"runbook": _NOT_IN_URL.sub(lambda found: quote(found[0]), value)}
         case _:
             raise ValueError(f"there is no such setting; there are {', '.join(SETTINGS)}")
 

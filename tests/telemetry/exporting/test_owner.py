@@ -28,6 +28,8 @@ def test_the_job_goes_before_defaults_and_later_defaults_before_earlier():
         ("alerts", "no", 'write "on" or "off"'),
         ("runbook", "see wiki", "the URL of a page"),
         ("team", " ", "the name of a team"),
+        ("team", "a\nb", "the name of a team"),
+        ("runbook", "https://wiki/a\nb", "the URL of a page"),
         ("owner", "me", "there are team, severity, runbook, down_after, alerts"),
     ],
 )
