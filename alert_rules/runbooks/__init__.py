@@ -20,7 +20,8 @@ found is bad: a table is good until one row is bad. Further lines of a command a
 more than a name is a command of the same form.
 
 A query that names `$CLUSTER` and `$REGION` stands in double quotes. Commands know the `VARIABLES`; the words
-`nomad` and `outrider` are interchangeable.
+`nomad` and `outrider` are interchangeable. The name of a job, run, task, plugin or agent is never pasted into a
+command: write `-- "$JOB"`, and the page says how to set it.
 """
 
 import re

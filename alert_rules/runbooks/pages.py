@@ -36,6 +36,8 @@ PANELS_LINE_LETTERS_MAX = 105
 _QUERY = re.compile(r"""(promtool query instant \$PROMETHEUS (?:\\\n +)?(['"]))(.+?)\2""", re.DOTALL)
 """What Prometheus is asked on a page, after how."""
 _NUMBER = re.compile(r"\$(?:(\w+)\.)?([a-z][a-z_]*)")
+_NAME = re.compile(r"\$(JOB|RUN|TASK|PLUGIN|CLIENT|SERVER)\b")
+"""Variables for the names in which Nomad accepts any character. Namespaces and IDs have none that a shell reads."""
 _SHIPPED_REGION = "region=REGION"
 
 
@@ -56,10 +58,21 @@ def runbook_pages(settings: RuleSettings = SHIPPED) -> dict[str, str]:
         text = pages[alert].read_text(encoding="utf-8")
         text = _QUERY.sub(lambda query: f"{query[1]}{_filled(query[3], queries, alert)}{query[2]}", text)  # noqa: B023, used at once
         text = _filled(text, prose, alert)
+        text = _with_names_read(text)
         if alert in BY_NAME and BY_NAME[alert].panels:
             text = text.replace("## First look\n", f"## First look\n{panels_text(BY_NAME[alert])}\n\n", 1)
         written[alert] = _in_dialect(with_older_ways(text), settings.dialect)
     return written
+
+
+def _with_names_read(page: str) -> str:
+    """Return *page* with the way to set its variables for names, at the top of the first section that has one."""
+    names = list(dict.fromkeys(_NAME.findall(page)))
+    if not names:
+        return page
+    top = page.index("\n", page.rindex("\n## ", 0, page.index(f"${names[0]}")) + 1)
+    reads = " and ".join(f"`read -r {name}`" for name in names)
+    return f"{page[:top]}\nRun {reads}, and paste the name. In a command, a shell could run parts of it.{page[top:]}"
 
 
 def panels_text(spec: AlertSpec) -> str:
