@@ -73,14 +73,6 @@ _BLIND_REASONS = (
 )
 
 
-def shell_word(value: str) -> str:
-    """Return the template that writes *value* as one word of a shell command; a job's name may hold `;`, `$` or quotes."""
-    return f'{{{{ {value} | reReplaceAll "[^\\\\w./-]" "\\\\$0" }}}}'
-
-
-_RUN_ID = shell_word(".Labels.run")
-
-
 @dataclass(frozen=True, slots=True)
 class _Detail:
     """Sentences that Prometheus looks up when it writes a description.
@@ -164,14 +156,14 @@ _DETAILS = {
         f"topk(1, {workload.RUNS_FAILED.name}{{@}})",
         _JOB,
         "Last failure: {{ .Labels.reason }} in group {{ .Labels.task_group }}."
-        f" `nomad alloc logs -stderr -namespace {{{{ .Labels.namespace }}}} -job {_RUN_ID}` shows its logs.",
+        " `nomad alloc logs -stderr -namespace {{ .Labels.namespace }} -job {{ .Labels.run }}` shows its logs.",
         "last failed run",
     ),
     WAIT: _Detail(
         f"topk(1, {workload.RUN_WAITING_SECONDS.name}{{@}})",
         _JOB,
         "Run {{ .Labels.run }}{{ with .Labels.task_group }}, group {{ . }}{{ end }}: {{ .Labels.reason }}."
-        f" `nomad job status -namespace {{{{ .Labels.namespace }}}} {_RUN_ID}` shows the details.",
+        " `nomad job status -namespace {{ .Labels.namespace }} {{ .Labels.run }}` shows the details.",
         "waiting run",
     ),
     VOLUMES: _Detail(

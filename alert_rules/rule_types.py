@@ -11,6 +11,7 @@ from alert_rules.dialect import INCIDENT, Dialect
 from alert_rules.incidents import incident_label, is_numbered
 from alert_rules.owners import chosen_labels, chosen_runbook, with_details
 from alert_rules.promql import Query, QueryError, resolve
+from alert_rules.quoting import with_quoted_values
 from alert_rules.settings import Links, Severity, Times
 from alert_rules.views import CLUSTER, View, dashboard_link, panel_annotations
 from telemetry.catalogue.metric import Metric, Unit
@@ -100,9 +101,10 @@ class AlertRule:
         dashboard = links.dashboard_url and dashboard_link(
             self.dashboard, links.dashboard_url, self.surely_labelled, dialect, self.panel
         )
+        description = " ".join(with_details(dialect.text(self.description), dialect).split())
         document["annotations"] = {
             "summary": dialect.text(self.summary),
-            "description": " ".join(with_details(dialect.text(self.description), dialect).split()),
+            "description": with_quoted_values(description, trusted=dialect.grouping(("cluster", "region"))),
             "runbook_url": runbook,
             **({"dashboard": dashboard} if dashboard else {}),
             **panel_annotations(self.dashboard, links.dashboard_url, self.panel),

@@ -40,8 +40,14 @@ _VARIABLES = {
     {{- if not (match (print " " $group " ") $keys) }}{{ $keys = print $keys $group " " }}{{ $groups = print $groups "." }}{{ end }}
   {{- end }}
 {{- end""",
+    # Characters that break a line, steer a terminal, reverse the text or cannot be seen.
+    "CONTROL": r'"[\\pC\\x{2028}\\x{2029}]"',
+    # Characters that are mark-up in Markdown. Teams runs functions that stand in braces.
+    "MARKDOWN": r'"[][\\\\`*_~|<>&#{]"',
+    # The first 700 characters, without a command that the cut left incomplete: it could name another job.
+    "SHORTENED": 'printf "%.700s" | reReplaceAll "^((?:[^`]*`[^`]*`)*[^`]*)`[^`]*$" "${1}..."',
 }
-_VARIABLE = re.compile(rf"\b({'|'.join(_VARIABLES)})(?= }}}})")
+_VARIABLE = re.compile(rf"(?<= )({'|'.join(_VARIABLES)})(?=[ )])")
 
 
 def message_templates(settings: RuleSettings) -> str:

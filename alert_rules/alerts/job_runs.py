@@ -2,16 +2,16 @@
 
 from alert_rules.alerts.jobs import EVENT_SECONDS, OF_A_JOB, RESTART_SECONDS, job_summary
 from alert_rules.budget import Onset
-from alert_rules.owners import RUN, WAIT, shell_word
+from alert_rules.owners import RUN, WAIT
 from alert_rules.settings import Severity
 from alert_rules.spec import AlertSpec, Number
 from alert_rules.views import JOB
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.runs import SETTLED_SECONDS
 
-_LOOK = f"""
-    `nomad job status -namespace {{{{ $labels.namespace }}}} {shell_word("$labels.exported_job")}` lists its runs, and
-    `nomad alloc logs -namespace {{{{ $labels.namespace }}}} -job RUN` shows the logs of one.
+_LOOK = """
+    `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` lists its runs, and
+    `nomad alloc logs -namespace {{ $labels.namespace }} -job RUN` shows the logs of one.
     """
 
 FAILED = AlertSpec(

@@ -10,7 +10,7 @@ that makes a deployment fail is not reported twice.
 from dataclasses import replace
 
 from alert_rules.budget import Onset
-from alert_rules.owners import CAUSE, REASON, REVERTED, SERVICE, SIDECAR, UNPLACED, UNSEEN, shell_word
+from alert_rules.owners import CAUSE, REASON, REVERTED, SERVICE, SIDECAR, UNPLACED, UNSEEN
 from alert_rules.settings import Severity
 from alert_rules.spec import AlertSpec, Number
 from alert_rules.views import JOB, JOBS, Also
@@ -44,8 +44,8 @@ WARNINGS = (
 _PRECISE = ("NomadJobSidecarDown", "NomadJobServiceFailing", "NomadJobAllocationsUnknown")
 """Warnings that name a cause. `WARNINGS` do not begin beside them; they themselves yield to the exporter's series alone."""
 
-_JOB = f"-namespace {{{{ $labels.namespace }}}} {shell_word('$labels.exported_job')}"
-_JOB_BY_FLAG = f"-namespace {{{{ $labels.namespace }}}} -job {shell_word('$labels.exported_job')}"
+_JOB = "-namespace {{ $labels.namespace }} {{ $labels.exported_job }}"
+_JOB_BY_FLAG = "-namespace {{ $labels.namespace }} -job {{ $labels.exported_job }}"
 LOOK = f"`nomad alloc logs -stderr {_JOB_BY_FLAG}` shows its logs, and `nomad job status {_JOB}` its allocations."
 
 

@@ -85,7 +85,11 @@ Limits:
 - If a job's team or severity changes while a warning fires, the receiver for the old value gets "resolved".
   NomadJobDown keeps its labels until it ends.
 - Alertmanager gives a receiver one interval, and at least 10 s, to accept a notification. Then it tries again.
-- Slack cannot escape `*`, `_`, `~` and backticks, so it may format a name in the text. The title is exact.
+- Slack cannot escape `*`, `_`, `~` and backticks, so it may format a name in the text. Titles and commands are exact.
+  A receiver may also make a link of a name that looks like a URL or a Telegram user.
+- Control characters in a name are shown as spaces or `?`. Titles and lists show the first 200 characters of a name.
+- Names in commands are quoted for the shell. One with a backtick, a space or a control character is written as
+  `$'\\x61...'`, which needs bash, zsh or ksh.
 
 """
 

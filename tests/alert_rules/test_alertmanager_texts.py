@@ -161,7 +161,7 @@ def test_some_that_are_over_are_told_apart(text):
     [
         ("text", "Look at <journalctl> & its unit."),
         ("slack.text", "Look at &lt;journalctl&gt; &amp; its unit."),
-        ("markdown", "Look at <journalctl> & its unit."),
+        ("markdown", r"Look at \<journalctl\> \& its unit."),
         ("telegram", "Look at &lt;journalctl&gt; &amp; its unit."),
         ("html", "Look at &lt;journalctl&gt; &amp; its unit."),
     ],

@@ -170,25 +170,18 @@ def test_many_groups_fit_and_are_all_named(text):
     assert len(filled) < TELEGRAM_CHARACTERS_MAX
 
 
-@pytest.mark.parametrize(
-    ("name", "written"),
-    [
-        ("title", ODD),
-        ("slack.title", 'a "b" &lt;c&gt; &amp; `d` e/f\\ *ü*'),
-        ("slack.text", 'a "b" &lt;c&gt; &amp; `d` e/f\\ *ü*'),
-        ("markdown.title", r'a "b" \<c\> \& \`d\` e/f\\ \*ü\*'),
-        ("markdown", r'a "b" \<c\> \& \`d\` e/f\\ \*ü\*'),
-        ("telegram", "a &#34;b&#34; &lt;c&gt; &amp; `d` e/f\\ *ü*"),
-        ("html", "a &#34;b&#34; &lt;c&gt; &amp; `d` e/f\\ *ü*"),
-    ],
-)
-def test_a_name_stays_text(text, name, written):
-    """Each format escapes its own signs, wherever the name stands."""
-    filled = text(name, notification(job(ODD)))
+@pytest.mark.parametrize("others", [0, 2])
+def test_a_very_long_name_fits_telegram(text, others):
+    """Telegram refuses a message that was cut, and with it the other jobs of a list. Half a command is left out."""
+    name = "x" * 5_000
+    long = job(name, name)
+    long["annotations"]["dashboard"] += f"?var-job={name}"
 
-    assert written in filled
-    assert "`d`" not in filled.replace(written, "")
-    assert "<c" not in filled.replace(written, "")
+    filled = text("telegram", notification(long, *(job(f"j{number}") for number in range(others))))
+
+    assert len(filled) < TELEGRAM_CHARACTERS_MAX
+    assert others == len(set(re.findall(r"prod/j\d", filled)))
+    assert "`" not in filled
 
 
 @pytest.mark.parametrize("name", ["silence_url", "text", "slack.text", "markdown", "telegram", "html"])

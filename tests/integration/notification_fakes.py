@@ -9,6 +9,8 @@ from dataclasses import dataclass, field
 from email import message_from_string, policy
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
+_BACKLOG = 512
+"""Alertmanager sends the notifications of all groups at once, and a connection beyond the backlog waits a second."""
 _MESSAGE = {"message_id": 1, "date": 1, "chat": {"id": -42, "type": "group"}}
 ANSWERS = {
     "/pagerduty": (202, json.dumps({"status": "success"})),
@@ -54,7 +56,7 @@ class Fakes:
 def fakes():
     """Run the stand-ins until the end of the block."""
     found = Fakes()
-    web = ThreadingHTTPServer(("127.0.0.1", 0), _Service)
+    web = _WebServer(("127.0.0.1", 0), _Service)
     web.fakes = found
     with ExitStack() as stack:
         mail = stack.enter_context(_served(_MailServer(found)))
@@ -73,6 +75,10 @@ def _served(server):
         server.shutdown()
         server.server_close()
         thread.join(5)
+
+
+class _WebServer(ThreadingHTTPServer):
+    request_queue_size = _BACKLOG
 
 
 class _Service(BaseHTTPRequestHandler):
@@ -104,6 +110,7 @@ class _MailServer(socketserver.ThreadingTCPServer):
 
     daemon_threads = True
     allow_reuse_address = True
+    request_queue_size = _BACKLOG
 
     def __init__(self, found):
         self.fakes = found

@@ -938,9 +938,9 @@ groups:
         node_id=%q}) > 1" $labels.cluster $labels.region $labels.node_id) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} keeps rejecting plans for one client.
-      description: '{{ $value | printf "%.0f" }} plans for client {{ $labels.node_id }} in region {{ $labels.region }} were
-        rejected within 10m (limit 15). The servers'' view of this client differs from its real state. Drain it, and see whether
-        the rejections stop.'
+      description: '{{ $value | printf "%.0f" }} plans for client {{ $labels.node_id | reReplaceAll "[`\\pC]" "?" }} in region
+        {{ $labels.region }} were rejected within 10m (limit 15). The servers'' view of this client differs from its real
+        state. Drain it, and see whether the rejections stop.'
       runbook_url: http://127.0.0.1:9095/runbooks/NomadPlanRejections.md
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=303348
@@ -1748,17 +1748,17 @@ groups:
         {{ $labels.region }}.
       description: '{{ range query (printf "max by (reason) (outrider_jobs_blind{cluster=%q, region=%q, instance=%q} or label_replace(outrider_exporter_source_denied{cluster=%q,
         region=%q, instance=%q, source=''workload''} == 1, ''reason'', ''denied'', '''', ''''))" $labels.cluster $labels.region
-        $labels.instance $labels.cluster $labels.region $labels.instance) }}Reason: {{ .Labels.reason }}. {{ if eq .Labels.reason
-        "starting" }}It has not finished reading the jobs. Its log says what it waits for. {{ end }}{{ if eq .Labels.reason
-        "denied" }}Its token expired, was revoked or lacks rights. Give it a token with the exporter''s policy.hcl. {{ end
-        }}{{ if eq .Labels.reason "unreachable" }}No Nomad server answers it. Check the addresses, the firewall and the TLS
-        settings. {{ end }}{{ if eq .Labels.reason "no leader" }}The servers that it asks have no leader. {{ end }}{{ if eq
-        .Labels.reason "unreadable" }}It cannot understand Nomad''s answers. Its log names the request. {{ end }}{{ if eq
-        .Labels.reason "too many jobs" }}There are more jobs than it follows. Purge dead jobs with `nomad system gc`. {{ end
-        }}{{ if eq .Labels.reason "checks" }}It cannot read the results of Nomad''s checks. Check its token, and that the
-        servers reach the clients. {{ end }}{{ if eq .Labels.reason "consul" }}It cannot read the checks in Consul. Check
-        Consul''s address and token in outrider.yaml. {{ end }}{{ else }}It is restarting.{{ end }} A job that goes down now
-        may page nobody. Open alerts about jobs stay open.'
+        $labels.instance $labels.cluster $labels.region $labels.instance) }}Reason: {{ .Labels.reason | reReplaceAll "[`\\pC]"
+        "?" }}. {{ if eq .Labels.reason "starting" }}It has not finished reading the jobs. Its log says what it waits for.
+        {{ end }}{{ if eq .Labels.reason "denied" }}Its token expired, was revoked or lacks rights. Give it a token with the
+        exporter''s policy.hcl. {{ end }}{{ if eq .Labels.reason "unreachable" }}No Nomad server answers it. Check the addresses,
+        the firewall and the TLS settings. {{ end }}{{ if eq .Labels.reason "no leader" }}The servers that it asks have no
+        leader. {{ end }}{{ if eq .Labels.reason "unreadable" }}It cannot understand Nomad''s answers. Its log names the request.
+        {{ end }}{{ if eq .Labels.reason "too many jobs" }}There are more jobs than it follows. Purge dead jobs with `nomad
+        system gc`. {{ end }}{{ if eq .Labels.reason "checks" }}It cannot read the results of Nomad''s checks. Check its token,
+        and that the servers reach the clients. {{ end }}{{ if eq .Labels.reason "consul" }}It cannot read the checks in Consul.
+        Check Consul''s address and token in outrider.yaml. {{ end }}{{ else }}It is restarting.{{ end }} A job that goes
+        down now may page nobody. Open alerts about jobs stay open.'
       runbook_url: http://127.0.0.1:9095/runbooks/OutriderJobsUnwatched.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=628172
@@ -1779,16 +1779,17 @@ groups:
       description: 'No exporter has seen them for 15m. {{ range query (printf "max by (reason) (outrider_jobs_blind{cluster=%q,
         region=%q} or label_replace(outrider_exporter_source_denied{cluster=%q, region=%q, source=''workload''} == 1, ''reason'',
         ''denied'', '''', ''''))" $labels.cluster $labels.region $labels.cluster $labels.region) }}Reason: {{ .Labels.reason
-        }}. {{ if eq .Labels.reason "starting" }}It has not finished reading the jobs. Its log says what it waits for. {{
-        end }}{{ if eq .Labels.reason "denied" }}Its token expired, was revoked or lacks rights. Give it a token with the
-        exporter''s policy.hcl. {{ end }}{{ if eq .Labels.reason "unreachable" }}No Nomad server answers it. Check the addresses,
-        the firewall and the TLS settings. {{ end }}{{ if eq .Labels.reason "no leader" }}The servers that it asks have no
-        leader. {{ end }}{{ if eq .Labels.reason "unreadable" }}It cannot understand Nomad''s answers. Its log names the request.
-        {{ end }}{{ if eq .Labels.reason "too many jobs" }}There are more jobs than it follows. Purge dead jobs with `nomad
-        system gc`. {{ end }}{{ if eq .Labels.reason "checks" }}It cannot read the results of Nomad''s checks. Check its token,
-        and that the servers reach the clients. {{ end }}{{ if eq .Labels.reason "consul" }}It cannot read the checks in Consul.
-        Check Consul''s address and token in outrider.yaml. {{ end }}{{ else }}The exporter is down, missing from the targets
-        of Prometheus, or cannot reach Nomad.{{ end }} Jobs may be down without a page. Open alerts about jobs stay open.'
+        | reReplaceAll "[`\\pC]" "?" }}. {{ if eq .Labels.reason "starting" }}It has not finished reading the jobs. Its log
+        says what it waits for. {{ end }}{{ if eq .Labels.reason "denied" }}Its token expired, was revoked or lacks rights.
+        Give it a token with the exporter''s policy.hcl. {{ end }}{{ if eq .Labels.reason "unreachable" }}No Nomad server
+        answers it. Check the addresses, the firewall and the TLS settings. {{ end }}{{ if eq .Labels.reason "no leader" }}The
+        servers that it asks have no leader. {{ end }}{{ if eq .Labels.reason "unreadable" }}It cannot understand Nomad''s
+        answers. Its log names the request. {{ end }}{{ if eq .Labels.reason "too many jobs" }}There are more jobs than it
+        follows. Purge dead jobs with `nomad system gc`. {{ end }}{{ if eq .Labels.reason "checks" }}It cannot read the results
+        of Nomad''s checks. Check its token, and that the servers reach the clients. {{ end }}{{ if eq .Labels.reason "consul"
+        }}It cannot read the checks in Consul. Check Consul''s address and token in outrider.yaml. {{ end }}{{ else }}The
+        exporter is down, missing from the targets of Prometheus, or cannot reach Nomad.{{ end }} Jobs may be down without
+        a page. Open alerts about jobs stay open.'
       runbook_url: http://127.0.0.1:9095/runbooks/OutriderBlind.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=628172
       __dashboardUid__: outrider-telemetry
@@ -1825,8 +1826,8 @@ groups:
     annotations:
       summary: The token of the exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} lacks rights.
       description: 'Nomad refuses {{ $value }} of the sources that it reads. {{ range query (printf "outrider_exporter_source_denied{cluster=%q,
-        region=%q, instance=%q} == 1" $labels.cluster $labels.region $labels.instance) }}Denied: {{ .Labels.source }}. {{
-        end }} Alerts that need them are late or cannot fire. Give it a token with the exporter''s policy.hcl.'
+        region=%q, instance=%q} == 1" $labels.cluster $labels.region $labels.instance) }}Denied: {{ .Labels.source | reReplaceAll
+        "[`\\pC]" "?" }}. {{ end }} Alerts that need them are late or cannot fire. Give it a token with the exporter''s policy.hcl.'
       runbook_url: http://127.0.0.1:9095/runbooks/OutriderExporterDenied.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=994930
@@ -1854,17 +1855,20 @@ groups:
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: 'The group stopped serving. {{ range query (printf "topk(1, timestamp(outrider_job_state_seconds{cluster=%q,
         region=%q, namespace=%q, exported_job=%q, task_group=%q}))" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }}{{ .Labels.cause }}{{ else }}{{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
+        $labels.task_group) }}{{ .Labels.cause | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
         region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }}Task {{ .Labels.task }} failed last: {{ .Labels.reason }}.{{ end }}{{ end }} {{ range query
-        (printf "absent(outrider_jobs_left_out{cluster=%q, region=%q} unless ignoring (reason) outrider_jobs_blind{cluster=%q,
-        region=%q, reason=~''starting|denied|unreachable|no leader|unreadable''})" $labels.cluster $labels.region $labels.cluster
-        $labels.region) }}No exporter sees the jobs of this region now. The alert stays open until one sees the group serve
-        again.{{ end }} {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q, region=%q, namespace=%q,
-        exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad
-        automatically reverted the job to version {{ .Labels.reverted_to }}.{{ end }} `nomad alloc logs -stderr -namespace
-        {{ $labels.namespace }} -job {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` shows its logs, and `nomad
-        job status -namespace {{ $labels.namespace }} {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` its allocations.'
+        $labels.task_group) }}Task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }} failed last: {{ .Labels.reason | reReplaceAll
+        "[`\\pC]" "?" }}.{{ end }}{{ end }} {{ range query (printf "absent(outrider_jobs_left_out{cluster=%q, region=%q} unless
+        ignoring (reason) outrider_jobs_blind{cluster=%q, region=%q, reason=~''starting|denied|unreachable|no leader|unreadable''})"
+        $labels.cluster $labels.region $labels.cluster $labels.region) }}No exporter sees the jobs of this region now. The
+        alert stays open until one sees the group serve again.{{ end }} {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
+        }}Nomad automatically reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
+        `nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows its logs, and `nomad job status -namespace {{ template
+        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` its allocations.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
+        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobDown.md{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
@@ -1897,12 +1901,15 @@ groups:
         true. The alert stays open until an exporter sees the job again.{{ else }}An allocation failed {{ $value }} times
         in a row; restarts and replacements count together. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
         region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }}Task {{ .Labels.task }} failed last: {{ .Labels.reason }}.{{ end }} {{ range query (printf "topk(1,
-        outrider_job_deployment_seconds{cluster=%q, region=%q, namespace=%q, exported_job=%q, reverted_to!=''''})" $labels.cluster
-        $labels.region $labels.namespace $labels.exported_job) }}Nomad automatically reverted the job to version {{ .Labels.reverted_to
-        }}.{{ end }} `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job | reReplaceAll
-        "[^\\w./-]" "\\$0" }}` shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job
-        | reReplaceAll "[^\\w./-]" "\\$0" }}` its allocations.{{ end }}'
+        $labels.task_group) }}Task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }} failed last: {{ .Labels.reason | reReplaceAll
+        "[`\\pC]" "?" }}.{{ end }} {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q, region=%q,
+        namespace=%q, exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
+        }}Nomad automatically reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
+        `nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows its logs, and `nomad job status -namespace {{ template
+        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` its allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".."
+        "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobCrashLooping.md{{ end
         }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1935,9 +1942,11 @@ groups:
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
         true. The alert stays open until an exporter sees the job again.{{ else }}The kernel killed at least {{ $value }}
         of its tasks within the last hour, because they reached the `memory` of their `resources`. Give them more, or find
-        the leak. `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job | reReplaceAll
-        "[^\\w./-]" "\\$0" }}` shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job
-        | reReplaceAll "[^\\w./-]" "\\$0" }}` its allocations.{{ end }}'
+        the leak. `nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows its logs, and `nomad job status -namespace {{ template
+        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` its allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".."
+        "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobOutOfMemory.md{{ end
         }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1971,13 +1980,16 @@ groups:
         true. The alert stays open until an exporter sees the job again.{{ else }}Nomad gave it up {{ $value | humanizeDuration
         }} ago: the new version did not become healthy. {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q,
         region=%q, namespace=%q, exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
-        }}Nomad automatically reverted the job to version {{ .Labels.reverted_to }}.{{ end }} {{ range query (printf "topk(1,
-        outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace
-        $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group }}: {{ .Labels.reason }}.{{ end }} Without
-        `auto_revert`, old and new allocations run side by side until the next deployment. `nomad alloc logs -stderr -namespace
-        {{ $labels.namespace }} -job {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` shows its logs, and `nomad
-        job status -namespace {{ $labels.namespace }} {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` its allocations.{{
-        end }}'
+        }}Nomad automatically reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
+        {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster
+        $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group | reReplaceAll
+        "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} Without `auto_revert`, old and new allocations
+        run side by side until the next deployment. `nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace
+        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows its
+        logs, and `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` its allocations.{{ end }}{{ define "word" }}{{ if match
+        "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0"
+        . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadDeploymentFailed.md{{ end
         }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2015,10 +2027,13 @@ groups:
         true. The alert stays open until an exporter sees the job again.{{ else }}It has made no progress for {{ $value |
         humanizeDuration }}: nothing finds a place, it is paused, or healthy canaries wait for `nomad deployment promote`.
         {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster
-        $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group }}: {{ .Labels.reason
-        }}.{{ end }} `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job | reReplaceAll
-        "[^\\w./-]" "\\$0" }}` shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job
-        | reReplaceAll "[^\\w./-]" "\\$0" }}` its allocations.{{ end }}'
+        $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group | reReplaceAll
+        "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `nomad alloc logs -stderr -namespace
+        {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word"
+        $labels.exported_job }}` shows its logs, and `nomad job status -namespace {{ template "word" $labels.namespace }}
+        {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` its allocations.{{
+        end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else
+        }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadDeploymentStuck.md{{ end
         }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2051,8 +2066,10 @@ groups:
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
         true. The alert stays open until an exporter sees the job again.{{ else }}An allocation was placed {{ $value | humanizeDuration
         }} ago, and a main task has not started. A prestart task hangs, or an image, artifact, template, secret or volume
-        is missing. `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job | reReplaceAll "[^\\w./-]"
-        "\\$0" }}` names the allocation, and `nomad alloc status ID` says what it waits for.{{ end }}'
+        is missing. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` names the allocation, and `nomad alloc status ID` says what
+        it waits for.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
+        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadAllocationNotStarting.md{{
         end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2094,12 +2111,16 @@ groups:
         true. The alert stays open until an exporter sees the job again.{{ else }}Allocations that the job asks for and that
         do not run: {{ $value }}. {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q,
         exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group
-        {{ .Labels.task_group }}: {{ .Labels.reason }}.{{ end }} {{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
-        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }}Task {{ .Labels.task }} failed last: {{ .Labels.reason }}.{{ end }} Nomad finds no client for
-        them, or waits before it tries again. `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job
-        | reReplaceAll "[^\\w./-]" "\\$0" }}` shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{
-        $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` its allocations.{{ end }}'
+        {{ .Labels.task_group | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
+        {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Task {{ .Labels.task |
+        reReplaceAll "[`\\pC]" "?" }} failed last: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} Nomad finds
+        no client for them, or waits before it tries again. `nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace
+        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows its
+        logs, and `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` its allocations.{{ end }}{{ define "word" }}{{ if match
+        "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0"
+        . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobAllocationsMissing.md{{
         end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2134,12 +2155,15 @@ groups:
         true. The alert stays open until an exporter sees the job again.{{ else }}It should run on every client, and does
         not on {{ $value }}: they lack the room, or its allocation failed there, which Nomad does not replace by itself. {{
         range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster
-        $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group }}: {{ .Labels.reason
-        }}.{{ end }} {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q,
-        task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Task
-        {{ .Labels.task }} failed last: {{ .Labels.reason }}.{{ end }} `nomad alloc logs -stderr -namespace {{ $labels.namespace
-        }} -job {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` shows its logs, and `nomad job status -namespace
-        {{ $labels.namespace }} {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` its allocations.{{ end }}'
+        $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group | reReplaceAll
+        "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} {{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
+        $labels.task_group) }}Task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }} failed last: {{ .Labels.reason | reReplaceAll
+        "[`\\pC]" "?" }}.{{ end }} `nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace }} -job {{ if
+        match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows its logs, and `nomad
+        job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{
+        template "word" $labels.exported_job }}` its allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
+        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadSystemJobMissing.md{{ end
         }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2163,11 +2187,14 @@ groups:
         $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ range query (printf "max by (task) (outrider_job_sidecars_down{cluster=%q, region=%q, namespace=%q,
         exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }}Sidecar {{ .Labels.task }} does not run. {{ end }} The main tasks still run. Allocations affected: {{ $value }}.
-        {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
-        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Task {{ .Labels.task }}
-        failed last: {{ .Labels.reason }}.{{ end }} `nomad alloc logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job
-        | reReplaceAll "[^\\w./-]" "\\$0" }} TASK` shows the logs of a task.'
+        }}Sidecar {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }} does not run. {{ end }} The main tasks still run. Allocations
+        affected: {{ $value }}. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
+        }}Task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }} failed last: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?"
+        }}.{{ end }} `nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }} TASK` shows the logs of a task.{{ define "word" }}{{ if match
+        "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0"
+        . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobSidecarDown.md{{ end
         }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2190,11 +2217,13 @@ groups:
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ range query (printf "max by (service) (outrider_job_service_failing{cluster=%q, region=%q, namespace=%q,
         exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }}The checks of service {{ .Labels.service }} pass on no allocation. {{ end }} They have failed for 5m, and are not
-        known to have ever passed. Allocations affected: {{ $value }}. Check the port and path of the check. `nomad alloc
-        logs -stderr -namespace {{ $labels.namespace }} -job {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}`
-        shows its logs, and `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job | reReplaceAll "[^\\w./-]"
-        "\\$0" }}` its allocations.'
+        }}The checks of service {{ .Labels.service | reReplaceAll "[`\\pC]" "?" }} pass on no allocation. {{ end }} They have
+        failed for 5m, and are not known to have ever passed. Allocations affected: {{ $value }}. Check the port and path
+        of the check. `nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows its logs, and `nomad job status -namespace {{ template
+        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` its allocations.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
+        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobServiceFailing.md{{
         end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2216,8 +2245,10 @@ groups:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has unknown allocations (namespace {{
         $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: 'Allocations on disconnected clients: {{ $value }}. They may still run, but Nomad cannot tell, and NomadJobDown
-        does not fire for them. `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job | reReplaceAll
-        "[^\\w./-]" "\\$0" }}` names their clients.'
+        does not fire for them. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` names their clients.{{ define "word" }}{{ if match "[`\\pC\\pZ]"
+        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
+        end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobAllocationsUnknown.md{{
         end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2246,8 +2277,10 @@ groups:
         true. The alert stays open until an exporter sees the job again.{{ else }}Recent runs that failed: {{ $value }}. Nomad
         does not try them again. {{ range query (printf "topk(1, outrider_job_runs_failed{cluster=%q, region=%q, namespace=%q,
         exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Last failure: {{ .Labels.reason
-        }} in group {{ .Labels.task_group }}. `nomad alloc logs -stderr -namespace {{ .Labels.namespace }} -job {{ .Labels.run
-        | reReplaceAll "[^\\w./-]" "\\$0" }}` shows its logs.{{ end }}{{ end }}'
+        | reReplaceAll "[`\\pC]" "?" }} in group {{ .Labels.task_group | reReplaceAll "[`\\pC]" "?" }}. `nomad alloc logs
+        -stderr -namespace {{ template "word" .Labels.namespace }} -job {{ if match "^-" .Labels.run }}-- {{ end }}{{ template
+        "word" .Labels.run }}` shows its logs.{{ end }}{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf
+        "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadBatchJobFailed.md{{ end
         }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2275,11 +2308,14 @@ groups:
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
         true. The alert stays open until an exporter sees the job again.{{ else }}It should have started {{ $value | humanizeDuration
         }} ago. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q, region=%q, namespace=%q, exported_job=%q})"
-        $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Run {{ .Labels.run }}{{ with .Labels.task_group
-        }}, group {{ . }}{{ end }}: {{ .Labels.reason }}. `nomad job status -namespace {{ .Labels.namespace }} {{ .Labels.run
-        | reReplaceAll "[^\\w./-]" "\\$0" }}` shows the details.{{ end }} `nomad job status -namespace {{ $labels.namespace
-        }} {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` lists its runs, and `nomad alloc logs -namespace
-        {{ $labels.namespace }} -job RUN` shows the logs of one.{{ end }}'
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Run {{ .Labels.run | reReplaceAll "[`\\pC]"
+        "?" }}{{ with .Labels.task_group }}, group {{ . | reReplaceAll "[`\\pC]" "?" }}{{ end }}: {{ .Labels.reason | reReplaceAll
+        "[`\\pC]" "?" }}. `nomad job status -namespace {{ template "word" .Labels.namespace }} {{ if match "^-" .Labels.run
+        }}-- {{ end }}{{ template "word" .Labels.run }}` shows the details.{{ end }} `nomad job status -namespace {{ template
+        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` lists its runs, and `nomad alloc logs -namespace {{ template "word" $labels.namespace }} -job RUN` shows the logs
+        of one.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{
+        else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadPeriodicJobMissed.md{{
         end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2308,9 +2344,11 @@ groups:
         cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
         true. The alert stays open until an exporter sees the job again.{{ else }}It has been running for {{ $value | humanizeDuration
-        }}, more than 3 times as long as the longest of its last ten good runs. `nomad job status -namespace {{ $labels.namespace
-        }} {{ $labels.exported_job | reReplaceAll "[^\\w./-]" "\\$0" }}` lists its runs, and `nomad alloc logs -namespace
-        {{ $labels.namespace }} -job RUN` shows the logs of one.{{ end }}'
+        }}, more than 3 times as long as the longest of its last ten good runs. `nomad job status -namespace {{ template "word"
+        $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}`
+        lists its runs, and `nomad alloc logs -namespace {{ template "word" $labels.namespace }} -job RUN` shows the logs
+        of one.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{
+        else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadBatchJobSlow.md{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
@@ -2330,8 +2368,11 @@ groups:
         $labels.cluster }}, region {{ $labels.region }}).
       description: 'It has waited for {{ $value | humanizeDuration }}. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q,
         region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
-        }}Run {{ .Labels.run }}{{ with .Labels.task_group }}, group {{ . }}{{ end }}: {{ .Labels.reason }}. `nomad job status
-        -namespace {{ .Labels.namespace }} {{ .Labels.run | reReplaceAll "[^\\w./-]" "\\$0" }}` shows the details.{{ end }}'
+        }}Run {{ .Labels.run | reReplaceAll "[`\\pC]" "?" }}{{ with .Labels.task_group }}, group {{ . | reReplaceAll "[`\\pC]"
+        "?" }}{{ end }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. `nomad job status -namespace {{ template "word"
+        .Labels.namespace }} {{ if match "^-" .Labels.run }}-- {{ end }}{{ template "word" .Labels.run }}` shows the details.{{
+        end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else
+        }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadBatchJobNotStarting.md{{
         end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2352,9 +2393,11 @@ groups:
       summary: A run of Nomad job {{ $labels.exported_job }} blocks all later runs (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
       description: Nomad has skipped every start for {{ $value | humanizeDuration }}, because a run has not ended and the
-        job has `prohibit_overlap`. `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job | reReplaceAll
-        "[^\\w./-]" "\\$0" }}` lists its runs, and `nomad alloc logs -namespace {{ $labels.namespace }} -job RUN` shows the
-        logs of one.
+        job has `prohibit_overlap`. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-"
+        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists its runs, and `nomad alloc logs
+        -namespace {{ template "word" $labels.namespace }} -job RUN` shows the logs of one.{{ define "word" }}{{ if match
+        "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" .
+        }}{{ end }}{{ end }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadPeriodicJobBlocked.md{{
         end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2369,9 +2412,9 @@ groups:
     annotations:
       summary: The work of one client of Nomad cluster {{ $labels.cluster }} would find no room if it died, in region {{ $labels.region
         }}.
-      description: 'For longer than 15m the other clients{{ with $labels.node_pool }} of node pool {{ . }}{{ end }} have had
-        too little free memory or CPU for its work: it has {{ $value | printf "%.1f" }} times what is free on all clients.
-        If it dies, some jobs stay down. Add a client, or reserve less.'
+      description: 'For longer than 15m the other clients{{ with $labels.node_pool }} of node pool {{ . | reReplaceAll "[`\\pC]"
+        "?" }}{{ end }} have had too little free memory or CPU for its work: it has {{ $value | printf "%.1f" }} times what
+        is free on all clients. If it dies, some jobs stay down. Add a client, or reserve less.'
       runbook_url: http://127.0.0.1:9095/runbooks/NomadNoRoomForLostClient.md
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=667112
@@ -2425,8 +2468,10 @@ groups:
         (group {{ $labels.task_group }}, namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region
         }}).
       description: It uses {{ $value | printf "%.0f" }} % of the limit and has grown for longer than 30m. At the limit the
-        kernel kills it. Raise its `memory`, or restart it if it leaks. `nomad job status -namespace {{ $labels.namespace
-        }} {{ $labels.exported_job }}` shows its allocations, and `nomad alloc status -stats ID` what each of them uses.
+        kernel kills it. Raise its `memory`, or restart it if it leaks. `nomad job status -namespace {{ template "word" $labels.namespace
+        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows its allocations,
+        and `nomad alloc status -stats ID` what each of them uses.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf
+        "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
       runbook_url: http://127.0.0.1:9095/runbooks/NomadTaskMemoryFilling.md
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=990092
@@ -2442,7 +2487,9 @@ groups:
         }}, namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: 'It needs more than its `cpu`: for longer than 10m the kernel has stopped it in most periods of 100 ms,
         now in {{ $value | printf "%.0f" }} %. Raise `cpu`, or allow it to use idle CPU: `cpu_hard_limit = false`. `nomad
-        job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` shows its allocations.'
+        job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{
+        template "word" $labels.exported_job }}` shows its allocations.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
+        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: http://127.0.0.1:9095/runbooks/NomadTaskThrottled.md
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=206879
@@ -2469,8 +2516,11 @@ groups:
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
         true. The alert stays open until an exporter sees the job again.{{ else }}For {{ $value | humanizeDuration }} its
         autoscaler could not have added an allocation. Raise `max` in its `scaling` block if there is room. `nomad job status
-        -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` shows its allocations, and `nomad alloc logs -namespace
-        {{ $labels.namespace }} -job {{ $labels.exported_job }}` the logs.{{ end }}'
+        -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
+        "word" $labels.exported_job }}` shows its allocations, and `nomad alloc logs -namespace {{ template "word" $labels.namespace
+        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` the logs.{{
+        end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else
+        }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobAtMaximum.md{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
@@ -2489,9 +2539,11 @@ groups:
         }}.
       description: 'For longer than 10m it has had fewer healthy controllers or nodes than its jobs ask for; missing: {{ $value
         }}. {{ range query (printf "topk(1, outrider_csi_volumes_unschedulable{cluster=%q, region=%q, plugin=%q})" $labels.cluster
-        $labels.region $labels.plugin) }}Unusable volumes: {{ .Value }}, such as {{ .Labels.volume }} in namespace {{ .Labels.namespace
-        }}.{{ end }} Tasks that need its volumes may not start. `nomad plugin status {{ $labels.plugin }}` shows its allocations:
-        read their logs.'
+        $labels.region $labels.plugin) }}Unusable volumes: {{ .Value }}, such as {{ .Labels.volume | reReplaceAll "[`\\pC]"
+        "?" }} in namespace {{ .Labels.namespace | reReplaceAll "[`\\pC]" "?" }}.{{ end }} Tasks that need its volumes may
+        not start. `nomad plugin status {{ if match "^-" $labels.plugin }}-- {{ end }}{{ template "word" $labels.plugin }}`
+        shows its allocations: read their logs.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
+        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: http://127.0.0.1:9095/runbooks/NomadCsiUnhealthy.md
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}

@@ -1,0 +1,45 @@
+"""Keeps the values of labels from changing what a description says, or what its commands do.
+
+Nomad accepts nearly any character in the name of a job, group or task. A description is one line, and backticks mark
+its commands, so Prometheus must quote each value as it writes it: Alertmanager cannot tell a name from our words.
+"""
+
+import re
+from collections.abc import Collection
+
+_VALUE = re.compile(r"(-namespace )?\{\{ ((?:\$labels|\.Labels)\.(\w+)|\.) \}\}")
+"""A value that a template prints, with the one option of our commands that takes a value."""
+
+_WORD = (
+    r"""{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'"""
+    r"""{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}"""
+)
+"""Writes one word of a shell command, with a backslash before each special character.
+
+A backslash does not help with a backtick, which ends the command's mark-up, with spaces, which HTML collapses, or with
+a control character, which the terminal obeys before the shell reads it. Such a name is written in hexadecimal. A shell
+without `$'...'`, such as dash, passes a wrong name and runs nothing else.
+"""
+
+
+def with_quoted_values(description: str, trusted: Collection[str]) -> str:
+    """Return the template *description* so that each value is one word in a command, and plain text elsewhere.
+
+    *trusted* are the labels whose values come from the operator's settings.
+    """
+
+    def as_text(found: re.Match[str]) -> str:
+        option, value, label = found.groups("")
+        return found[0] if label in trusted else rf'{option}{{{{ {value} | reReplaceAll "[`\\pC]" "?" }}}}'
+
+    parts = description.split("`")
+    parts[::2] = [_VALUE.sub(as_text, text) for text in parts[::2]]
+    parts[1::2] = [_VALUE.sub(_as_word, command) for command in parts[1::2]]
+    quoted = "`".join(parts)
+    return quoted + _WORD if '{{ template "word"' in quoted else quoted
+
+
+def _as_word(found: re.Match[str]) -> str:
+    option, value, _ = found.groups("")
+    end_of_options = f'{{{{ if match "^-" {value} }}}}-- {{{{ end }}}}'
+    return f'{option or end_of_options}{{{{ template "word" {value} }}}}'
