@@ -50,7 +50,9 @@ SECTIONS: tuple[tuple[str, dict[str, tuple[str, str]]], ...] = (
     ("Agent, with Nomad's commands", _AGENT_COMMANDS),
 )
 
-_AGENT_PACKAGES = frozenset({"dns", "jwt", "aiohttp", "cryptography", "grpc", "immutables", "psutil", "pysyncobj"})
+_AGENT_PACKAGES = frozenset(
+    {"dns", "jwt", "aiohttp", "cryptography", "grpc", "immutables", "psutil", "pysyncobj", "re2"}
+)
 
 
 class LazyGroup(click.Group):

@@ -7,6 +7,7 @@ else the pattern with the most characters other than `*`.
 from collections.abc import Iterable
 
 from agent.acl.policy import DENY, read_policy
+from agent.patterns import wildcard_matches
 
 ANYTHING = ""
 """In place of a capability: whether there is any."""
@@ -52,11 +53,5 @@ def _grants(capabilities: frozenset[str] | None, wanted: str) -> bool:
 
 
 def matches(pattern: str, name: str) -> bool:
-    """Return whether *name* matches a *pattern* with at least one `*`; unlike in `fnmatch`, ? and [ are plain."""
-    first, *middle, last = pattern.split("*")
-    at = len(first)
-    for part in middle:
-        if (found := name.find(part, at)) < 0:
-            return False
-        at = found + len(part)
-    return name.startswith(first) and name.endswith(last, at)
+    """Return whether *name* matches *pattern*, in which `*` is any text."""
+    return wildcard_matches(pattern, name)

@@ -25,6 +25,8 @@ from agent.config.hcl_functions import (
     to_text,
     type_name,
 )
+from agent.config.hcl_patterns import pattern_function
+from agent.patterns import Matcher
 
 MAX_STEPS = 200_000  # values computed for one file; the largest of real job files need some hundreds
 MAX_VALUE_DEPTH = 40
@@ -42,6 +44,7 @@ class _Effort:
 
     steps: int = 0
     depth: int = 0
+    matcher: Matcher = field(default_factory=Matcher)
 
 
 @dataclass(slots=True)
@@ -368,7 +371,7 @@ def _call(call: ast.Call, scope: Scope) -> Value:
     """Call a function; try() and can() look at their arguments' errors, all others at their values."""
     if call.function in {"try", "can"}:
         return _try(call, scope)
-    function = FUNCTIONS.get(call.function)
+    function = FUNCTIONS.get(call.function) or pattern_function(call.function, scope.effort.matcher)
     if function is None:
         if reason := IMPURE.get(call.function):
             raise HclError(call.position, f"found {call.function}(), which {reason} and is not supported here")
@@ -400,7 +403,7 @@ def _try(call: ast.Call, scope: Scope) -> Value:
         try:
             value = _evaluate(argument, scope)
         except HclError:
-            if scope.effort.steps > MAX_STEPS or scope.effort.depth >= MAX_CALL_DEPTH:
+            if scope.effort.steps > MAX_STEPS or scope.effort.depth >= MAX_CALL_DEPTH or scope.effort.matcher.is_spent:
                 raise
             continue
         return True if call.function == "can" else value

@@ -1,7 +1,7 @@
 """The functions that expressions in job files may call: strings, numbers, collections, conversions, hashes.
 
 All are pure. What needs a clock, randomness or a file (timestamp, uuidv4, file …) is refused by name, because the
-same job file must always mean the same job; regular expressions are refused because a hostile one would not end.
+same job file must always mean the same job. `hcl_patterns` has the functions with regular expressions.
 Source: the function reference of Nomad's HCL2.
 """
 
@@ -28,7 +28,6 @@ IMPURE = {
     ),
     **dict.fromkeys(("timestamp", "timeadd", "formatdate"), "depends on the time"),
     **dict.fromkeys(("uuidv4", "uuid", "bcrypt", "rsadecrypt"), "depends on chance or secrets"),
-    **dict.fromkeys(("regex", "regexall", "regex_replace"), "could run without end"),
 }
 
 
@@ -205,8 +204,6 @@ def _substr(text: Value, offset: Value, length: Value) -> Value:
 
 def _replace(text: Value, old: Value, new: Value) -> Value:
     pattern = to_text(old)
-    if len(pattern) > 1 and pattern.startswith("/") and pattern.endswith("/"):
-        raise ValueError("a regular expression is not supported here")
     if pattern and len(to_text(text)) + to_text(text).count(pattern) * len(to_text(new)) > MAX_TEXT_CHARACTERS:
         raise ValueError("the result is too long")
     return to_text(text).replace(pattern, to_text(new)) if pattern else to_text(text)

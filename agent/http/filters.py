@@ -2,8 +2,8 @@
 
     Status == "running" and ("dc1" in Datacenters or Meta.team != ops) and not Stop
 
-A field is named as the list's JSON names it, members of maps after a dot or in brackets. Regular expressions (`matches`) are
-refused: a hostile one would hold the agent up.
+A field is named as the list's JSON names it, members of maps after a dot or in brackets. `matches` takes a regular
+expression in RE2's syntax.
 Source: github.com/hashicorp/go-bexpr; Nomad's API, "Filtering".
 """
 
@@ -12,9 +12,12 @@ from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
 from agent.errors import RequestRefused
+from agent.patterns import Matcher, PatternError
 
 TEXT_MAX = 2000
 DEPTH_MAX = 50
+_WORK_PER_ITEM = 3000
+"""What each item adds to the work that patterns may do, so that a long list can be searched with a simple pattern."""
 
 Keeps = Callable[[Mapping[str, Any]], bool]
 """Tells whether an item, as plain data, is kept."""
@@ -35,17 +38,24 @@ def keeps(text: str) -> Keeps:
     """Return what the expression *text* keeps; raises RequestRefused with the place where it cannot be read."""
     if len(text) > TEXT_MAX:
         raise RequestRefused(f"the filter is longer than {TEXT_MAX} characters", 400)
-    parser = _Parser(text)
+    matcher = Matcher()
+    parser = _Parser(text, matcher)
     found = parser.either(0)
     if parser.peek():
         raise parser.expected("and, or, or the end")
-    return found
+
+    def kept(item: Mapping[str, Any]) -> bool:
+        matcher.work += _WORK_PER_ITEM
+        return found(item)
+
+    return kept
 
 
 class _Parser:
     """Reads from left to right; `or` binds less than `and`, and `not` most."""
 
-    def __init__(self, text: str) -> None:
+    def __init__(self, text: str, matcher: Matcher) -> None:
+        self._matcher = matcher
         self._tokens = list(_tokens(text))
         self._at = 0
 
@@ -101,11 +111,21 @@ class _Parser:
             if not negated and self._take(mark):
                 equal, text = mark == "==", _plain(self._operand())
                 return lambda item: (_text(_value(item, left)) == text) is equal
-        if self.peek() == "matches":
-            raise RequestRefused("filter: regular expressions (matches) are not supported by this agent", 400)
+        if self._take("matches"):
+            pattern = _pattern(self._operand())
+            self._matches(pattern, "", left)  # An invalid pattern is refused even if the list is empty.
+            return lambda item: self._matches(pattern, _value(item, left), left) is not negated
         if negated or self.peek() not in {"", "and", "or", ")"}:
-            raise self.expected("==, !=, in, contains or is")
+            raise self.expected("==, !=, in, contains, matches or is")
         return lambda item: _value(item, left) is True
+
+    def _matches(self, pattern: str, value: Any, selector: str) -> bool:
+        if not isinstance(value, str | None):
+            raise RequestRefused(f"filter: matches needs a text, and {selector} is not one; use == or contains", 400)
+        try:
+            return value is not None and self._matcher.matches(pattern, value)
+        except PatternError as error:
+            raise RequestRefused(f"filter: {error}", 400) from None
 
     def _operand(self) -> str:
         token = self.peek()
@@ -137,6 +157,11 @@ def _plain(token: str) -> str:
     if token[0] == '"':
         return re.sub(r"\\(.)", r"\1", token[1:-1])
     return token[1:-1] if token[0] == "`" else token
+
+
+def _pattern(token: str) -> str:
+    r"""Like `_plain`, but "\d" keeps its backslash: without it the pattern would silently mean something else."""
+    return re.sub(r'\\([\\"])', r"\1", token[1:-1]) if token[0] == '"' else _plain(token)
 
 
 def _value(item: Mapping[str, Any], selector: str) -> Any:

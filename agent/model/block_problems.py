@@ -4,17 +4,20 @@ import posixpath
 import re
 import signal
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from typing import Any
 
 from agent.model import blocks
 from agent.model.blocks import read, read_all
-from agent.model.job import SECOND_NS, Job, JobType, Task, TaskGroup
+from agent.model.job import SECOND_NS, Constraint, Job, JobType, Task, TaskGroup
+from agent.patterns import Matcher, PatternError
 from telemetry.exporting.cron import Cron, CronError
 
 PORT_MAX = 65_535
+_USUAL_VALUE = "x" * 64
+"""Stands for an attribute of a node when the work of a pattern is estimated."""
 _SERVICE_NAME = re.compile(r"[a-zA-Z0-9]([a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?")
-_REFERENCE = re.compile(r"\$\{[^}]*\}")
+_REFERENCE = re.compile(r"\$\{[^}$]*\}")
 
 
 def crons(periodic: blocks.Periodic) -> list[Cron]:
@@ -36,6 +39,25 @@ def of_job(job: Job) -> Iterator[str]:
         payload = read(blocks.Parameterized, job.parameterized_job).payload
         yield from _one_of("parameterized.payload", payload, "optional", "required", "forbidden")
     yield from _preferences(job.affinities, job.spreads)
+    parts: list[Job | TaskGroup | Task] = [job, *job.task_groups, *(t for each in job.task_groups for t in each.tasks)]
+    yield from of_patterns(
+        each for part in parts for each in (*(part.constraints or ()), *read_all(blocks.Affinity, part.affinities))
+    )
+
+
+def of_patterns(conditions: Iterable[Constraint]) -> Iterator[str]:
+    """Yield the first pattern that is invalid, or with which *conditions* together need too much work for one node."""
+    matcher = Matcher()
+    try:
+        for each in conditions:
+            if each.operand == "regexp" and not _is_reference(each.r_target):
+                matcher.matches(each.r_target, _USUAL_VALUE if _is_reference(each.l_target) else each.l_target)
+    except PatternError as error:
+        yield f"Constraint or affinity with regexp: {error}"
+
+
+def _is_reference(target: str) -> bool:
+    return target.startswith("${") and target.endswith("}")
 
 
 def of_group(group: TaskGroup) -> Iterator[str]:

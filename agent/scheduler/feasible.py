@@ -3,16 +3,15 @@
 Source: Nomad, scheduler/feasible.go, and job specification, constraint.
 """
 
-import re
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass
-from functools import lru_cache
 
-from agent.model import blocks, limits
+from agent.model import block_problems, blocks, limits
 from agent.model.base import JobKey
 from agent.model.job import Constraint, Job, TaskGroup
 from agent.model.node import Node
 from agent.model.records import HostVolume, VolumeState
+from agent.patterns import Matcher, PatternError, wildcard_matches
 from agent.scheduler.ports import address_of
 from agent.scheduler.versions import satisfies
 from agent.state.store import State
@@ -83,6 +82,11 @@ class GroupNeeds:
                 return "missing compatible host volumes"
         return ""
 
+    @property
+    def has_unusable_pattern(self) -> bool:
+        """Whether a constraint has a pattern that registration refuses. A job stored by an older release may have one."""
+        return any(block_problems.of_patterns(self.constraints))
+
     def _has_volume(self, node: Node, volume: blocks.Volume, state: State | None) -> bool:
         static = node.host_volumes.get(volume.source)
         if static is not None:
@@ -106,7 +110,7 @@ def nodes_in_pool(nodes: Iterable[Node], pool: str) -> list[Node]:
 
 def in_datacenters(name: str, datacenters: tuple[str, ...]) -> bool:
     """Return whether a node's datacenter matches one of *datacenters*; * matches any text."""
-    return any(_glob(pattern).fullmatch(name) is not None for pattern in datacenters)
+    return any(wildcard_matches(pattern, name) for pattern in datacenters)
 
 
 def has_driver(node: Node, driver: str) -> bool:
@@ -163,8 +167,10 @@ def _set_of(text: str) -> set[str]:
 
 
 def _matches(text: str, pattern: str) -> bool:
-    compiled = _regexp(pattern)
-    return compiled is not None and compiled.search(text) is not None
+    try:
+        return Matcher().matches(pattern, text)
+    except PatternError:
+        return False
 
 
 def _sign(left: str, right: str) -> int:
@@ -197,16 +203,3 @@ _TESTS: dict[str, Callable[[str, str], bool]] = {
 
 def _asks_distinct(constraint: Constraint) -> bool:
     return constraint.operand == DISTINCT_HOSTS and constraint.r_target.lower() in {"", "true"}
-
-
-@lru_cache(maxsize=512)
-def _glob(pattern: str) -> re.Pattern[str]:
-    return re.compile(".*".join(map(re.escape, pattern.split("*"))), re.DOTALL)
-
-
-@lru_cache(maxsize=512)
-def _regexp(pattern: str) -> re.Pattern[str] | None:
-    try:
-        return re.compile(pattern)
-    except re.error:
-        return None

@@ -30,8 +30,11 @@ def reconcile(
     """Return what to do about each group, by name. *nodes* are the ready ones in the job's pool and datacenters."""
 
     def changes_of(job: Job, group: TaskGroup, allocs: Sequence[Allocation]) -> GroupChanges:
+        need = needs[group.name]
+        # No node meets an unusable pattern. That must not stop the allocations that an older release has placed.
+        kept = {alloc.node_id for alloc in allocs if not alloc.terminal} if need.has_unusable_pattern else set()
         wanted: dict[str, Node] = {
-            node.id: node for node in nodes if group.count > 0 and not needs[group.name].obstacle(node, state)
+            node.id: node for node in nodes if group.count > 0 and (node.id in kept or not need.obstacle(node, state))
         }
         return _group(state, evaluation, job, group, allocs, wanted, now_ns)
 

@@ -11,6 +11,8 @@ from typing import NamedTuple
 
 _VERSION = re.compile(r"v?(\d+(?:\.\d+)*)(?:-?([0-9A-Za-z][0-9A-Za-z.~-]*))?(?:\+[0-9A-Za-z.~-]+)?")
 _CONDITION = re.compile(r"\s*(>=|<=|!=|~>|=|>|<|)\s*(\S+)\s*")
+_LENGTH_MAX = 256
+"""Of a version: the time that `_VERSION` takes grows with the square of the length."""
 _NUMBERS = 3
 """Versions are padded to this many numbers: 1.2 is 1.2.0."""
 
@@ -38,7 +40,7 @@ _RELEASE: Rank = ((2, 0, ""),)
 @lru_cache(maxsize=4096)
 def parse(text: str) -> Version | None:
     """Return the version in *text*, or None."""
-    match = _VERSION.fullmatch(text.strip())
+    match = _VERSION.fullmatch(text.strip()) if len(text) <= _LENGTH_MAX else None
     if match is None:
         return None
     numbers = tuple(int(part) for part in match.group(1).split("."))
@@ -64,7 +66,7 @@ def satisfies(text: str, constraint: str, *, strict: bool = False) -> bool:
 def _conditions(constraint: str) -> tuple[tuple[str, Version], ...] | None:
     conditions = []
     for part in constraint.split(","):
-        match = _CONDITION.fullmatch(part)
+        match = _CONDITION.fullmatch(part.strip())
         wanted = parse(match.group(2)) if match else None
         if match is None or wanted is None:
             return None

@@ -23,6 +23,8 @@ ITEM = {
         'Meta["a.b"] == x', "team in Meta", "Meta.other is empty", "Drivers.raw_exec.Healthy == true",
         "Nothing is empty", "Note is empty", "Meta is not empty", "Status == dead or Priority == 50",
         "Status == dead and Stop or Periodic", "Status == running and (Stop or Periodic)", "not (Stop or Status == dead)",
+        'ID matches "^w"', 'ID not matches "^e"', r'ID matches "^\\w+$"', r'ID matches "^\w+$"', r"ID matches `\pL{3}`",
+        'Meta.other not matches ".*"',
     ],
 )  # fmt: skip
 def test_kept(text):
@@ -40,7 +42,8 @@ def test_kept(text):
         ("(Status == running", "expected )"),
         ("Status == running Stop", "found Stop, expected and, or, or the end"),
         ("Status is running", "expected empty"),
-        ('ID matches "^w"', "regular expressions (matches) are not supported"),
+        ('Stop and ID matches "(?=w)"', "the pattern `(?=w)` is invalid"),
+        ("Datacenters not matches x", "matches needs a text, and Datacenters is not one"),
         ("Stauts == running", 'there is no field "Stauts"; there are Datacenters, Drivers'),
         ("(" * (DEPTH_MAX + 2), "nested too deeply"),
         ("not " * (DEPTH_MAX + 2), "nested too deeply"),
@@ -56,6 +59,16 @@ def test_what_cannot_be_read_is_named(text, problem):
 
     assert problem in str(refused.value)
     assert refused.value.status == 400
+
+
+def test_patterns_may_work_in_proportion_to_the_list():
+    """A simple pattern searches more items than its first allowance pays for; a costly one is refused."""
+    simple, costly = keeps('ID matches "^web-[0-9]+-(blue|green)$"'), keeps('ID matches "[ab]*a[ab]{999}c"')
+    item = {"ID": "a" * 100}
+
+    assert not any(simple(item) for _ in range(15_000))
+    with pytest.raises(RequestRefused, match="needs too much work"):
+        any(costly(item) for _ in range(15_000))
 
 
 def test_pages_count_what_is_kept(agent, ask, body):

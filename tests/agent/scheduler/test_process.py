@@ -347,6 +347,19 @@ def test_a_system_job_runs_once_on_each_node():
     assert {"agent.app[0]"} == {alloc.name for alloc in world.allocs("agent")}
 
 
+def test_a_stored_system_job_with_an_unusable_pattern_keeps_its_allocations():
+    """An older release accepted a lookahead. The job keeps running where it runs, and gets no new node."""
+    world = World()
+    world.register(job("agent", count=1, kind=JobType.SYSTEM))
+    lookahead = Constraint("${node.unique.name}", "^(?!x)", "regexp")
+    world.commit(RegisterJob, job=job("agent", count=1, kind=JobType.SYSTEM, constraints=[lookahead]))
+
+    world.commit(RegisterNode, node=recorded_node("n2"))
+    world.run(world.evaluation("agent", JobType.SYSTEM, "node-update"))
+
+    assert ["n0", "n1"] == sorted(alloc.node_id for alloc in world.live("agent"))
+
+
 def test_a_failed_system_allocation_waits_for_a_reason():
     """That it failed is no reason to place it again; a change of the nodes is."""
     world = World(nodes=1)
