@@ -12,6 +12,8 @@ from agent.client.drivers.base import Driver
 from agent.client.settings import ClientSettings
 from agent.client.state import StateStore
 from agent.client.task_runner import Tally
+from agent.client.template.renderers import Renderers
+from agent.client.template.sources import ClientWatches
 from agent.client.volumes import Volumes
 from agent.consul.registrar import Registrar
 from agent.model.alloc import Allocation
@@ -41,3 +43,5 @@ class RunnerContext:
     bridge: Bridge = field(default_factory=Bridge)
     consul: Registrar | None = None
     downloads: Downloads = field(default_factory=Downloads)
+    renderers: Renderers = field(default_factory=Renderers)
+    watches: ClientWatches = field(default_factory=ClientWatches)

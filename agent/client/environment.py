@@ -14,7 +14,11 @@ from agent.model.job import Task
 from agent.model.node import Node
 from telemetry.scrape.address import join_host_port
 
-_REFERENCE = re.compile(r"\$\{\s*([^}\s]+)\s*\}")
+REFERENCES_MAX, FILLED_MAX = 10_000, 8 * 1024 * 1024
+"""References that are filled in at once, on the event loop, and the characters that they may add."""
+
+_REFERENCE = re.compile(r"\$\{\s*+([^}\s]*+)(\s*+\})?")
+"""Also matches a reference that is not closed: to try again at each `${` inside it would take quadratic time."""
 _INDEXED = re.compile(r"""\A(env|attr|meta)\[["']?([^"'\]]+)["']?\]\Z""")
 _NOT_IN_A_NAME = re.compile(r"[^A-Za-z0-9_]")
 
@@ -79,15 +83,26 @@ def task_env(
         }  # fmt: skip
         env |= {f"NOMAD_{name}_{label}": str(value) for name, value in values.items()}
     known = Words({**env, **(from_templates or {})}, node, region)
-    return env | {key: known.fill(value) for key, value in (task.env or {}).items()} | dict(from_templates or {})
+    return env | dict(known.fill_all(task.env or {})) | dict(from_templates or {})
+
+
+@dataclass(slots=True)
+class _Spent:
+    references: int = 0
+    characters: int = 0
 
 
 class Words:
-    """Fills in references: `${NOMAD_*}`, `${env["X"]}`, `${node.*}`, `${attr.*}`, `${meta.*}`."""
+    """Fills in references: `${NOMAD_*}`, `${env["X"]}`, `${node.*}`, `${attr.*}`, `${meta.*}`.
+
+    Raises ValueError past the limits, which count for each call of `fill`, and for all calls of `fill_all` together.
+    """
 
     def __init__(self, env: Mapping[str, str], node: Node, region: str) -> None:
         self.env = env
-        self._node = node
+        self.node = node
+        self.region = region
+        self._spent = _Spent()
         self._node_words = {
             "node.unique.id": node.id,
             "node.unique.name": node.name,
@@ -99,13 +114,27 @@ class Words:
 
     def fill(self, text: str) -> str:
         """Return *text* with all known references replaced; an unknown one stays as it is, as in Nomad."""
-        return _REFERENCE.sub(lambda matched: self.lookup(matched[1], matched[0]), text)
+        return self._fill(text, _Spent())
+
+    def _fill(self, text: str, spent: _Spent) -> str:
+        def value(matched: re.Match[str]) -> str:
+            found = self.lookup(matched[1], matched[0]) if matched[1] and matched[2] else matched[0]
+            spent.references += 1
+            spent.characters += len(found)
+            if spent.references > REFERENCES_MAX or spent.characters > FILLED_MAX:
+                raise ValueError(
+                    f"a task may fill in {REFERENCES_MAX} references with {FILLED_MAX} characters, and "
+                    f"{matched[0][:80]} is past that; move large values into a template"
+                )
+            return found
+
+        return _REFERENCE.sub(value, text)
 
     def fill_all(self, value: Any) -> Any:
         """Return *value*, a driver's configuration, with references filled in everywhere except in keys."""
         match value:
             case str():
-                return self.fill(value)
+                return self._fill(value, self._spent)
             case list() | tuple():
                 return [self.fill_all(item) for item in value]
             case dict():
@@ -123,9 +152,9 @@ class Words:
             case "env":
                 return self.env.get(rest, default)
             case "attr":
-                return self._node.attributes.get(rest, default)
+                return self.node.attributes.get(rest, default)
             case "meta":
-                return self._node.meta.get(rest, default)
+                return self.node.meta.get(rest, default)
             case _:
                 return self._node_words.get(name) or self.env.get(name, default)
 

@@ -20,8 +20,7 @@ from agent.client.environment import TaskPaths, Words, task_env
 from agent.client.mounts import is_sandboxed, shares_mounts, unmount
 from agent.client.task_files import TaskFiles
 from agent.client.task_identities import TaskIdentities
-from agent.client.template.files import TemplateFiles, read_env
-from agent.client.template.functions import SIZE_MAX
+from agent.client.template.files import TemplateFiles
 from agent.client.template.sources import CALL_SECONDS, Sources
 from agent.model import blocks
 from agent.model.alloc import Allocation
@@ -107,14 +106,14 @@ class Preparation:
 
     def templates(self, task: Task) -> TemplateFiles:
         """Return what writes the templates of *task*."""
-        node, consul = self._context.node(), self._context.consul
-        as_task = WithToken(
-            self._context.caller, partial(node_token, node.id, node.secret_id, self._alloc.id, task.name)
-        )
-        sources = Sources(as_task, self._context.settings.region, self._alloc.namespace, consul.api if consul else None)
-        return TemplateFiles(
-            blocks.read_all(blocks.Template, task.templates), self._files(task), self.words(task), sources
-        )
+        context, alloc = self._context, self._alloc
+        node, consul, limits = context.node(), context.consul.api if context.consul else None, context.settings.template
+        as_task = WithToken(context.caller, partial(node_token, node.id, node.secret_id, alloc.id, task.name))
+        # The jobs that one job dispatches or launches take their turns as one.
+        job = f"{alloc.namespace}/{(alloc.job and alloc.job.parent_id) or alloc.job_id}"
+        sources = Sources(as_task, context.settings.region, alloc.namespace, consul, context.watches, job, limits)
+        templates = blocks.read_all(blocks.Template, task.templates)
+        return TemplateFiles(templates, self._files(task), self.words(task), sources, context.renderers)
 
     def identities(self, task: Task) -> TaskIdentities:
         """Return what gives *task* its workload identities."""
@@ -140,7 +139,7 @@ class Preparation:
 
     async def spec(self, task: Task, run: int) -> TaskSpec:
         """Return the driver's specification of one run."""
-        words = self.words(task, await asyncio.to_thread(self._template_env, task) if task.templates else None)
+        words = self.words(task, await self.templates(task).environment() if task.templates else None)
         resources, volumes, mounts = task.resources or Resources(), blocks.volumes_of(self._group), self._covers(task)
         for mount in blocks.read_all(blocks.VolumeMount, task.volume_mounts):
             if not self.driver(task).isolated:
@@ -203,15 +202,6 @@ class Preparation:
                 empty.mkdir(exist_ok=True)
                 covers.append((empty, str(target / allocs.relative_to(seen)), True))
         return covers
-
-    def _template_env(self, task: Task) -> dict[str, str]:
-        env: dict[str, str] = {}
-        for each in blocks.read_all(blocks.Template, task.templates):
-            if each.envvars:
-                env |= read_env(
-                    self._files(task).read(each.dest_path, SIZE_MAX).decode(errors="replace"), each.dest_path
-                )
-        return env
 
     def _user(self, task: Task) -> str:
         """Return the host's user who owns the task's files; a container's user is not one of the host."""

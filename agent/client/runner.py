@@ -3,7 +3,7 @@
 import asyncio
 import signal
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
-from functools import partial
+from functools import cache, partial
 from typing import Any, assert_never
 
 import msgspec
@@ -62,6 +62,7 @@ class AllocRunner:
         self._lives = {name: (lives or {}).get(name, TaskLife()) for name in self._tasks}
         self._preparation = Preparation(context, alloc, self._group)
         self._dir = self._preparation.directory
+        self._offers_problem = ""
         self._offers = self._read_offers()
         self._checks = Checks(
             context.clock,
@@ -303,13 +304,12 @@ class AllocRunner:
     # --- services and health
 
     def _read_offers(self) -> list[Offer]:
-        words = self._preparation.words
-        found = offers(
-            self._alloc,
-            self._group,
-            self._context.settings.datacenter,
-            lambda name: words(self._tasks.get(name) or Task()),
-        )
+        words = cache(lambda name: self._preparation.words(self._tasks.get(name) or Task()))
+        try:
+            found, self._offers_problem = offers(self._alloc, self._group, self._context.settings.datacenter, words), ""
+        except ValueError as error:
+            found, self._offers_problem = [], f"services: {error}"
+            self._context.logger.warning("services are not registered: alloc_id=%s reason=%s", self._alloc.id, error)
         return [each for each in found if self._context.consul or not each.in_consul]
 
     def _offered(self) -> list[Offer]:
@@ -396,6 +396,8 @@ class AllocRunner:
         for runner in self._predecessors:
             await runner.until_ended()
         self._predecessors = ()
+        if self._offers_problem:
+            raise ValueError(self._offers_problem)
         info = self._lives[task.name].info
         await self._preparation.make_directories(task)
         if info.started_at is None and task.name not in self._templates:

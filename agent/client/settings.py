@@ -5,7 +5,15 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from agent.config.options import is_allowed
-from agent.config.schema import AgentConfig, ArtifactLimits, DockerSettings, HostNetwork, Reserved, StaticVolume
+from agent.config.schema import (
+    AgentConfig,
+    ArtifactLimits,
+    DockerSettings,
+    HostNetwork,
+    Reserved,
+    StaticVolume,
+    TemplateLimits,
+)
 
 KILL_TIMEOUT_MAX_SECONDS = 30.0
 """The longest kill timeout. Source: Nomad, client.max_kill_timeout."""
@@ -47,6 +55,7 @@ class ClientSettings:
     chroot_env: Mapping[str, str] = field(default_factory=dict)
     artifact: ArtifactLimits = field(default_factory=ArtifactLimits)
     secrets_tmpfs: bool = True
+    template: TemplateLimits = field(default_factory=TemplateLimits)
     host_volumes: Mapping[str, StaticVolume] = field(default_factory=dict)
     host_volumes_dir: Path | None = None
     host_networks: Mapping[str, HostNetwork] = field(default_factory=dict)
@@ -85,6 +94,7 @@ def settings_of(config: AgentConfig, data_dir: Path) -> ClientSettings:
         chroot_env=client.chroot_env,
         artifact=client.artifact,
         secrets_tmpfs=client.secrets_tmpfs,
+        template=client.template,
         host_volumes=client.host_volumes,
         host_volumes_dir=client.host_volumes_dir or data_dir / "host_volumes",
         host_networks=client.host_networks,

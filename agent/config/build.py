@@ -40,6 +40,7 @@ from agent.config.schema import (
     ServerConfig,
     ServerJoin,
     StaticVolume,
+    TemplateLimits,
 )
 from agent.config.schema_agent import AGENT
 from agent.config.schema_client import (
@@ -51,6 +52,7 @@ from agent.config.schema_client import (
     HOST_VOLUME,
     RAW_EXEC,
     RESERVED,
+    TEMPLATE,
 )
 from agent.config.schema_keys import BlockSpec, Key, Kind
 from agent.config.schema_server import AUTOPILOT, SERVER, SERVER_JOIN
@@ -104,6 +106,7 @@ def build(
             server_join=_join(_fields(settings, "client.server_join.", SERVER_JOIN)),
             reserved=Reserved(**_fields(settings, "client.reserved.", RESERVED)),
             artifact=ArtifactLimits(**_fields(settings, "client.artifact.", ARTIFACT)),
+            template=TemplateLimits(**_fields(settings, "client.template.", TEMPLATE)),
             host_volumes={name: StaticVolume(**fields) for name, fields in _by_label(settings, HOST_VOLUME).items()},
             host_networks={name: HostNetwork(**fields) for name, fields in _by_label(settings, HOST_NETWORK).items()},
             **_fields(settings, "client.", CLIENT),

@@ -188,6 +188,19 @@ class ArtifactLimits:
 
 
 @dataclass(frozen=True, slots=True)
+class TemplateLimits:
+    """The `template` block: the CPU time and the bytes of memory for one rendering of all templates of a task."""
+
+    max_render_time_seconds: float = 2.0
+    max_render_memory: int = 256 << 20
+
+    @property
+    def data_bytes_max(self) -> int:
+        """What a task's templates may read, and what they may write. Decoded JSON takes several times its size."""
+        return self.max_render_memory // 8
+
+
+@dataclass(frozen=True, slots=True)
 class DockerSettings:
     """The `config` of `plugin "docker"`."""
 
@@ -225,6 +238,7 @@ class ClientConfig:
     secrets_tmpfs: bool = True
     chroot_env: Mapping[str, str] = field(default_factory=dict)
     artifact: ArtifactLimits = field(default_factory=ArtifactLimits)
+    template: TemplateLimits = field(default_factory=TemplateLimits)
     host_volumes: Mapping[str, StaticVolume] = field(default_factory=dict)
     host_volumes_dir: Path | None = None
     host_networks: Mapping[str, HostNetwork] = field(default_factory=dict)

@@ -48,6 +48,16 @@ ARTIFACT = BlockSpec(
     open=True,
 )
 
+TEMPLATE = BlockSpec(
+    "template",
+    "limits of templates",
+    keys=(
+        working("max_render_time", Kind.DURATION, "CPU time for the templates of a task", minimum=0.1, maximum=3600),
+        working("max_render_memory", Kind.SIZE, "memory for the templates of a task", minimum=128 << 20),
+    ),
+    open=True,
+)
+
 _KEYS_WITHOUT_EFFECT = (
     "alloc_mounts_dir", "bridge_network_hairpin_mode", "bridge_network_name", "bridge_network_subnet",
     "bridge_network_subnet_ipv6", "cgroup_parent", "client_max_port", "client_min_port", "cni_config_dir", "cni_path",
@@ -56,7 +66,7 @@ _KEYS_WITHOUT_EFFECT = (
     "host_volume_plugin_dir", "intro_token", "network_speed", "node_max_allocs", "nomad_service_discovery",
     "preferred_address_family", "reservable_cores",
 )  # fmt: skip
-_BLOCKS_WITHOUT_EFFECT = ("drain_on_shutdown", "fingerprint", "stats", "template", "users")
+_BLOCKS_WITHOUT_EFFECT = ("drain_on_shutdown", "fingerprint", "stats", "users")
 """Settings of Nomad that have no effect here yet; its reference describes each."""
 
 CLIENT = BlockSpec(
@@ -92,6 +102,7 @@ CLIENT = BlockSpec(
         HOST_VOLUME,
         HOST_NETWORK,
         ARTIFACT,
+        TEMPLATE,
         *map(accepted_block, _BLOCKS_WITHOUT_EFFECT),
     ),
 )

@@ -1,6 +1,7 @@
 """Consul's HTTP API. Source: its reference of /v1/agent, /v1/catalog, /v1/health and /v1/kv."""
 
 import base64
+import math
 import ssl
 from collections.abc import Mapping
 from typing import Any, TypeVar
@@ -14,6 +15,10 @@ from agent.config.schema import ConsulSettings
 from agent.errors import ConfigError, OutriderError
 
 WAIT_SECONDS = 60
+CONNECTIONS_MAX = 64
+"""Consul accepts 200 connections from one address (http_max_conns_per_client), and tasks need some too."""
+BLOCKING_MAX, POLLING_MAX = 48, 8
+"""The share of templates. The rest is for registrations, checks and joining, which never wait for a template."""
 T = TypeVar("T")
 
 
@@ -41,9 +46,10 @@ class ConsulApi:
         headers = {"X-Consul-Token": settings.token.strip()}
         if settings.auth:
             headers["Authorization"] = f"Basic {base64.b64encode(settings.auth.encode()).decode()}"
-        # No limit: the blocking queries of templates must not hold up a registration.
         connector = (
-            aiohttp.UnixConnector(place, limit=0) if scheme == "unix" else aiohttp.TCPConnector(ssl=tls, limit=0)
+            aiohttp.UnixConnector(place, limit=CONNECTIONS_MAX)
+            if scheme == "unix"
+            else aiohttp.TCPConnector(ssl=tls, limit=CONNECTIONS_MAX)
         )
         self._session = aiohttp.ClientSession(connector=connector, headers=headers)
 
@@ -57,15 +63,27 @@ class ConsulApi:
 
     async def watch(self, path: str, query: Mapping[str, str], index: int) -> tuple[Any, int]:
         """Wait for a change after *index*; return the value, None for a missing key, and the next index."""
-        body, found = await self._ask("GET", path, {**query, "index": str(index), "wait": f"{WAIT_SECONDS}s"})
+        body, index = await self.watch_json(path, query, index)
+        return _decoded(body, object, path), index
+
+    async def watch_json(
+        self, path: str, query: Mapping[str, str], index: int, bytes_max: float = math.inf
+    ) -> tuple[bytes, int]:
+        """Like `watch`, but return JSON; index 0 does not wait. Stop reading once there are more than *bytes_max*."""
+        waiting = {"index": str(index), "wait": f"{WAIT_SECONDS}s"} if index else {}
+        body, found = await self._ask("GET", path, {**query, **waiting}, bytes_max=bytes_max)
+        if 0 < len(body) <= bytes_max:
+            _decoded(body, msgspec.Raw, path)
         # An index that went back belongs to a restored or new Consul.
-        return _decoded(body or b"null", object, path), max(found, 1) if found >= index else 0
+        return body or b"null", max(found, 1) if found >= index else 0
 
     async def put(self, path: str, body: Any = None, **query: str) -> None:
         """Write; raises ConsulError."""
         await self._ask("PUT", path, query, body)
 
-    async def _ask(self, method: str, path: str, query: Mapping[str, str], body: Any = None) -> tuple[bytes, int]:
+    async def _ask(
+        self, method: str, path: str, query: Mapping[str, str], body: Any = None, bytes_max: float = math.inf
+    ) -> tuple[bytes, int]:
         if ".." in path.split("/"):  # jobs choose names, and the token is the agent's
             raise ConsulError(f'Consul has no path with "..": {path}', 400)
         url = self._url.with_path(self._url.raw_path.rstrip("/") + quote(path), encoded=True).with_query(query)
@@ -73,7 +91,7 @@ class ConsulApi:
         timeout = aiohttp.ClientTimeout(seconds + ("wait" in query) * WAIT_SECONDS * 1.1, sock_connect=seconds)
         try:
             async with self._session.request(method, url, json=body, timeout=timeout, allow_redirects=False) as answer:
-                data, index = await answer.read(), int(answer.headers.get("X-Consul-Index", "0"))
+                data, index = await _body(answer, bytes_max), int(answer.headers.get("X-Consul-Index", "0"))
         except (aiohttp.ClientError, OSError, ValueError) as error:
             raise ConsulError(
                 f"Consul at {self.settings.address} does not answer: {str(error) or 'timed out'}"
@@ -82,6 +100,14 @@ class ConsulApi:
             text = data[:200].decode(errors="replace").strip()
             raise ConsulError(f"Consul refuses {path} with {answer.status}: {text}", answer.status)
         return data, index
+
+
+async def _body(answer: aiohttp.ClientResponse, bytes_max: float) -> bytes:
+    parts, size = [], 0
+    while size <= bytes_max and (part := await answer.content.readany()):
+        parts.append(part)
+        size += len(part)
+    return b"".join(parts)
 
 
 def _decoded(body: bytes, kind: type[T], path: str) -> T:

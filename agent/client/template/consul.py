@@ -2,14 +2,16 @@
 
 import base64
 from collections.abc import Callable
-from typing import Any, NamedTuple
+from typing import Any
+
+import msgspec
 
 from agent.client.template.parser import MissingError, TemplateError
 
 _WORST_FIRST = ("maintenance", "critical", "warning", "passing")
 
 
-class ConsulQuery(NamedTuple):
+class ConsulQuery(msgspec.Struct, frozen=True, tag=True):
     """One question to Consul."""
 
     path: str

@@ -1,50 +1,64 @@
 """Writes the templates of a task, and writes them again when their data changes."""
 
 import asyncio
+import hashlib
 import io
-import json
-import re
 from collections.abc import Callable
-from typing import Any
 
 from agent.client.environment import Words
 from agent.client.task_files import TaskFiles
+from agent.client.template.answers import Known
+from agent.client.template.env_file import read_env
 from agent.client.template.functions import SIZE_MAX
-from agent.client.template.parser import MissingError, Parser, TemplateError
-from agent.client.template.render import render
+from agent.client.template.orders import Order, Place, Result
+from agent.client.template.parser import TemplateError
+from agent.client.template.renderers import Renderers
 from agent.client.template.sources import Sources
 from agent.model.blocks import Template
 
-_ASSIGNMENT = re.compile(r"(?:export\s+)?([A-Za-z_][\w./-]*)\s*=\s*(.*)")
-_PIECE = re.compile(r"""("(?:[^"\\]|\\.)*")|'([^']*)'|([^"'#]+)|(#.*)|(["'])""")
+__all__ = ["TemplateFiles", "read_env"]
 
 
 class TemplateFiles:
     """The templates of one task. Its methods raise ValueError and OSError."""
 
-    def __init__(self, templates: list[Template], files: TaskFiles, words: Words, sources: Sources) -> None:
+    def __init__(
+        self,
+        templates: list[Template],
+        files: TaskFiles,
+        words: Words,
+        sources: Sources,
+        renderers: Renderers | None = None,
+    ) -> None:
         self._templates = templates
         self._files = files
+        self._place = Place.of(files, words)
         self._sources = sources
-        self._rendered: dict[int, bytes] = {}
-        self._functions: dict[str, Callable[..., Any]] = sources.functions | {
-            "env": lambda name: words.lookup(name, ""),
-            "envOrDefault": words.lookup,
-            "file": self._read,
-        }
+        self._renderers = renderers or Renderers()
+        self._digests: dict[int, bytes] = {}
 
     async def write(self, on_missing: Callable[[str], None]) -> list[Template]:
         """Wait until every template has its data, and write them; return those whose text has changed."""
         said = ""
+        due = await asyncio.to_thread(self._due)
         while True:
             self._sources.changed.clear()
-            texts, missing = await asyncio.to_thread(self._render)
-            self._sources.follow()
-            if missing is None:
-                return await asyncio.to_thread(self._store, texts)
-            if missing not in {"", said}:
-                on_missing(said := missing)
+            result = await self._run([self._templates[number] for number in due], self._sources.known())
+            self._sources.follow(result.used)
+            if result.error:
+                raise TemplateError(result.error)
+            if result.missing is None:
+                return await asyncio.to_thread(self._store, dict(zip(due, result.texts, strict=True)))
+            if result.missing not in {"", said}:
+                on_missing(said := result.missing)
             await self._sources.changed.wait()
+
+    async def environment(self) -> dict[str, str]:
+        """Return the variables in the files of the templates with `env = true`."""
+        result = await self._run([each for each in self._templates if each.envvars], None)
+        if result.error:
+            raise TemplateError(result.error)
+        return result.env
 
     async def wait_for_news(self) -> None:
         """Return once data has changed that a template has read."""
@@ -54,66 +68,28 @@ class TemplateFiles:
         """Stop watching."""
         self._sources.close()
 
-    def _render(self) -> tuple[dict[int, bytes], str | None]:
-        texts, missing = {}, None
-        for number, each in enumerate(self._templates):
-            if each.once and self._before(number) is not None:
-                continue
-            try:
-                parsed = Parser(each.embedded_tmpl or self._read(each.source_path), each.left_delim, each.right_delim)
-                texts[number] = render(parsed, self._functions, strict=each.err_missing_key).encode(
-                    errors="surrogateescape"
-                )
-            except MissingError as error:
-                missing = missing or str(error)
-            except TemplateError as error:
-                raise TemplateError(f"{each.dest_path}: {error}") from None
-        return texts, missing
+    async def _run(self, templates: list[Template], known: Known | None) -> Result:
+        order = Order(self._sources.limits, self._place, templates, known)
+        return await self._renderers.run(self._sources.job, order) if templates else Result()
+
+    def _due(self) -> list[int]:
+        return [number for number, each in enumerate(self._templates) if not each.once or self._before(number) is None]
 
     def _store(self, texts: dict[int, bytes]) -> list[Template]:
         changed = []
         for number, text in texts.items():
-            each = self._templates[number]
-            if text != self._before(number):
+            each, digest = self._templates[number], hashlib.sha256(text).digest()
+            if digest != self._before(number):
                 self._files.write(each.dest_path, io.BytesIO(text), int(each.perms, 8), (each.uid, each.gid))
                 changed.append(each)
-            self._rendered[number] = text
+            self._digests[number] = digest
         return changed
 
     def _before(self, number: int) -> bytes | None:
-        """Return the last text; after a restart of the agent, the file has it."""
-        if number in self._rendered:
-            return self._rendered[number]
+        """Return the digest of the last text; after a restart of the agent, the file has the text."""
+        if number in self._digests:
+            return self._digests[number]
         try:
-            return self._files.read(self._templates[number].dest_path, SIZE_MAX)
+            return hashlib.sha256(self._files.read(self._templates[number].dest_path, SIZE_MAX)).digest()
         except FileNotFoundError:
             return None
-
-    def _read(self, path: str) -> str:
-        return self._files.read(path, SIZE_MAX).decode(errors="surrogateescape")
-
-
-def read_env(text: str, name: str) -> dict[str, str]:
-    """Return the variables in the file *name* of a template with `env = true`; raises ValueError without their values."""
-    found = {}
-    for number, line in enumerate(map(str.strip, text.removeprefix("\ufeff").split("\n")), start=1):
-        if line and not line.startswith("#"):
-            try:
-                key, value = _assignment(line)
-            except ValueError:
-                raise ValueError(
-                    f"{name}, line {number}: expected NAME=value with closed quotes; toJSON quotes any value"
-                ) from None
-            found[key] = value
-    return found
-
-
-def _assignment(line: str) -> tuple[str, str]:
-    matched = _ASSIGNMENT.fullmatch(line)
-    pieces = [piece for piece in _PIECE.findall(matched[2]) if not piece[3]] if matched else []
-    if matched is None or any(piece[4] for piece in pieces):
-        raise ValueError
-    texts = [json.loads(double, strict=False) if double else single + bare for double, single, bare, _, _ in pieces]
-    if pieces and pieces[-1][2]:
-        texts[-1] = texts[-1].rstrip()
-    return matched[1], "".join(texts)

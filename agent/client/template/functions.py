@@ -17,9 +17,13 @@ from urllib.parse import quote_plus
 
 import yaml
 
+from agent.patterns import Matcher
+
 SIZE_MAX = 4 * 1024 * 1024
 """Characters of a rendered template, and of any value in it."""
 
+_MATCHER = Matcher(math.inf)
+"""The process that renders has limits of its own."""
 _VERB = re.compile(r"%([-+ 0#]*\d{0,4}(?:\.\d{1,2})?)([a-zA-Z%])")
 
 
@@ -119,7 +123,7 @@ def _loop(*ends: Any) -> list[int]:
 
 
 def _regex_replace(pattern: str, new: str, text: str) -> str:
-    return re.sub(pattern, re.sub(r"\$\{(\w+)\}|\$(\w+)", r"\\g<\1\2>", new.replace("\\", "\\\\")), text)
+    return _MATCHER.replace(pattern, text, new, 4 * SIZE_MAX)  # UTF-8 has up to four bytes for a character
 
 
 FUNCTIONS: dict[str, Callable[..., Any]] = {
@@ -145,7 +149,7 @@ FUNCTIONS: dict[str, Callable[..., Any]] = {
     "containsNone": lambda some, many: not any(each in many for each in some),
     "join": _join, "split": lambda glue, text: text.strip().split(glue) if text.strip() else [],
     "indent": _indent, "loop": _loop, "replaceAll": _replace, "regexReplaceAll": _regex_replace,
-    "regexMatch": lambda pattern, text: re.search(pattern, text) is not None,
+    "regexMatch": _MATCHER.matches,
     "toLower": str.lower, "toUpper": str.upper, "toTitle": str.title, "trimSpace": str.strip,
     "trim": lambda cut, text: text.strip(cut),
     "trimPrefix": lambda cut, text: text.removeprefix(cut), "trimSuffix": lambda cut, text: text.removesuffix(cut),

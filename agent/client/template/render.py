@@ -1,12 +1,12 @@
 """Runs a parsed template. It reaches maps and lists alone, never an attribute of a Python object."""
 
-import re
 from collections import ChainMap
 from collections.abc import Callable, Mapping
 from typing import Any
 
 from agent.client.template.functions import FUNCTIONS, SIZE_MAX, Items, Text, shown
-from agent.client.template.parser import Action, Operand, Parser, Pipeline, TemplateError
+from agent.client.template.parser import Action, MissingError, Operand, Parser, Pipeline, TemplateError
+from agent.patterns import PatternError
 
 STEPS_MAX = 500_000
 
@@ -25,12 +25,18 @@ def render(template: Parser, functions: Mapping[str, Callable[..., Any]], *, str
         run.block(template.body, ChainMap({"": None, "$": None}))
     except RecursionError:
         raise run.error("templates call each other without end") from None
+    except TemplateError:
+        if run.missing is None:  # Otherwise the error may come from an action that was skipped.
+            raise
+    if run.missing is not None:
+        raise run.missing
     return "".join(run.out)
 
 
 class _Run:
     def __init__(self, template: Parser, functions: Mapping[str, Callable[..., Any]], *, strict: bool) -> None:
         self.out: list[str] = []
+        self.missing: MissingError | None = None
         self._defines = template.defines
         self._functions = functions
         self._strict = strict
@@ -58,7 +64,12 @@ class _Run:
 
     def _action(self, action: Action, scope: Scope) -> str:
         self._line = action.line
-        value = self._pipeline(action.pipeline, scope)
+        try:
+            value = self._pipeline(action.pipeline, scope)
+        except MissingError as error:
+            # Go on, so that one rendering finds the questions of many actions.
+            self.missing = self.missing or error
+            return ""
         match action.keyword:
             case "" if not action.pipeline.variables:
                 self._write(shown(value))
@@ -136,7 +147,9 @@ class _Run:
             result = self._functions[name](*values)
         except (TemplateError, OSError) as error:
             raise self.error(f"error calling {name}: {error}") from None
-        except (TypeError, ValueError, LookupError, AttributeError, ArithmeticError, re.error):
+        except PatternError as error:
+            raise self.error(f"error calling {name}: the pattern {error.reason}") from None
+        except (TypeError, ValueError, LookupError, AttributeError, ArithmeticError):
             # Python's message may quote a secret, and this one becomes a task event.
             kinds = ", ".join("text" if isinstance(each, str) else type(each).__name__ for each in values)
             raise self.error(f"error calling {name}: it cannot use these arguments ({kinds})") from None

@@ -1,165 +1,169 @@
-"""The variables, keys and services that templates read, kept current by blocking queries."""
+"""The variables, keys and services that the templates of one task read, kept current."""
 
 import asyncio
-import hashlib
-from collections.abc import Callable
-from typing import Any, NamedTuple
+import contextlib
+from collections import deque
+from collections.abc import Callable, Iterable
+from dataclasses import dataclass, field
+from functools import partial
+from typing import Any
 
 import msgspec
 
-from agent.client.template.consul import ConsulFunctions, ConsulQuery
-from agent.client.template.functions import Items, Text
-from agent.client.template.parser import MissingError, TemplateError
-from agent.consul.api import ConsulApi
+from agent.client.template.answers import SOURCES_MAX, Answers, Known, Query, Question
+from agent.client.template.consul import ConsulQuery
+from agent.client.template.parser import TemplateError
+from agent.client.template.watches import PAUSE_SECONDS, Reader, Watch, Watches
+from agent.config.schema import TemplateLimits
+from agent.consul.api import BLOCKING_MAX, POLLING_MAX, ConsulApi
 from agent.errors import OutriderError
-from agent.model.records import ServiceRegistration, Variable
 from agent.rpc import records as r
 from agent.rpc.caller import Caller
 from agent.rpc.methods import Method
 
-SOURCES_MAX = 1000
-WAIT_SECONDS, CALL_SECONDS, PAUSE_SECONDS = 60.0, 5.0, 1.0
+__all__ = ["CALL_SECONDS", "PAUSE_SECONDS", "SOURCES_MAX", "WAIT_SECONDS", "ClientWatches", "Query", "Sources"]
+
+WAIT_SECONDS, CALL_SECONDS = 60.0, 5.0
+
+_READS: tuple[Method[r.Asked, Any], ...] = (r.VARIABLE_READ, r.VARIABLE_LIST, r.SERVICE_GET, r.SERVICE_LIST)
+_METHODS = {each.name: each for each in _READS}
 
 
-class Query(NamedTuple):
-    """One question to the servers."""
+@dataclass(frozen=True, slots=True)
+class ClientWatches:
+    """The watches of all tasks of a client. Queries to the servers share a connection, so more of them may wait."""
 
-    method: Method[r.Asked, Any]
-    namespace: str
-    key: str = ""
-    prefix: str = ""
+    consul: Watches = field(default_factory=partial(Watches, BLOCKING_MAX, POLLING_MAX))
+    servers: Watches = field(default_factory=partial(Watches, 512, 8))
 
 
 class Sources:
-    """The answers for one task. The `functions` may run in a thread while `follow` is not called."""
+    """The answers for one task of `job`. `changed` is set when one is new. Belongs to one event loop."""
 
-    def __init__(self, caller: Caller, region: str, namespace: str, consul: ConsulApi | None = None) -> None:
-        self._consul = consul
-        self._errors: dict[Query | ConsulQuery, str] = {}
+    def __init__(
+        self,
+        caller: Caller,
+        region: str,
+        namespace: str,
+        consul: ConsulApi | None = None,
+        watches: ClientWatches | None = None,
+        job: str = "",
+        limits: TemplateLimits | None = None,
+    ) -> None:
         self.changed = asyncio.Event()
+        self.job = job
+        self.limits = limits or TemplateLimits()
         self._caller = caller
         self._region = region
         self._namespace = namespace
-        self._answers: dict[Query | ConsulQuery, list[Any]] = {}
-        self._used: set[Query | ConsulQuery] = set()
-        self._watchers: dict[Query | ConsulQuery, asyncio.Task[None]] = {}
+        self._consul = consul
+        self._shared = watches or ClientWatches()
+        self._watches: dict[Question, tuple[Watches, Watch, Reader]] = {}
+        self._answers: dict[Question, bytes] = {}
+        self._errors: dict[Question, str] = {}
+        self._size = 0
+        self._has_news = False
+        self._new: deque[Question] = deque()
+        self._has_new = asyncio.Event()
+        self._polling: asyncio.Task[None] | None = None
 
     @property
     def functions(self) -> dict[str, Callable[..., Any]]:
-        """What templates can call; each may raise MissingError."""
-        return {
-            **ConsulFunctions(self._answer).functions,
-            "nomadVar": self._variable,
-            "nomadVarExists": lambda path: bool(self._answer(Query(r.VARIABLE_READ, *self._scoped(path)))),
-            "nomadVarList": self._variables,
-            "nomadService": self._service,
-            "nomadServices": self._services,
-        }
+        """What templates can call with the present answers; each may raise MissingError."""
+        return Answers(self.known()).functions
 
-    def follow(self) -> None:
-        """Watch what was read since the last call, and nothing else."""
-        used, self._used = self._used, set()
-        for query in self._watchers.keys() - used:
-            self._watchers.pop(query).cancel()
-            self._answers.pop(query, None)
-            self._errors.pop(query, None)
-        for query in used - self._watchers.keys():
-            self._watchers[query] = asyncio.create_task(self._watch(query), name="client-template-source")
+    def known(self) -> Known:
+        """Return the present answers. If they are too large, stop watching and raise TemplateError."""
+        if self._size > self.limits.data_bytes_max:
+            self.close()
+            raise TemplateError(
+                f"the templates read more than {self.limits.data_bytes_max >> 20} MiB of keys, variables and services; "
+                "read less, or raise client.template.max_render_memory"
+            )
+        has_consul = self._consul is not None
+        return Known(self._region, self._namespace, has_consul, [*self._answers.items()], [*self._errors.items()])
+
+    def follow(self, used: Iterable[Question] = ()) -> None:
+        """Watch *used*, and nothing else."""
+        wanted = dict.fromkeys(used)
+        for question in self._watches.keys() - wanted.keys():
+            watches, watch, reader = self._watches.pop(question)
+            watches.leave(watch, reader)
+            self._size -= len(self._answers.pop(question, b""))
+            self._errors.pop(question, None)
+        for question in wanted:
+            if question not in self._watches:
+                self._join(question)
+        if wanted and self._polling is None:
+            self._polling = asyncio.create_task(self._poll(), name="client-template-sources")
 
     def close(self) -> None:
         """Stop watching."""
-        self._used = set()
         self.follow()
+        if self._polling is not None:
+            self._polling.cancel()
+            self._polling = None
 
-    async def _watch(self, query: Query | ConsulQuery) -> None:
-        index = 0
-        while True:
-            try:
-                found, index = await self._next(query, index)
-            except OutriderError as error:
-                # A running task keeps its files. One that waits for its first answer learns why.
-                index = 0
-                if query not in self._answers and query not in self._errors:
-                    self._errors[query] = (
-                        f"Missing: {query.key or query.prefix}: {error}" if isinstance(query, Query) else str(error)
-                    )
-                    self.changed.set()
-            else:
-                if query not in self._answers or self._answers[query] != found:
-                    self._answers[query] = found
-                    self.changed.set()
-            await asyncio.sleep(PAUSE_SECONDS)
-
-    async def _next(self, query: Query | ConsulQuery, index: int) -> tuple[Any, int]:
-        if isinstance(query, ConsulQuery):
+    def _join(self, question: Question) -> None:
+        reader = partial(self._receive, question)
+        if isinstance(question, ConsulQuery):
             assert self._consul is not None
-            return await self._consul.watch(query.path, dict(query.query), index)
+            # The token belongs to the ConsulApi, so tasks with the same one may share its answers.
+            watches = self._shared.consul
+            path, query, most = question.path, dict(question.query), self.limits.data_bytes_max
+            ask = partial(self._consul.watch_json, path, query, bytes_max=most)
+            watch = watches.join((self._consul, question), ask, reader)
+        else:
+            # Each task asks the servers with its own identity.
+            watches = self._shared.servers
+            watch = watches.join((self, question), partial(self._ask_servers, question), reader)
+        self._watches[question] = watches, watch, reader
+        self._new.append(question)
+        self._has_new.set()
+
+    async def _poll(self) -> None:
+        """Make rounds over all questions; new ones come first."""
+        while True:
+            self._has_new.clear()
+            rest = deque(self._watches.keys() - self._new)
+            while (self._new or rest) and self._size <= self.limits.data_bytes_max:
+                await self._renew((self._new or rest).popleft())
+                self._announce()
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(PAUSE_SECONDS):
+                    await self._has_new.wait()
+
+    async def _renew(self, question: Question) -> None:
+        if question not in self._watches:
+            return
+        watches, watch, _ = self._watches[question]
+        if question in self._answers:
+            await watches.poll(watch, self.job)
+        elif (answer := await watches.fetch(watch, self.job)) is not None and question not in self._answers:
+            self._receive(question, answer)
+
+    def _receive(self, question: Question, answer: bytes | OutriderError) -> None:
+        if question not in self._watches or answer == self._answers.get(question):
+            return
+        if isinstance(answer, bytes):
+            self._size += len(answer) - len(self._answers.get(question, b""))
+            self._answers[question] = answer
+            self._has_news = True
+            self._announce()
+        elif question not in self._answers and question not in self._errors:
+            # A running task keeps its files. One that waits for its first answer learns why.
+            name = f"Missing: {question.key or question.prefix}: " if isinstance(question, Query) else ""
+            self._errors[question] = f"{name}{answer}"
+            self.changed.set()
+
+    def _announce(self) -> None:
+        """Set `changed` once all new questions are asked, so that a thousand answers cause one rendering."""
+        if self._has_news and (not self._new or self._size > self.limits.data_bytes_max):
+            self._has_news = False
+            self.changed.set()
+
+    async def _ask_servers(self, query: Query, index: int) -> tuple[bytes | None, int]:
         asked = r.Asked(self._region, query.namespace, index, WAIT_SECONDS, index > 0, query.prefix, key=query.key)
-        answer = await self._caller.call(query.method, asked, CALL_SECONDS)
+        answer = await self._caller.call(_METHODS[query.method], asked, CALL_SECONDS)
         # A server that lags behind must not take a change back.
-        return (answer.records, answer.index) if answer.index >= index else (self._answers[query], index)
-
-    def _answer(self, query: Query | ConsulQuery) -> list[Any]:
-        if isinstance(query, ConsulQuery) and self._consul is None:
-            raise TemplateError("the template reads from Consul, and this client has no consul block")
-        self._used.add(query)
-        if len(self._used) > SOURCES_MAX:
-            raise TemplateError(f"a task may read {SOURCES_MAX} variables and services")
-        if query not in self._answers:
-            raise MissingError(self._errors.get(query, ""))
-        return self._answers[query]
-
-    def _scoped(self, text: str) -> tuple[str, str]:
-        path, _, namespace = text.partition("@")
-        return namespace.partition(".")[0] or self._namespace, path.strip("/")
-
-    def _variable(self, text: str) -> Items:
-        namespace, path = self._scoped(text)
-        found: list[Variable] = self._answer(Query(r.VARIABLE_READ, namespace, path))
-        if not found:
-            raise MissingError(f"Missing: nomad.var.block({path}@{namespace}.{self._region})")
-        pairs = sorted((found[0].items or {}).items())
-        items = Items({key: _text(value, {"Key": key, "Value": value}) for key, value in pairs})
-        tuples, about = [{"K": key, "V": value} for key, value in pairs], _metadata(found[0])
-        items.fields = {
-            "Keys": [*items],
-            "Values": [*items.values()],
-            "Tuples": tuples,
-            "Metadata": about,
-            "Parent": about,
-        }
-        return items
-
-    def _variables(self, text: str = "") -> list[Text]:
-        namespace, prefix = self._scoped(text)
-        return [_metadata(each) for each in self._answer(Query(r.VARIABLE_LIST, namespace, prefix=prefix))]
-
-    def _service(self, *arguments: Any) -> list[dict[str, Any]]:
-        """Take "NAME" or "TAG.NAME"; before it, optionally how many instances, and a key that chooses them."""
-        tag, _, name = arguments[-1].partition("@")[0].rpartition(".")
-        found: list[ServiceRegistration] = self._answer(Query(r.SERVICE_GET, self._namespace, name))
-        found = [each for each in found if not tag or tag in each.tags]
-        if len(arguments) > 1:
-            count, key, _ = arguments
-            found = sorted(found, key=lambda each: hashlib.sha256(f"{key}{each.id}".encode()).digest())[: int(count)]
-        return [
-            msgspec.to_builtins(each) | {"Name": name, "Node": each.node_id, "Tags": sorted(each.tags)}
-            for each in found
-        ]
-
-    def _services(self) -> list[dict[str, Any]]:
-        tags: dict[str, set[str]] = {}
-        for each in self._answer(Query(r.SERVICE_LIST, self._namespace)):
-            tags.setdefault(each.service_name, set()).update(each.tags)
-        return [{"Name": name, "Tags": sorted(tags[name])} for name in sorted(tags)]
-
-
-def _metadata(variable: Variable) -> Text:
-    names = ("Namespace", "Path", "CreateIndex", "ModifyIndex", "CreateTime", "ModifyTime")
-    return _text(variable.path, {name: value for name, value in msgspec.to_builtins(variable).items() if name in names})
-
-
-def _text(value: str, fields: dict[str, Any]) -> Text:
-    text = Text(value)
-    text.fields = fields
-    return text
+        return (msgspec.json.encode(answer.records), answer.index) if answer.index >= index else (None, index)

@@ -8,6 +8,7 @@ from agent.client import commands
 from agent.client.drivers.base import Command
 from agent.client.task_runner import Event, Kill, Note, Notify, Restart
 from agent.client.template.files import TemplateFiles
+from agent.client.template.parser import TemplateError
 from agent.errors import OutriderError
 from agent.model.blocks import ChangeScript, Template
 from agent.model.job import SECOND_NS
@@ -31,9 +32,19 @@ class TemplateWatcher:
 
     async def run(self, *, task_runs: bool) -> None:
         """Write and watch until cancelled, or until a template fails its task."""
+        is_inherited = task_runs
         try:
             while True:
-                changed = await self._files.write(lambda text: self._post(Note("Template", text)))
+                try:
+                    changed = await self._files.write(lambda text: self._post(Note("Template", text)))
+                    is_inherited = False
+                except TemplateError as error:
+                    # The agent that wrote the files may have had other limits. An upgrade must not stop the task.
+                    if not is_inherited:
+                        raise
+                    if not self.ready.is_set():
+                        self._post(Note("Template", f"Template failed, and the task keeps its old files: {error}"))
+                    changed = []
                 self.ready.set()
                 if task_runs:
                     await self._act([each for each in changed if each.change_mode != "noop"])

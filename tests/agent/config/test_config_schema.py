@@ -18,6 +18,7 @@ from agent.config.schema import (
     ServerConfig,
     ServerJoin,
     StaticVolume,
+    TemplateLimits,
 )
 from agent.config.schema_agent import AGENT
 from agent.config.schema_keys import BlockSpec, Key, Kind, State
@@ -40,6 +41,7 @@ HOLDERS = {
     "client.host_volume": StaticVolume,
     "client.host_network": HostNetwork,
     "client.artifact": ArtifactLimits,
+    "client.template": TemplateLimits,
     "plugin.docker.config": DockerSettings,
     "plugin.docker.config.volumes": DockerSettings,
     "telemetry": TelemetryConfig,
@@ -95,7 +97,7 @@ def test_every_field_can_be_set_from_a_file():
         for field in dataclasses.fields(holder)
         if (holder, field.name) not in reachable
     }
-    blocks = ("server_join", "reserved", "artifact", "host_volumes", "host_networks")
+    blocks = ("server_join", "reserved", "artifact", "template", "host_volumes", "host_networks")
     assert {
         "ServerConfig.server_join",
         "ServerJoin.srv_names",
