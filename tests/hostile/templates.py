@@ -92,15 +92,19 @@ class Probe(threading.Thread):
         super().__init__(daemon=True)
         self.client, self.done = client, threading.Event()
         self.seconds, self.failures, self.heartbeat_share, self.memory = [], 0, 0.0, 0
+        self.busy_seconds = 0.0
+        """The client's CPU time during one answer: if it is low, a slow answer comes from other load on the machine."""
 
     def run(self):
         session = requests.Session()
         session.trust_env = False
+        process = psutil.Process(self.client.process.pid)
         while not self.done.wait(0.02):
-            began = time.monotonic()
+            began, used = time.monotonic(), sum(process.cpu_times()[:2])
             try:
                 session.get(self.client.url("/v1/agent/health"), timeout=5).raise_for_status()
                 self.seconds.append(time.monotonic() - began)
+                self.busy_seconds = max(self.busy_seconds, sum(process.cpu_times()[:2]) - used)
                 if len(self.seconds) % 10 == 0:
                     self._look_closer()
             except requests.RequestException:
@@ -230,6 +234,8 @@ def main():
             f"health: {len(seconds)} answers, {probe.failures} failures, 99 % within "
             f"{seconds[len(seconds) * 99 // 100] * 1000:.0f} ms, the slowest {seconds[-1] * 1000:.0f} ms":
                 not probe.failures and seconds[-1] <= HEALTH_SECONDS_MAX,
+            f"the client worked at most {probe.busy_seconds * 1000:.0f} ms during one answer":
+                probe.busy_seconds <= HEALTH_SECONDS_MAX,
             f"the oldest heartbeat had {probe.heartbeat_share:.0%} of its TTL": probe.heartbeat_share <= 1.05,
             f"the client and its renderers used {probe.memory >> 20} MiB": probe.memory < MEMORY_BYTES_MAX,
             "the bystander still runs": bool(allocations(server, "bystander", "running")),

@@ -74,6 +74,8 @@ class Sources:
 
     def known(self) -> Known:
         """Return the present answers. If they are too large, stop watching and raise TemplateError."""
+        if self._polling is not None and self._polling.done():
+            self._polling.result()  # A bug has ended the polling; the templates must not wait for ever.
         if self._size > self.limits.data_bytes_max:
             self.close()
             raise TemplateError(
@@ -96,6 +98,7 @@ class Sources:
                 self._join(question)
         if wanted and self._polling is None:
             self._polling = asyncio.create_task(self._poll(), name="client-template-sources")
+            self._polling.add_done_callback(lambda task: task.cancelled() or self.changed.set())
 
     def close(self) -> None:
         """Stop watching."""

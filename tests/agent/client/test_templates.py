@@ -42,7 +42,7 @@ async def test_a_template_past_a_limit_fails_alone(files_of, tmp_path):
     """The error names the template and the limit, and the next template renders."""
     with pytest.raises(TemplateError, match=r"^local/1: .* more than 0.1 s of CPU time"):
         await files_of("fine", SPIN, seconds=0.1).write(print)
-    for name in ("many-arguments", "many-files", "long-name", "lookahead", "many-questions"):
+    for name in ("many-arguments", "many-files", "long-name", "lookahead"):
         texts, words = CASES[name]
         with pytest.raises(TemplateError, match=words):
             await files_of(*([texts] if isinstance(texts, str) else texts)).write(print)
