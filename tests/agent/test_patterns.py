@@ -88,7 +88,7 @@ def test_the_scheduler_never_backtracks():
     [
         ({"Constraints": [{"LTarget": "${meta.a}", "Operand": "regexp", "RTarget": "(?!x)"}]}, "`(?!x)` is invalid"),
         ({"Affinities": [{"LTarget": "${meta.a}", "Operand": "regexp", "RTarget": r"(a)\1"}]}, "is invalid"),
-        ({"Constraints": [{"LTarget": "${meta.a}", "Operand": "regexp", "RTarget": ".{500}"}] * 99}, "too much work"),
+        ({"Constraints": [{"LTarget": "${meta.a}", "Operand": "regexp", "RTarget": ".{500}"}] * 200}, "too much work"),
     ],
 )
 def test_a_job_with_an_unusable_pattern_is_refused(task, message):
