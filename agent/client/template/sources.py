@@ -98,7 +98,7 @@ class Sources:
                 self._join(question)
         if wanted and self._polling is None:
             self._polling = asyncio.create_task(self._poll(), name="client-template-sources")
-            self._polling.add_done_callback(lambda task: task.cancelled() or self.changed.set())
+            self._polling.add_done_callback(lambda task: None if task.cancelled() else self.changed.set())
 
     def close(self) -> None:
         """Stop watching."""
