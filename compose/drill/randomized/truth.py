@@ -94,7 +94,7 @@ class GroupTruth:
         for life in sorted(self.lives, key=lambda life: life.start):
             self._allocs[life.alloc].append(life)
         self._away = _away(record)
-        self._unseen = sight.unseen
+        self._unseen, self._leaderless = sight.unseen, sight.leaderless
         self._any_away = union(self._away.values())
         marked = Spans((mark.start - LOST_BEFORE, mark.end + RECOVERY) for mark in record.marks)
         self.blind = sight.blind | (marked if job.disconnects else Spans())
@@ -220,10 +220,11 @@ class GroupTruth:
         if not is_replaced or not (is_away or self._was_stopped(stopped)):
             return stopped
         limit = self.job.healthy_deadline + MARGIN
-        # A replacement on a client that is away starts no task.
-        end = stopped + _PLACED + limit * is_away
+        # A replacement starts no task on a client that is away, or while it asks a dead leader about its predecessor.
+        is_held = is_away or bool(self._leaderless.within(stopped, stopped + _PLACED))
+        end = stopped + _PLACED + limit * is_held
         starts = [start for start in self._starts(stopped - limit) if start < end]
-        if not starts and not is_away:
+        if not starts and not is_held:
             return stopped
         for start in self._starts(stopped - limit):
             if start < end:
@@ -236,7 +237,8 @@ class GroupTruth:
         """Return `most_grace`, which also holds for a failing check that looks like the slow start of a replacement.
 
         Nomad keeps no history of checks. So it looks that way if it fails before it could be seen to pass on the
-        replacement, or if the exporter was blind before the page was due and until the allocation was replaced.
+        replacement, if the allocation is replaced before the failure could be read, or if the exporter was blind before
+        the page was due and until the allocation was replaced.
         """
         if not any(act.kind is Kind.CHECK_FAILS and act.made + CHECK_SECONDS == time for act in self.acts):
             return self.most_grace(time)
@@ -245,6 +247,7 @@ class GroupTruth:
         stops = [max((life.end for life in mains if life.end < time), default=time)] * (
             time - newest < _CHECK_LAG + MARGIN
         )
+        stops += [life.end for life in mains if time < life.end < time + CHECK_SECONDS + 1 and not life.crashed]
         for start, end in self._unseen:
             if time - _CHECK_LAG < end and start < time + STEADY + MARGIN:
                 stops += [life.end for life in mains if time - _CHECK_LAG < life.end < end and not life.crashed]
