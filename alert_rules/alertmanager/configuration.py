@@ -6,10 +6,9 @@ Understood by the Alertmanager that the settings name and by all later ones.
 from typing import Any
 
 from alert_rules.alertmanager.integrations import receiver_entry
-from alert_rules.alertmanager.routes import JOB_LABELS, equal_labels, route_of
+from alert_rules.alertmanager.routes import equal_labels, route_of
 from alert_rules.alertmanager.templates import TEMPLATES_FILE
 from alert_rules.alerts import inhibitions
-from alert_rules.alerts.jobs import DOWN
 from alert_rules.dialect import INCIDENT
 from alert_rules.matchers import OUR_ALERTS, equal, one_of
 from alert_rules.receivers import Existing, MuteInterval, MuteTime
@@ -47,7 +46,6 @@ def inhibit_rules(settings: RuleSettings, mark: str | None = None) -> list[dict[
     return [
         *(_inhibit_rule(settings, cause, silenced, marks) for cause, silenced in inhibitions().items()),
         *(_earlier_incident(settings, number, marks) for number in (1, 2, 3)),
-        _earlier_list(settings, marks),
     ]
 
 
@@ -74,19 +72,6 @@ def _earlier_incident(settings: RuleSettings, number: int, marks: list[str]) -> 
         "source_matchers": [OUR_ALERTS, f'{INCIDENT}!~"{"|".join(numbers)}"', *marks],
         "target_matchers": [OUR_ALERTS, equal(INCIDENT, numbers[-1])],
         "equal": settings.dialect.grouping(INCIDENT_NUMBER.labels),
-    }
-
-
-def _earlier_list(settings: RuleSettings, marks: list[str]) -> dict[str, Any]:
-    """Return the rule that keeps a list from calling a job "over" again, when it is down again and has a page of its own.
-
-    All open pages of a job have the same `together`, so this inhibits only ends.
-    """
-    down = equal("alertname", DOWN.alert)
-    return {
-        "source_matchers": [down, equal("together", ""), *marks],
-        "target_matchers": [down, equal("together", "yes")],
-        "equal": [*equal_labels(settings), *JOB_LABELS],
     }
 
 

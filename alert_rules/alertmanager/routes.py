@@ -24,7 +24,6 @@ START_DELAY = "--dispatch.start-delay=70s"
 
 # A change in an existing group waits for its interval. A page has 60 s, and reaches Alertmanager after 41 s at most.
 _JOB_INTERVAL_SECONDS = 10.0
-_LIST_INTERVAL_SECONDS = 15.0
 # The second of two Alertmanagers sends what it saw 15 s ago (--cluster.peer-timeout), unless that is what the first one
 # sent last. With a shorter interval the first may have sent "resolved" by then, and the second would page again.
 _PAIR_INTERVAL_SECONDS = 18.0
@@ -124,21 +123,17 @@ def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str
     region = ["alertname", *equal_labels(settings)]
     if not receiver.teams:
         # Without the incident, which differs between jobs. A new incident has new labels, so it is still notified.
-        yield {
-            "matchers": [equal("together", "yes")],
-            "group_by": region,
-            "group_interval": _interval(settings, _LIST_INTERVAL_SECONDS),
-        }
+        yield {"matchers": [equal("together", "yes")], "group_by": region, "group_interval": _interval(settings)}
     yield {
         "matchers": ['exported_job!=""'],
         "group_by": [*region, *JOB_LABELS, INCIDENT],
-        "group_interval": _interval(settings, _JOB_INTERVAL_SECONDS),
+        "group_interval": _interval(settings),
     }
 
 
-def _interval(settings: RuleSettings, alone_seconds: float) -> str:
-    """Return the group_interval of a route about jobs; *alone_seconds* is for a single Alertmanager."""
-    longest = _PAIR_INTERVAL_SECONDS if settings.alertmanagers > 1 else alone_seconds
+def _interval(settings: RuleSettings) -> str:
+    """Return the group_interval of a route about jobs."""
+    longest = _PAIR_INTERVAL_SECONDS if settings.alertmanagers > 1 else _JOB_INTERVAL_SECONDS
     return format_duration(min(longest, settings.times.group_interval_seconds))
 
 

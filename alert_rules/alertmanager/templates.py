@@ -29,6 +29,10 @@ _VARIABLES = {
     # $isOneJob: false if alerts about several jobs fire.
     "ONE_JOB": """$isOneJob := true }}{{ $one := (index (or .Alerts.Firing .Alerts) 0).Labels }}{{ range or .Alerts.Firing .Alerts }}
 {{- if not $isOneJob }}{{ else if or (ne .Labels.exported_job $one.exported_job) (and $one.exported_job (ne .Labels.namespace $one.namespace)) }}{{ $isOneJob = false }}{{ end }}{{ end""",
+    # True for the list of jobs that went down together. It never names a job as back: Prometheus repeats an end for 15
+    # minutes, and the job may be down again with a notification of its own.
+    "TOGETHER": '(and (eq .CommonLabels.together "yes") (not .GroupLabels.exported_job))',
+    "LIST_IS_OVER": '"Every job of this list came back. A job that is down again has its own notification."',
     # $shown: the firing alerts, or all if none fires. $jobs has a dot for each of their jobs, and $groups for each group
     # of the first job. $keys lists both in hexadecimal, which `match` takes literally. Searching it takes quadratic
     # time, so after 100 jobs only neighbours are compared: Alertmanager sorts the alerts by their labels.

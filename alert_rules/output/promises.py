@@ -41,7 +41,8 @@ The promises about jobs need `outrider exporter`. They use these terms:
      Prometheus repeats an alert that it could not deliver after a minute.
    - A healthy group gets a grace when a deployment, a drain or `alloc stop` stops it and Nomad places a replacement.
      The {DOWN_AFTER_SECONDS:g} s then start when a task of the group fails, when a check fails that had passed, or at the
-     `healthy_deadline`. A check that has not been seen to pass on the replacement counts as a slow start. Without a
+     `healthy_deadline`. A check that has not been seen to pass on the replacement counts as a slow start, and
+     one that fails in the last {READ_SECONDS + 1:g} s before the stop can go unread. Without a
      placed replacement there is no grace. A grace ends when the replacement serves, and never ends an open page.
    - An allocation that Nomad has stopped counts as serving for at most {STOPPING_SECONDS:g} s more, unless its client reports a later end.
    - Allocations on a disconnected client are unknown. They open no page, and an open page stays open.
@@ -83,7 +84,7 @@ The promises about jobs need `outrider exporter`. They use these terms:
 5. **The notification names what broke.** The job is in the title. Namespace, group and cause are in the text, and the
    silence link covers that job alone.
    - If more than {TOGETHER_JOBS} jobs go down within {TOGETHER_SECONDS:g} s of a job, its page has the label `together="yes"` until it ends.
-     Operators get those pages in one notification that lists them. Receivers with `teams` still get one for each job.
+     Operators get those pages in one notification that lists those that are still down. Receivers with `teams` still get one for each job.
    - While the exporter is dead, a repeated notification says so and has no cause.
 """
 

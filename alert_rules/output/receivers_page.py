@@ -68,19 +68,19 @@ these jobs in one list for each region. Receivers with `teams` still get one not
 | | one job | a list |
 |---|---|---|
 | title | `CRITICAL: NomadJobDown prod/shop in eu/global` | `CRITICAL: NomadJobDown 12 jobs in eu/global` |
-| line "Over" | groups that are back | jobs that are back |
+| what is back | is in the line "Over" | leaves the list |
+| end | `RESOLVED: NomadJobDown prod/shop (group web) in eu/global` | `RESOLVED: NomadJobDown list of jobs in eu/global` |
 | silence link | the job | none |
-| a change is sent within | 10 s | 15 s |
 
-With several Alertmanagers a change is sent within 18 s. A shorter `group_interval` applies in both cases. Title, colour
-and priority follow the highest severity among the firing alerts.
+A change is sent within 10 s, or 18 s with several Alertmanagers. A shorter `group_interval` applies in both cases.
+Title, colour and priority follow the highest severity among the firing alerts.
 
 Limits:
 
 - A list names up to 300 jobs and counts the others. Teams, Discord and Telegram have room for about 2,500 characters
   of names, and Slack for about 6,000.
-- Prometheus repeats the end of an alert for 15 minutes. While some jobs of a list are back and others are not, the list
-  can be sent again at each interval for that long.
+- Prometheus repeats the end of an alert for 15 minutes. While a notification has two or more ended alerts and one that
+  fires, as a list that has partly recovered does, it can be sent again at each interval for that long.
 - A list is one incident in PagerDuty and Opsgenie. A job that joins an acknowledged list does not page again there.
 - If a job's team or severity changes while a warning fires, the receiver for the old value gets "resolved".
   NomadJobDown keeps its labels until it ends.

@@ -34,7 +34,7 @@ route:
       - alertname
       - cluster
       - region
-      group_interval: 15s
+      group_interval: 10s
     - matchers:
       - exported_job!=""
       group_by:
@@ -247,14 +247,3 @@ inhibit_rules:
   - namespace
   - exported_job
   - disk
-- source_matchers:
-  - alertname="NomadJobDown"
-  - together=""
-  target_matchers:
-  - alertname="NomadJobDown"
-  - together="yes"
-  equal:
-  - cluster
-  - region
-  - namespace
-  - exported_job

@@ -45,7 +45,7 @@ def test_operators_get_a_list_and_teams_get_each_job():
     listed = {
         "matchers": ['together="yes"'],
         "group_by": ["alertname", "cluster", "region"],
-        "group_interval": "15s",
+        "group_interval": "10s",
     }
     single = {
         "matchers": ['exported_job!=""'],
@@ -136,6 +136,16 @@ def test_a_list_names_each_job_once_and_offers_no_silence(text, name):
     assert re.search(r"Jobs\b.*[ >]prod/a, dev/a(</p>)?\n", filled)
     assert ["prod/b"] == re.findall(r"Over\b.*?(prod/[^<\n]*)", filled)
     assert "ilence" not in filled
+
+
+@pytest.mark.parametrize("name", [*BODIES[:-1], "title", "summary"])
+def test_a_list_of_jobs_that_went_down_together_calls_no_job_back(text, name):
+    """Prometheus repeats its end for 15 minutes, also while the job is down again."""
+    back = job("shop", status="resolved", together="yes")
+
+    assert "shop" not in text(name, notification(job("blog", together="yes"), back))
+    assert "shop" not in text(name, notification(back))
+    assert "shop" in text(name, notification(back) | {"groupLabels": {"exported_job": "shop"}})
 
 
 @pytest.mark.parametrize("name", ["markdown", "telegram"])

@@ -89,16 +89,14 @@ def test_each_job_is_one_incident_and_jobs_that_fail_together_are_one_list(progr
             assert 11 == text.count("prod/j")
 
             text = after(down("j5", together="yes", ended=True), ops=["CRITICAL: 10 jobs"])
-            assert "\nOver: prod/j5\n" in text
+            assert "prod/j5" not in text
 
-            text = after(down("j5", together="yes", incident="2"), ops=["CRITICAL: 11 jobs"])
-            assert "Over" not in text
-
-            # Prometheus repeats the end of j6, of which another group is down by itself.
-            after(down("j6", together="yes", ended=True), ops=["CRITICAL: 10 jobs"])
-            after(down("j6", "db"), ops=["CRITICAL: prod/j6"])
-            text = after(*(down(job, together="yes", ended=True) for job in ("j6", "j7")), ops=["CRITICAL: 9 jobs"])
-            assert "\nOver: prod/j7\n" in text
+            after(down("j5", together="yes", incident="2"), ops=["CRITICAL: 11 jobs"])
+            ends = [down("", ended=True) | {"labels": each["labels"]} for each in listed]
+            after(
+                *ends, ops=["CRITICAL: 1 job (prod/j5)"], shop=[f"RESOLVED: prod/j{each} (group web)" for each in "01"]
+            )
+            after(down("j5", together="yes", incident="2", ended=True), ops=["RESOLVED: list of jobs"])
 
 
 @pytest.mark.parametrize(("delay", "first"), [("0s", "RESOLVED"), ("3s", "CRITICAL")])

@@ -100,7 +100,7 @@ def judge(record: Record) -> Judgement:
     for truth in chain.from_iterable(truths.values()):
         for receiver in (OPERATORS, OWNERS) if truth.job.team == TEAM else (OPERATORS,):
             its = [page for page in got[receiver] if (page.job, page.group) == (truth.job.key, truth.group.name)]
-            case = _Case(record.seconds, sight, truth, receiver, its)
+            case = _Case(record.seconds, sight, truth, receiver, its, truths[truth.job.key])
             violations += case.violations()
             if receiver == OPERATORS:
                 fates += case.fates()
@@ -150,6 +150,8 @@ class _Case:
     truth: GroupTruth
     receiver: str
     pages: Sequence[Page]
+    of_job: Sequence[GroupTruth]
+    """A list names the job while any of its groups is down."""
 
     def violations(self) -> Iterator[Violation]:
         yield from self._missed()
@@ -211,7 +213,8 @@ class _Case:
         lingers = (
             _DELIVERY + _GROUP_INTERVAL + _EXPIRY * bool(self.sight.prometheus_away.within(page.opened, page.closed))
         )
-        explained = Spans((each.start, self.truth.blind.after(each.end, lingers)) for each in self.truth.possible)
+        outages = (each for truth in (self.of_job if page.is_listed else [self.truth]) for each in truth.possible)
+        explained = Spans((each.start, self.truth.blind.after(each.end, lingers)) for each in outages)
         for start, _ in list(Spans([(page.opened, min(page.closed, self.end))]) - explained)[:1]:
             what = f"the page of {page.opened:.0f} s is still open long after the outage"
             yield self._violation(Promise.NO_FALSE_PAGE, page.opened, start, what)

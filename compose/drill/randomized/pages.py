@@ -14,6 +14,7 @@ _TITLE = re.compile(r"(\w+): (\w+)")
 _LINK = re.compile(r"<(https?://[^|>]*)[^>]*>")
 _MATCHER = re.compile(r'(\w+)="((?:[^"\\]|\\.)*)"')
 _ADVICE = re.compile(r"\W*What to do")
+_LIST = re.compile(rf"\w+: {JOB_DOWN} (\d+ jobs?|list of jobs) ")
 _OVER = re.compile(r"\W*Over\b")
 
 
@@ -73,21 +74,19 @@ class Reader:
         over = "\n".join(line for line in lines if _OVER.match(line))
         rest = [line for line in lines if not _OVER.match(line)]
         for job in self._named(over):
-            listed = [key for key in self._open(job) if key in self._in_list]
-            self._set(listed or self._open(job), message, is_firing=False)
+            self._set(self._open(job), message, is_firing=False)
+        if _LIST.match(message.title):
+            self._read_list(self._named("\n".join(rest)) if is_firing else [], message, is_firing=is_firing)
+            return
         titled = self._named(words(message.title))
-        # The title of a short list names its jobs, too.
-        listed_jobs = [] if len(titled) == 1 else self._named("\n".join(rest))
-        for job in listed_jobs:
-            self._list(job, message)
         # A page whose title lacks the job still reaches a person, if its text has the job.
         in_words = [job for job in self._jobs if names("\n".join(rest), job.name, job.namespace)]
-        for job in [] if listed_jobs else titled or in_words:
+        for job in titled or in_words:
             self._set(_groups(job, over.split(",")), message, is_firing=False)
             keys = _groups(job, rest) or [(JOB_DOWN, job.key, group.name) for group in job.groups]
             self._set(keys, message, is_firing=is_firing)
             self._in_list -= set(keys)
-        if is_firing and not (titled or listed_jobs or in_words):
+        if is_firing and not (titled or in_words):
             self.nameless.append(message)
 
     def _named(self, text: str) -> list[Job]:
@@ -96,14 +95,22 @@ class Reader:
     def _open(self, job: Job) -> list[Key]:
         return [key for key in self._firing if key[1] == job.key]
 
+    def _read_list(self, jobs: list[Job], message: Message, *, is_firing: bool) -> None:
+        """A job that the list no longer names is back."""
+        named = {job.key for job in jobs}
+        self._set([key for key in self._in_list if key[1] not in named], message, is_firing=False)
+        for job in jobs:
+            self._list(job, message)
+        if is_firing and not jobs:
+            self.nameless.append(message)
+
     def _list(self, job: Job, message: Message) -> None:
         known = self._open(job)
         new = [key for group in self._down(job, message.at) if (key := (JOB_DOWN, job.key, group)) not in known]
         if not new and not known:
             new = [(JOB_DOWN, job.key, job.groups[0].name)]
         self._firing |= {key: Page(*key, message, is_listed=True) for key in new}
-        # A list that has one job left looks like a page about that job, and can grow again.
-        self._in_list |= set(new or ([] if self._in_list & set(known) else known))
+        self._in_list |= set(new)
 
     def _set(self, keys: Iterable[Key], message: Message, *, is_firing: bool) -> None:
         for key in keys:

@@ -147,6 +147,24 @@ def test_a_slow_replacement_has_a_grace():
     assert ([MISSED], []) == (broken(hanging, [page(230)], deploy), broken(hanging, [page(202)], deploy))
 
 
+def test_a_replacement_may_wait_for_a_leader():
+    """It starts no task meanwhile, so the drill cannot see that it was placed."""
+    drain = [act(Kind.DRAIN, 99, 300, target="client-1")]
+
+    assert [] == broken([life(0, 100)], [page(202)], drain, leaderless=(103, 108))
+    assert [MISSED] == broken([life(0, 100)], [page(260)], drain, leaderless=(103, 108))
+
+
+@pytest.mark.parametrize(("stopped", "found"), [(108, []), (115, [MISSED])])
+def test_a_check_that_fails_just_before_a_replacement_can_go_unread(stopped, found):
+    """It fails from 105 s, and the exporter reads it every 5 s."""
+    jobs = (replace(WEB, groups=(Group(name="frontend", services=("web",)),)),)
+    acts = [of_web(Kind.CHECK_FAILS, 100, END, part="web"), of_web(Kind.SLOW_DEPLOY, stopped - 1)]
+    lives = [life(0, stopped), life(stopped + 1, 160, task="migrate", alloc="two"), life(160, alloc="two")]
+
+    assert found == broken(lives, [page(210)], acts, jobs=jobs)
+
+
 def test_a_grace_ends_with_a_failure_and_needs_a_replacement():
     """A bad deployment pages 60 s after its first crash, and a drain without a placement 60 s after the stop."""
     bad = [life(0, 100), life(101, 103, alloc="two", crashed=True)]
@@ -248,23 +266,22 @@ def test_a_page_counts_for_its_namespace_group_and_receiver():
 
 
 def test_many_jobs_come_in_one_list():
-    """A list pages each job in it until its line `Over`, and eleven single pages are the wrong form."""
+    """A list pages each job in it while it names it, and eleven single pages are the wrong form."""
     jobs = tuple(replace(WEB, name=f"job{number}") for number in range(11))
     lives = [replace(each, job=job.key) for job in jobs for each in OUTAGE]
     mass = [act(Kind.MASS_CRASH, 100, 190)]
 
-    def listed(at, firing, back):
-        text = f"*Jobs:* {', '.join(job.key for job in firing)}\n*Over:* {', '.join(job.key for job in back)}"
+    def listed(at, firing):
+        text = f"*Jobs:* {', '.join(job.key for job in firing)}"
         return Message(at, OPERATORS, f"CRITICAL: NomadJobDown {len(firing)} jobs in drill/global", text)
 
-    last = over(250, job=jobs[0])
-    shrunk = replace(page(240, job=jobs[0]), text=f"{page(240, job=jobs[0]).text}\n{listed(0, (), jobs[1:]).text}")
-    early = listed(180, jobs[:-1], jobs[-1:])
+    shrunk, early = listed(240, jobs[:1]), listed(180, jobs[:-1])
+    last = Message(250, OPERATORS, "RESOLVED: NomadJobDown list of jobs in drill/global", "")
     singles = [message for job in jobs for message in (page(142, job=job), over(240, job=job))]
 
-    assert [] == broken(lives, [listed(142, jobs, ()), shrunk, last], mass, jobs=jobs)
-    assert [MISSED] == broken(lives, [listed(142, jobs[:-1], ()), shrunk, last], mass, jobs=jobs)
-    assert [RESOLVED] == broken(lives, [listed(142, jobs, ()), early, shrunk, last], mass, jobs=jobs)
+    assert [] == broken(lives, [listed(142, jobs), shrunk, last], mass, jobs=jobs)
+    assert [MISSED] == broken(lives, [listed(142, jobs[:-1]), shrunk, last], mass, jobs=jobs)
+    assert [RESOLVED] == broken(lives, [listed(142, jobs), early, shrunk, last], mass, jobs=jobs)
     assert [Promise.NAMES_WHAT_BROKE] == broken(lives, singles, mass, jobs=jobs)
 
 
