@@ -1,13 +1,13 @@
 """What an HCL text says, as frozen values, each with its place; nothing is evaluated yet."""
 
 from collections.abc import Iterator
-from dataclasses import dataclass
+
+import msgspec
 
 from agent.errors import ConfigError
 
 
-@dataclass(frozen=True, slots=True)
-class Position:
+class Position(msgspec.Struct, frozen=True, gc=False):
     """A place in a file; line and column count from 1. Line 0 means the whole source, such as a flag."""
 
     file: str
@@ -31,82 +31,71 @@ class HclError(ConfigError):
         self.position = position
 
 
-@dataclass(frozen=True, slots=True)
-class Expression:
+class Expression(msgspec.Struct, frozen=True, gc=False):
     """Anything that has a value; `position` is its first character."""
 
     position: Position
 
 
-@dataclass(frozen=True, slots=True)
-class Literal(Expression):
+class Literal(Expression, frozen=True):
     """A number, bool, null, or a string without interpolation."""
 
     value: str | int | float | bool | None
 
 
-@dataclass(frozen=True, slots=True)
-class Interpolation:
+class Interpolation(msgspec.Struct, frozen=True, gc=False):
     """A ${...} in a string; `source` is its text, braces included."""
 
     expression: Expression
     source: str
 
 
-@dataclass(frozen=True, slots=True)
-class Template(Expression):
+class Template(Expression, frozen=True):
     """A string with at least one interpolation."""
 
     parts: tuple[str | Interpolation, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class ListExpression(Expression):
+class ListExpression(Expression, frozen=True):
     """[a, b]."""
 
     items: tuple[Expression, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class ObjectExpression(Expression):
+class ObjectExpression(Expression, frozen=True):
     """{ key = value }; a key that is a bare word is a Literal."""
 
     items: tuple[tuple[Expression, Expression], ...]
 
 
-@dataclass(frozen=True, slots=True)
-class Name(Expression):
+class Name(Expression, frozen=True):
     """A bare word at the root of a reference: var, local, each, attr …."""
 
     name: str
 
 
-@dataclass(frozen=True, slots=True)
-class Index(Expression):
+class Index(Expression, frozen=True):
     """base[key]; base.key is the same with a literal key."""
 
     base: Expression
     key: Expression
 
 
-@dataclass(frozen=True, slots=True)
-class Splat(Expression):
+class Splat(Expression, frozen=True):
     """base[*] followed by the accesses in `keys`, taken from each element."""
 
     base: Expression
     keys: tuple[Expression, ...]
 
 
-@dataclass(frozen=True, slots=True)
-class Unary(Expression):
+class Unary(Expression, frozen=True):
     """-x or !x."""
 
     operator: str
     operand: Expression
 
 
-@dataclass(frozen=True, slots=True)
-class Binary(Expression):
+class Binary(Expression, frozen=True):
     """left operator right."""
 
     operator: str
@@ -114,8 +103,7 @@ class Binary(Expression):
     right: Expression
 
 
-@dataclass(frozen=True, slots=True)
-class Conditional(Expression):
+class Conditional(Expression, frozen=True):
     """test ? yes : no."""
 
     test: Expression
@@ -123,8 +111,7 @@ class Conditional(Expression):
     no: Expression
 
 
-@dataclass(frozen=True, slots=True)
-class Call(Expression):
+class Call(Expression, frozen=True):
     """function(arguments…); `expand` says that the last argument is a list to be spread."""
 
     function: str
@@ -132,8 +119,7 @@ class Call(Expression):
     expand: bool
 
 
-@dataclass(frozen=True, slots=True)
-class For(Expression):
+class For(Expression, frozen=True):
     """[for k, v in source : value if test], or with a `key` the object form; `group` is the trailing …."""
 
     key_name: str
@@ -145,8 +131,7 @@ class For(Expression):
     group: bool
 
 
-@dataclass(frozen=True, slots=True)
-class Attribute:
+class Attribute(msgspec.Struct, frozen=True, gc=False):
     """name = value."""
 
     name: str
@@ -154,8 +139,7 @@ class Attribute:
     position: Position
 
 
-@dataclass(frozen=True, slots=True)
-class Block:
+class Block(msgspec.Struct, frozen=True, gc=False):
     """type "label" … { body }."""
 
     type: str
@@ -164,8 +148,7 @@ class Block:
     position: Position
 
 
-@dataclass(frozen=True, slots=True)
-class Body:
+class Body(msgspec.Struct, frozen=True, gc=False):
     """Attributes and blocks in the order of the text."""
 
     items: tuple[Attribute | Block, ...]

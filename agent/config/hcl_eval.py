@@ -6,9 +6,10 @@ Source: the HCL expression specification; Nomad's jobspec2 for what stays.
 """
 
 import difflib
+import itertools
 import math
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterable, Iterator, Mapping, Sized
 from dataclasses import dataclass, field
 
 from agent.config import hcl_ast as ast
@@ -29,8 +30,13 @@ from agent.config.hcl_patterns import pattern_function
 from agent.patterns import Matcher
 
 MAX_STEPS = 200_000  # values computed for one file; the largest of real job files need some hundreds
+MAX_PARTS = 1_000_000  # of all values that one file computes or passes on, each time that it does
+PART_CHARACTERS = 32  # so much text counts as one part
 MAX_VALUE_DEPTH = 40
 MAX_CALL_DEPTH = 120  # expressions inside expressions, through local values too; about 4 frames each
+
+_COLLECTIONS = (list, dict)
+_HINTS_MAX = 200  # names that are compared with a misspelt one
 
 _PLAIN_NAME = re.compile(r"[A-Za-z_][\w-]*")
 
@@ -39,12 +45,62 @@ _RUNTIME_ROOTS = frozenset({"attr", "device", "env", "meta", "node"})
 
 
 @dataclass(slots=True)
-class _Effort:
+class Effort:
     """What evaluating one file has cost so far."""
 
     steps: int = 0
+    parts: int = 0
     depth: int = 0
     matcher: Matcher = field(default_factory=Matcher)
+    tries: int = 0
+    """Calls of try() and can() under way. Nobody reads their errors, so those need no hint."""
+
+    @property
+    def is_spent(self) -> bool:
+        """Whether a limit is reached, which try() must not hide."""
+        return self.steps > MAX_STEPS or self.parts > MAX_PARTS or self.depth >= MAX_CALL_DEPTH or self.matcher.is_spent
+
+    def step(self, position: Position, steps: int = 1) -> None:
+        """Count *steps*; raises HclError when they are too many."""
+        self.steps += steps
+        if self.steps > MAX_STEPS:
+            raise HclError(position, f"the file needs more than {MAX_STEPS} steps to evaluate")
+
+    def weigh(self, value: Value, position: Position, times: int = 1) -> None:
+        """Count the parts of *value*, each as often as it is used; raises HclError when they are too many."""
+        parts, characters = (1, len(value)) if isinstance(value, str) else self._size(value, position)
+        self.spend(times * (parts + characters // PART_CHARACTERS), position)
+
+    def _size(self, value: Value, position: Position) -> tuple[int, int]:
+        """Return the parts and the characters of *value*; raises HclError if it alone is too deep or too large."""
+        level, parts, characters = [value], 1, 0
+        for _ in range(MAX_VALUE_DEPTH + 1):
+            inner: list[Value] = []
+            for item in level:
+                if isinstance(item, str):
+                    characters += len(item)
+                elif isinstance(item, _COLLECTIONS):
+                    characters += sum(map(len, item)) if isinstance(item, dict) else 0
+                    inner += item.values() if isinstance(item, dict) else item
+                    if parts + len(inner) > MAX_ITEMS:
+                        break
+            level, parts = inner, parts + len(inner)
+            if not inner:
+                return parts, characters
+            if parts > MAX_ITEMS:
+                break
+        self.spend(parts, position)
+        raise HclError(position, f"found a value with more than {MAX_VALUE_DEPTH} levels or {MAX_ITEMS} parts")
+
+    def spend(self, parts: int, position: Position) -> None:
+        """Count *parts*; raises HclError when they are too many."""
+        self.parts += parts
+        if self.parts > MAX_PARTS:
+            raise HclError(
+                position,
+                f"the file computes more than {MAX_PARTS} parts of values, where {PART_CHARACTERS} characters are "
+                "one part; use smaller values, or fewer loops over them",
+            )
 
 
 @dataclass(slots=True)
@@ -56,7 +112,7 @@ class Scope:
     done: dict[str, Value] = field(default_factory=dict)
     busy: list[str] = field(default_factory=list)
     loops: tuple[tuple[str, Value], ...] = ()
-    effort: _Effort = field(default_factory=_Effort)
+    effort: Effort = field(default_factory=Effort)
 
     def knows(self, name: str) -> bool:
         """Say whether *name* has a meaning here, rather than only on the client."""
@@ -70,30 +126,32 @@ class Scope:
 def evaluate(expression: ast.Expression, scope: Scope) -> Value:
     """Return the value of *expression*. Raises HclError naming the place and what is wrong."""
     value = _evaluate(expression, scope)
-    check_size(value, expression.position)
+    scope.effort.weigh(value, expression.position)
     return value
 
 
 def check_size(value: Value, position: Position) -> None:
     """Raise HclError when a value is nested too deeply or has too many parts, each counted as often as it is used."""
-    parts, waiting = 0, [(value, 0)]
-    while waiting:
-        item, depth = waiting.pop()
-        parts += 1
-        if depth > MAX_VALUE_DEPTH or parts > MAX_ITEMS:
-            raise HclError(position, f"found a value with more than {MAX_VALUE_DEPTH} levels or {MAX_ITEMS} parts")
-        if isinstance(item, list):
-            waiting += [(inner, depth + 1) for inner in item]
-        elif isinstance(item, dict):
-            waiting += [(inner, depth + 1) for inner in item.values()]
+    Effort().weigh(value, position)
+
+
+def did_you_mean(name: str, names: Iterable[str]) -> str:
+    """Return the end of a message that suggests the closest of *names*, or "". Long names take too long to compare."""
+    short = [each for each in itertools.islice(names, _HINTS_MAX) if len(each) <= 64]
+    near = difflib.get_close_matches(name, short, n=1) if len(name) <= 64 else []
+    return f'; did you mean "{near[0]}"?' if near else ""
+
+
+def _hint(name: str, names: Iterable[str], scope: Scope) -> str:
+    return "" if scope.effort.tries else did_you_mean(name, names)
 
 
 def _evaluate(expression: ast.Expression, scope: Scope) -> Value:
     """Compute one expression; steps and depth are counted, so that no file computes without end."""
     effort = scope.effort
-    effort.steps += 1
-    if effort.steps > MAX_STEPS:
-        raise HclError(expression.position, f"the file needs more than {MAX_STEPS} steps to evaluate")
+    effort.step(expression.position)
+    if type(expression) is ast.Literal:
+        return expression.value
     if effort.depth >= MAX_CALL_DEPTH:
         raise HclError(expression.position, f"expressions stand inside each other more than {MAX_CALL_DEPTH} deep")
     effort.depth += 1
@@ -106,16 +164,14 @@ def _evaluate(expression: ast.Expression, scope: Scope) -> Value:
 def _compute(expression: ast.Expression, scope: Scope) -> Value:
     """Choose by the kind of expression."""
     match expression:
-        case ast.Literal(value=value):
-            return value
+        case ast.Name() | ast.Index():
+            return _reference(expression, scope)
         case ast.Template():
             return _template(expression, scope)
         case ast.ListExpression(items=items):
             return [_evaluate(item, scope) for item in items]
         case ast.ObjectExpression(items=items):
             return {_key(key, scope): _evaluate(value, scope) for key, value in items}
-        case ast.Name() | ast.Index():
-            return _reference(expression, scope)
         case ast.Splat():
             return _splat(expression, scope)
         case ast.Unary():
@@ -134,7 +190,7 @@ def _compute(expression: ast.Expression, scope: Scope) -> Value:
 
 def _key(key: ast.Expression, scope: Scope) -> str:
     try:
-        return to_text(_evaluate(key, scope))
+        return to_text(evaluate(key, scope))
     except ValueError as error:
         raise HclError(key.position, f"found a key that is no string: {error}") from None
 
@@ -148,13 +204,16 @@ def _template(template: ast.Template, scope: Scope) -> Value:
         if isinstance(part, str):
             texts.append(part)
         elif _left_to_client(part.expression, scope):
+            scope.effort.step(part.expression.position)
             texts.append(part.source)
         else:
             try:
-                texts.append(to_text(_evaluate(part.expression, scope)))
+                texts.append(to_text(evaluate(part.expression, scope)))
             except ValueError as error:
                 raise HclError(part.expression.position, str(error)) from None
-    return _bounded("".join(texts), template.position)
+    text = "".join(texts)
+    scope.effort.weigh(text, template.position)
+    return _bounded(text, template.position)
 
 
 def _left_to_client(expression: ast.Expression, scope: Scope) -> bool:
@@ -193,7 +252,7 @@ def _reference(expression: ast.Expression, scope: Scope) -> Value:
     else:
         value = _evaluate(root, scope)
     for key in keys:
-        value = _access(value, _evaluate(key, scope), key.position)
+        value = _access(value, key, scope)
     return value
 
 
@@ -203,7 +262,9 @@ def _root(root: ast.Name, keys: list[ast.Expression], scope: Scope) -> tuple[Val
         if name == root.name:
             return value, 0
     if root.name in _RUNTIME_ROOTS or root.name.startswith("NOMAD_"):
-        return "${" + root.name + "".join(map(_written, keys)) + "}", len(keys)
+        written = "${" + root.name + "".join(map(_written, keys)) + "}"
+        scope.effort.weigh(written, root.position)
+        return written, len(keys)
     if root.name not in {"var", "local"}:
         raise HclError(
             root.position,
@@ -215,10 +276,8 @@ def _root(root: ast.Name, keys: list[ast.Expression], scope: Scope) -> tuple[Val
     name = _key(keys[0], scope)
     known = scope.variables if root.name == "var" else scope.local
     if name not in known:
-        near = difflib.get_close_matches(name, list(known), n=1)
         kind = "variable" if root.name == "var" else "local value"
-        hint = f'; did you mean "{near[0]}"?' if near else ""
-        raise HclError(root.position, f'found the {kind} "{name}", which is not declared{hint}')
+        raise HclError(root.position, f'found the {kind} "{name}", which is not declared{_hint(name, known, scope)}')
     if root.name == "var":
         return scope.variables[name], 1
     return _local(name, root.position, scope), 1
@@ -252,14 +311,14 @@ def _local(name: str, position: Position, scope: Scope) -> Value:
     return value
 
 
-def _access(value: Value, key: Value, position: Position) -> Value:
+def _access(value: Value, index_by: ast.Expression, scope: Scope) -> Value:
+    key, position = evaluate(index_by, scope), index_by.position
     match value:
         case dict():
             name = key if isinstance(key, str) else str(key)
             if name in value:
                 return value[name]
-            near = difflib.get_close_matches(name, list(value), n=1)
-            raise HclError(position, f'found no key "{name}"' + (f'; did you mean "{near[0]}"?' if near else ""))
+            raise HclError(position, f'found no key "{name}"{_hint(name, value, scope)}')
         case list():
             try:
                 index = to_number(key)
@@ -276,11 +335,12 @@ def _splat(splat: ast.Splat, scope: Scope) -> Value:
     """Take the same accesses from every element; a single value counts as a list of one, null as none."""
     base = _evaluate(splat.base, scope)
     items = base if isinstance(base, list) else [] if base is None else [base]
+    scope.effort.spend(len(items), splat.position)
     taken: list[Value] = []
     for item in items:
         value = item
         for key in splat.keys:
-            value = _access(value, _evaluate(key, scope), key.position)
+            value = _access(value, key, scope)
         taken.append(value)
     return taken
 
@@ -329,6 +389,7 @@ def _operate(link: ast.Binary, left: Value, scope: Scope) -> Value:
         return (first and second) if operator == "&&" else (first or second)
     right = _evaluate(link.right, scope)
     if operator in {"==", "!="}:
+        scope.effort.weigh(left, link.position)
         return equal(left, right) is (operator == "==")
     a, b = _as_number(link.left, left), _as_number(link.right, right)
     match operator:
@@ -375,14 +436,14 @@ def _call(call: ast.Call, scope: Scope) -> Value:
     if function is None:
         if reason := IMPURE.get(call.function):
             raise HclError(call.position, f"found {call.function}(), which {reason} and is not supported here")
-        near = difflib.get_close_matches(call.function, list(FUNCTIONS), n=1)
-        hint = f'; did you mean "{near[0]}"?' if near else ""
+        hint = _hint(call.function, FUNCTIONS, scope)
         raise HclError(call.position, f"found the function {call.function}(), which does not exist{hint}")
     arguments = [_evaluate(argument, scope) for argument in call.arguments]
     if call.expand:
         last = arguments.pop()
         if not isinstance(last, list):
             raise HclError(call.arguments[-1].position, f"found {type_name(last)} before ..., expected a list")
+        scope.effort.spend(len(last), call.position)
         arguments += last
     if len(arguments) < function.fewest or (function.most is not None and len(arguments) > function.most):
         wanted = str(function.fewest) if function.most == function.fewest else f"{function.fewest} or more"
@@ -390,22 +451,32 @@ def _call(call: ast.Call, scope: Scope) -> Value:
             wanted = f"{function.fewest} to {function.most}"
         raise HclError(call.position, f"found {len(arguments)} arguments of {call.function}(), expected {wanted}")
     for argument in arguments:
-        check_size(argument, call.position)
+        if function.cost or isinstance(argument, str):
+            scope.effort.weigh(argument, call.position, function.cost or 1)
     try:
-        return _bounded(function.call(*arguments), call.position)
+        result = function.call(*arguments)
     except (ValueError, OverflowError) as error:
         raise HclError(call.position, f"{call.function}(): {error}") from None
+    # Counted before it is judged: try() may repeat a call whose result is too large.
+    if function.cost and isinstance(result, Sized):
+        scope.effort.spend(len(result) // (PART_CHARACTERS if isinstance(result, str) else 1), call.position)
+    return _bounded(result, call.position)
 
 
 def _try(call: ast.Call, scope: Scope) -> Value:
     """Return the first argument that has a value; for can(), whether its argument has one."""
     for argument in call.arguments:
+        scope.effort.tries += 1
         try:
             value = _evaluate(argument, scope)
-        except HclError:
-            if scope.effort.steps > MAX_STEPS or scope.effort.depth >= MAX_CALL_DEPTH or scope.effort.matcher.is_spent:
+        except HclError as error:
+            if scope.effort.is_spent:
                 raise
+            scope.effort.step(call.position, 2)
+            scope.effort.weigh(str(error), call.position)
             continue
+        finally:
+            scope.effort.tries -= 1
         return True if call.function == "can" else value
     if call.function == "can":
         return False
@@ -417,6 +488,7 @@ def _for(loop: ast.For, scope: Scope) -> Value:
     source = _evaluate(loop.source, scope)
     if not isinstance(source, list | dict):
         raise HclError(loop.source.position, f"found {type_name(source)}, expected a list or an object to walk over")
+    scope.effort.step(loop.position, len(source))
     items: list[Value] = []
     result: dict[str, Value] = {}
     for key, value in _pairs(source):

@@ -14,6 +14,7 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from decimal import Decimal, InvalidOperation
+from itertools import dropwhile
 from typing import TypeAlias
 
 Value: TypeAlias = "str | int | float | bool | list[Value] | dict[str, Value] | None"
@@ -38,6 +39,8 @@ class Function:
     call: Callable[..., Value]
     fewest: int
     most: int | None
+    cost: int = 1
+    """How often the size of its arguments counts as work; 0 if it only picks a part of them."""
 
 
 def type_name(value: Value) -> str:
@@ -209,6 +212,20 @@ def _replace(text: Value, old: Value, new: Value) -> Value:
     return to_text(text).replace(pattern, to_text(new)) if pattern else to_text(text)
 
 
+def _join(between: Value, *lists: Value) -> Value:
+    texts = [text for each in lists for text in _texts(each)]
+    if len(to_text(between)) * (len(texts) - 1) > MAX_TEXT_CHARACTERS:
+        raise ValueError("the result is too long")
+    return to_text(between).join(texts)
+
+
+def _trim(text: Value, cutset: Value) -> Value:
+    """As `str.strip`, which reads the whole of *cutset* for each character."""
+    whole, is_cut = to_text(text), set(to_text(cutset)).__contains__
+    rest = "".join(dropwhile(is_cut, whole))
+    return "".join(dropwhile(is_cut, reversed(rest)))[::-1]
+
+
 def _zipmap(keys: Value, values: Value) -> Value:
     names, items = _texts(keys), _list(values)
     if len(names) != len(items):
@@ -261,7 +278,7 @@ _VERB = re.compile(r"%([-+ 0#]*)([0-9]{1,4})?(?:\.([0-9]{1,4}))?([a-zA-Z%])")
 
 def _format(template: Value, *arguments: Value) -> str:
     """Fill in Go's verbs. Raises ValueError for too few or too many arguments and for unknown verbs."""
-    waiting = list(arguments)
+    waiting = list(reversed(arguments))
 
     def fill(found: re.Match[str]) -> str:
         if found[4] == "%":
@@ -270,7 +287,7 @@ def _format(template: Value, *arguments: Value) -> str:
             raise ValueError(f"{found[0]} has no argument")
         if int(found[2] or 0) > _MAX_WIDTH or int(found[3] or 0) > 100:
             raise ValueError(f"{found[0]} is too wide")
-        return _verb(found, waiting.pop(0))
+        return _verb(found, waiting.pop())
 
     text = to_text(template)
     filled = _VERB.sub(fill, text)
@@ -347,22 +364,20 @@ FUNCTIONS: Mapping[str, Function] = {
     "compact": Function(lambda values: [text for text in _texts(values) if text], 1, 1),
     "concat": Function(lambda *lists: [item for each in lists for item in _list(each)], 1, None),
     "contains": Function(lambda values, wanted: any(equal(item, wanted) for item in _list(values)), 2, 2),
-    "distinct": Function(_distinct, 1, 1),
-    "element": Function(_element, 2, 2),
+    "distinct": Function(_distinct, 1, 1, cost=8),
+    "element": Function(_element, 2, 2, cost=0),
     "endswith": Function(lambda text, end: to_text(text).endswith(to_text(end)), 2, 2),
     "flatten": Function(_flatten, 1, 1),
     "floor": Function(_round(up=False), 1, 1),
-    "format": Function(_format, 1, None),
+    "format": Function(_format, 1, None, cost=8),
     "indent": Function(_indent, 2, 2),
     "index": Function(_index, 2, 2),
-    "join": Function(
-        lambda between, *lists: to_text(between).join(text for each in lists for text in _texts(each)), 2, None
-    ),
+    "join": Function(_join, 2, None),
     "jsondecode": Function(_decode_json, 1, 1),
     "jsonencode": Function(lambda value: json.dumps(value, separators=(",", ":"), ensure_ascii=False), 1, 1),
     "keys": Function(lambda value: list[Value](sorted(_object(value))), 1, 1),
-    "length": Function(_length, 1, 1),
-    "lookup": Function(_lookup, 2, 3),
+    "length": Function(_length, 1, 1, cost=0),
+    "lookup": Function(_lookup, 2, 3, cost=0),
     "lower": Function(lambda text: to_text(text).lower(), 1, 1),
     "max": Function(lambda *values: max(map(to_number, values)), 1, None),
     "md5": Function(_hash("md5"), 1, 1),
@@ -384,14 +399,14 @@ FUNCTIONS: Mapping[str, Function] = {
     "strrev": Function(lambda text: to_text(text)[::-1], 1, 1),
     "substr": Function(_substr, 3, 3),
     "sum": Function(lambda values: sum(map(to_number, _list(values))), 1, 1),
-    "title": Function(lambda text: re.sub(r"\b\w", lambda found: found[0].upper(), to_text(text)), 1, 1),
+    "title": Function(lambda text: re.sub(r"\b\w", lambda found: found[0].upper(), to_text(text)), 1, 1, cost=16),
     "tobool": Function(to_bool, 1, 1),
     "tolist": Function(_list, 1, 1),
     "tomap": Function(_object, 1, 1),
     "tonumber": Function(to_number, 1, 1),
-    "toset": Function(_to_set, 1, 1),
+    "toset": Function(_to_set, 1, 1, cost=8),
     "tostring": Function(to_text, 1, 1),
-    "trim": Function(lambda text, cutset: to_text(text).strip(to_text(cutset)), 2, 2),
+    "trim": Function(_trim, 2, 2, cost=4),
     "trimprefix": Function(lambda text, start: to_text(text).removeprefix(to_text(start)), 2, 2),
     "trimspace": Function(lambda text: to_text(text).strip(), 1, 1),
     "trimsuffix": Function(lambda text, end: to_text(text).removesuffix(to_text(end)), 2, 2),

@@ -5,12 +5,16 @@ Source: the HCL native syntax specification; HCL1's numbers and keys where agent
 
 import math
 import re
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from enum import Enum
+
+import msgspec
 
 from agent.config.hcl_ast import HclError, Position
 
 MAX_SOURCE_CHARACTERS = 4 * 1024 * 1024
+MAX_TOKENS = 200_000  # with comments, escapes and each $ or % in a string; 1,000 groups have about 150,000
 MAX_DEPTH = 32  # of brackets and interpolations; the deepest of real files is about 8
 
 
@@ -33,8 +37,7 @@ class Piece:
     source: str
 
 
-@dataclass(frozen=True, slots=True)
-class Token:
+class Token(msgspec.Struct, frozen=True, gc=False):
     """One word. `text` is as written; a STRING has `parts`; a NUMBER has `number`."""
 
     kind: Kind
@@ -61,7 +64,11 @@ _HEREDOC = re.compile(r"<<(-?)([^\W\d][\w.-]*)[ \t]*\r?\n")
 _OPERATOR = re.compile(r"\.\.\.|[=!<>]=|&&|\|\||=>|[{}\[\]()=:?,.+\-*/%<>!]")
 _ESCAPES = {"n": "\n", "r": "\r", "t": "\t", '"': '"', "\\": "\\", "/": "/", "b": "\b", "f": "\f"}
 _PLAIN = re.compile(r'[^"\\$%\n]+')
-_OPENING, _CLOSING = "{[(", "}])"
+_PLAIN_IN_HEREDOC = re.compile(r"[^$%]+")
+_ONE_WORD = re.compile(r"^[ \t]*+([\w.-]++)[ \t]*+\r?$", re.MULTILINE)
+_UNICODE = re.compile(r"\\u([0-9a-fA-F]{4})|\\U([0-9a-fA-F]{8})")
+_SURROGATES = re.compile(r"\\u([dD][89abAB]..)\\u([dD][c-fC-F]..)")
+_OPENING, _CLOSING = ("{", "[", "("), ("}", "]", ")")
 
 
 def tokenize(source: str, filename: str, *, templates: bool = True) -> tuple[Token, ...]:
@@ -84,6 +91,7 @@ class _Lexer:
         self.line = 1
         self.line_start = 0
         self.counted = 0
+        self.tokens = 0
 
     def run(self) -> tuple[Token, ...]:
         if len(self.source) > MAX_SOURCE_CHARACTERS:
@@ -111,21 +119,32 @@ class _Lexer:
         """Return the error for this place."""
         return HclError(self.position(at), message)
 
+    def count(self, tokens: int = 1) -> None:
+        """Count what was read; raises HclError when it is too much."""
+        self.tokens += tokens
+        if self.tokens > MAX_TOKENS:
+            raise self.fail(f"the text has more than {MAX_TOKENS} tokens; split it into several files")
+
     def tokens_until_end(self, *, inside: bool = False) -> list[Token]:
         """Read tokens to the end of the text or, *inside* an interpolation, to the brace that closes it."""
         tokens: list[Token] = []
         open_brackets: list[str] = []
         while self.at < len(self.source):
-            if self.skip_blank():
+            if self.source[self.at] in " \t\r" and (matched := _SPACE.match(self.source, self.at)):
+                self.at = matched.end()
+                if self.at == len(self.source):
+                    break
+            self.count()
+            if self.source[self.at] in "#/" and self.skip_comment():
                 continue
             token = self.token()
-            if token.kind is Kind.NEWLINE and (open_brackets[-1] != "{" if open_brackets else inside):
+            if token.text == "\n" and (open_brackets[-1] != "{" if open_brackets else inside):
                 continue  # a line ends nothing inside ( ), [ ] and ${ }
-            if token.text in _OPENING and token.kind is Kind.OPERATOR:
+            if token.text in _OPENING:
                 open_brackets.append(token.text)
                 if len(open_brackets) + self.depth > MAX_DEPTH:
                     raise HclError(token.position, f"nested deeper than {MAX_DEPTH} levels")
-            elif token.text in _CLOSING and token.kind is Kind.OPERATOR:
+            elif token.text in _CLOSING:
                 if not open_brackets:
                     if inside and token.text == "}":
                         return tokens
@@ -138,11 +157,8 @@ class _Lexer:
             raise self.fail("found the end of the file inside ${ }, expected }")
         return tokens
 
-    def skip_blank(self) -> bool:
-        """Pass over spaces or one comment; say whether there was any."""
-        if matched := _SPACE.match(self.source, self.at):
-            self.at = matched.end()
-            return True
+    def skip_comment(self) -> bool:
+        """Pass over one comment; say whether there was any."""
         if self.source.startswith(("#", "//"), self.at):
             end = self.source.find("\n", self.at)
             self.at = len(self.source) if end < 0 else end
@@ -162,6 +178,9 @@ class _Lexer:
             return Token(Kind.NEWLINE, "\n", position)
         if character == '"':
             return self.string(position)
+        if character in "{}[](),":
+            self.at += 1
+            return Token(Kind.OPERATOR, character, position)
         if matched := _NAME.match(self.source, self.at):
             self.at = matched.end()
             return Token(Kind.NAME, matched[0], position)
@@ -196,22 +215,23 @@ class _Lexer:
         parts: list[str | Piece] = []
         while self.at < len(self.source):
             if matched := _PLAIN.match(self.source, self.at):
-                _append(parts, matched[0])
+                parts.append(matched[0])
                 self.at = matched.end()
                 continue
             match self.source[self.at]:
                 case '"':
                     self.at += 1
-                    return Token(Kind.STRING, self.source[start : self.at], position, tuple(parts))
+                    return Token(Kind.STRING, self.source[start : self.at], position, _joined(parts))
                 case "\n":
                     raise HclError(position, 'found the end of the line inside a string, expected "')
                 case "\\":
-                    _append(parts, self.escape())
+                    parts.append(self.escape())
                 case _:
                     self.dollar(parts)
         raise HclError(position, 'found the end of the file inside a string, expected "')
 
     def escape(self) -> str:
+        self.count()
         letter = self.source[self.at + 1 : self.at + 2]
         if letter in _ESCAPES and letter:
             self.at += 2
@@ -222,9 +242,9 @@ class _Lexer:
 
     def unicode_escape(self, digits: int) -> str:
         """Read a unicode escape of four or eight digits, or a pair of surrogates as JSON writes them."""
-        matched = re.compile(rf"\\[uU]([0-9a-fA-F]{{{digits}}})").match(self.source, self.at)
-        code = int(matched[1], 16) if matched else -1
-        pair = re.compile(r"\\u([dD][89abAB]..)\\u([dD][c-fC-F]..)").match(self.source, self.at)
+        matched = _UNICODE.match(self.source, self.at)
+        code = int(matched[1] or matched[2], 16) if matched else -1
+        pair = _SURROGATES.match(self.source, self.at)
         if pair and digits == 4:
             try:
                 high, low = int(pair[1], 16), int(pair[2], 16)
@@ -240,12 +260,13 @@ class _Lexer:
 
     def dollar(self, parts: list[str | Piece], end: int | None = None) -> None:
         """Read what begins with $ or %: an interpolation, its escape ($${), or the plain character."""
+        self.count()
         character = self.source[self.at]
         if not self.templates:
-            _append(parts, character)
+            parts.append(character)
             self.at += 1
         elif self.source.startswith(character * 2 + "{", self.at):
-            _append(parts, character + "{")
+            parts.append(character + "{")
             self.at += 3
         elif self.source.startswith("${", self.at):
             parts.append(self.piece(end))
@@ -254,11 +275,12 @@ class _Lexer:
                 "found %{, a template directive, which is not supported here; write %%{ for the text itself"
             )
         else:
-            _append(parts, character)
+            parts.append(character)
             self.at += 1
 
     def piece(self, end: int | None) -> Piece:
         """Read ${ … }."""
+        self.count()
         start = self.at
         self.at += 2
         if self.source.startswith("~", self.at):
@@ -278,39 +300,46 @@ class _Lexer:
         opening = _HEREDOC.match(self.source, self.at)
         if opening is None:
             raise self.fail("found <<, expected a heredoc: << or <<-, a name and the end of the line")
-        closing = re.compile(rf"^[ \t]*{re.escape(opening[2])}[ \t]*\r?$", re.MULTILINE).search(
-            self.source, opening.end()
-        )
+        closing = self.line_with(opening[2], opening.end())
         if closing is None:
             raise HclError(position, f"found the end of the file inside the heredoc, expected a line {opening[2]}")
         start, self.at = self.at, opening.end()
         parts: list[str | Piece] = []
         while self.at < closing.start():
-            stop = min(
-                (found for mark in "$%" if (found := self.source.find(mark, self.at, closing.start())) >= 0),
-                default=closing.start(),
-            )
-            _append(parts, self.source[self.at : stop].replace("\r\n", "\n"))
-            self.at = stop
-            if self.at < closing.start():
+            if matched := _PLAIN_IN_HEREDOC.match(self.source, self.at, closing.start()):
+                parts.append(matched[0].replace("\r\n", "\n"))
+                self.at = matched.end()
+            else:
                 self.dollar(parts, closing.start())
         self.at = closing.end() - (1 if closing[0].endswith("\r") else 0)
         if opening[1]:
-            parts = _dedent(parts)
-        return Token(Kind.STRING, self.source[start : self.at], position, tuple(parts))
+            self.count(self.source.count("\n", start, self.at) // 4)  # each line is looked at for its indentation
+        joined = _joined(_dedent(_joined(parts)) if opening[1] else parts)
+        return Token(Kind.STRING, self.source[start : self.at], position, joined)
+
+    def line_with(self, name: str, start: int) -> re.Match[str] | None:
+        """Return the first line from *start* on that holds *name* alone. Each line of one word counts as a token."""
+        for line in _ONE_WORD.finditer(self.source, start):
+            self.count()
+            if line[1] == name:
+                return line
+        return None
 
 
-def _append(parts: list[str | Piece], text: str) -> None:
-    """Add *text*, joined to a text before it."""
-    if not text:
-        return
-    if parts and isinstance(last := parts[-1], str):
-        parts[-1] = last + text
-    else:
-        parts.append(text)
+def _joined(parts: Iterable[str | Piece]) -> tuple[str | Piece, ...]:
+    """Return *parts* with neighbouring texts as one, and without empty ones."""
+    result: list[str | Piece] = []
+    texts: list[str] = []
+    for part in parts:
+        if isinstance(part, str):
+            texts.append(part)
+        else:
+            result += ("".join(texts), part)
+            texts = []
+    return tuple(part for part in (*result, "".join(texts)) if part)
 
 
-def _dedent(parts: list[str | Piece]) -> list[str | Piece]:
+def _dedent(parts: Sequence[str | Piece]) -> Sequence[str | Piece]:
     """Remove from every line the indentation that all lines with content share."""
     indents: list[int] = []
     at_line_start = True
@@ -342,6 +371,6 @@ def _dedent(parts: list[str | Piece]) -> list[str | Piece]:
             line[min(width, len(line) - len(line.lstrip(" \t"))) :] if number or at_line_start else line
             for number, line in enumerate(lines)
         ]
-        _append(result, "\n".join(kept))
+        result.append("\n".join(kept))
         at_line_start = lines[-1] == ""
     return result

@@ -84,24 +84,22 @@ class _Parser:
         self.tokens = tokens
         self.dialect = dialect
         self.at = 0
+        self.token = tokens[0]
         self.depth = depth
 
     # The tokens
 
-    @property
-    def token(self) -> Token:
-        return self.tokens[self.at]
-
     def advance(self) -> Token:
         """Pass over the next token and return it; END stays."""
-        token = self.tokens[self.at]
+        token = self.token
         if token.kind is not Kind.END:
             self.at += 1
+            self.token = self.tokens[self.at]
         return token
 
     def is_operator(self, text: str) -> bool:
         """Say whether the operator *text* is next."""
-        return self.token.kind is Kind.OPERATOR and self.token.text == text
+        return self.token.text == text and self.token.kind is Kind.OPERATOR
 
     def accept(self, text: str) -> bool:
         """Pass over the operator *text* if it is next."""
@@ -121,7 +119,7 @@ class _Parser:
 
     def skip_newlines(self) -> None:
         while self.token.kind is Kind.NEWLINE:
-            self.at += 1
+            self.advance()
 
     def expect_end(self) -> None:
         if self.token.kind is not Kind.END:
@@ -416,9 +414,9 @@ class _Parser:
         if self.accept(","):
             names.append(self.word("the name of a loop variable"))
         self.skip_newlines()
-        if self.word('"in"') != "in":
-            self.at -= 1
+        if self.token.text != "in":
             raise self.fail('"in"')
+        self.advance()
         source = self.lone_expression()
         self.expect(":", "of the for-expression")
         key, value = None, self.lone_expression()

@@ -4,14 +4,13 @@ Defaults are not filled in: the server does that, for every client alike. Source
 folding of short forms (constraints, static ports) is that of jobspec2.
 """
 
-import difflib
 import json
 from collections.abc import Iterator, Mapping
 from typing import Any
 
 from agent.config import hcl_ast as ast
 from agent.config.hcl_ast import HclError, Position
-from agent.config.hcl_eval import Scope, check_size, evaluate
+from agent.config.hcl_eval import Effort, Scope, did_you_mean, evaluate
 from agent.config.hcl_functions import Value, to_bool, to_number, to_text, type_name
 from agent.config.hcl_lexer import MAX_SOURCE_CHARACTERS
 from agent.config.hcl_parser import body_of_object, parse
@@ -20,6 +19,7 @@ from agent.config.jobspec_variables import build_scope
 from agent.config.units import parse_duration_nanoseconds
 
 MAX_DYNAMIC_BLOCKS = 1000
+_BLOCK_STEPS = 2
 
 Job = dict[str, Any]
 
@@ -45,7 +45,7 @@ def parse_job(text: str, filename: str, variables: Mapping[str, str]) -> Job:
     job = _read(block.body, JOB, scope, 'job "' + block.labels[0] + '"')
     job.setdefault("ID", block.labels[0])
     job.setdefault("Name", block.labels[0])
-    return _normalize(job)
+    return _normalize(job, scope.effort, block.position)
 
 
 def _job_block(body: ast.Body, filename: str) -> ast.Block:
@@ -83,8 +83,7 @@ def _parse_json(text: str, filename: str) -> Job:
 
 
 def _did_you_mean(name: str, names: tuple[str, ...]) -> str:
-    near = difflib.get_close_matches(name.lower(), names, n=1)
-    return f'; did you mean "{near[0]}"?' if near else ""
+    return did_you_mean(name.lower(), names)
 
 
 def _read(body: ast.Body, spec: JobBlock, scope: Scope, where: str) -> Job:
@@ -103,6 +102,7 @@ def _read(body: ast.Body, spec: JobBlock, scope: Scope, where: str) -> Job:
                 raise HclError(item.position, f"found {name} again in {where}, first set at {seen[name]}")
             value = _field(item, name, kind, inner_scope)
             earlier = result.get(json_name)
+            scope.effort.spend(len(earlier) // 16 if isinstance(earlier, dict) else 0, item.position)
             result[json_name] = {**earlier, **value} if isinstance(earlier, dict) and isinstance(value, dict) else value
             seen[name] = item.position
         elif name in spec.absent:
@@ -125,6 +125,7 @@ def _items(body: ast.Body, scope: Scope) -> Iterator[tuple[ast.Attribute | ast.B
 
 def _dynamic(block: ast.Block, scope: Scope) -> Iterator[tuple[ast.Block, Scope]]:
     """Expand dynamic "name" { for_each, iterator, labels, content }."""
+    scope.effort.step(block.position, len(block.body.items))
     if len(block.labels) != 1:
         raise HclError(block.position, f'found {len(block.labels)} labels, expected dynamic "block" {{ … }}')
     parts = {item.name: item.value for item in block.body.attributes}
@@ -146,6 +147,7 @@ def _dynamic(block: ast.Block, scope: Scope) -> Iterator[tuple[ast.Block, Scope]
             block.position, f"found a dynamic block that makes {len(pairs)}, at most {MAX_DYNAMIC_BLOCKS} may be"
         )
     for key, value in pairs:
+        scope.effort.step(block.position)
         inner = scope.inside((iterator, {"key": key, "value": value}))
         labels = evaluate(parts["labels"], inner) if "labels" in parts else []
         if not isinstance(labels, list) or not all(isinstance(label, str) for label in labels):
@@ -168,6 +170,8 @@ def _as_blocks(item: ast.Attribute | ast.Block, name: str) -> list[ast.Block]:
 
 def _read_block(block: ast.Block, inner: Inner, scope: Scope, result: Job, seen: dict[str, Position]) -> None:
     """Read one inner block and put it where it belongs."""
+    scope.effort.step(block.position, _BLOCK_STEPS)
+    scope.effort.weigh("".join(block.labels), block.position)
     labelled = 1 if inner.label else 0
     if len(block.labels) != labelled:
         shape = f'{block.type} "name" {{ … }}' if labelled else f"{block.type} {{ … }}"
@@ -232,6 +236,7 @@ def _field(item: ast.Attribute | ast.Block, name: str, kind: FieldKind, scope: S
     if isinstance(item, ast.Block):
         if kind not in {FieldKind.FREE, FieldKind.STRING_MAP, FieldKind.LISTS_MAP} or item.labels:
             raise HclError(item.position, f"found a block, expected {name} = {kind.value}")
+        scope.effort.step(item.position, _BLOCK_STEPS)
         value: Value = _free(item.body, scope)
     else:
         value = evaluate(item.value, scope)
@@ -286,6 +291,7 @@ def _free(body: ast.Body, scope: Scope) -> dict[str, Value]:
                 raise HclError(item.position, f"found {item.name} again")
             result[item.name] = evaluate(item.value, inner_scope)
             continue
+        scope.effort.step(item.position, _BLOCK_STEPS + len(item.labels))
         value: Value = _free(item.body, inner_scope)
         for label in reversed(item.labels):
             value = {label: value}
@@ -293,11 +299,11 @@ def _free(body: ast.Body, scope: Scope) -> dict[str, Value]:
         if not isinstance(listed, list):
             raise HclError(item.position, f"found {item.type} as a block and as a value")
         listed.append(value)
-    check_size(result, body.position)
+    scope.effort.weigh(result, body.position)
     return result
 
 
-def _normalize(job: Job) -> Job:
+def _normalize(job: Job, effort: Effort, position: Position) -> Job:
     """Move attributes that a file may have in two places to the API's place."""
     lone = [{"Name": task["Name"], "Tasks": [task]} for task in job.pop("Tasks", [])]
     if lone:
@@ -307,6 +313,7 @@ def _normalize(job: Job) -> Job:
         group_vault = group.pop("Vault", vault)
         for task in group.get("Tasks", []):
             if group_vault is not None:
+                effort.weigh(group_vault, position)
                 task.setdefault("Vault", group_vault)
             _split_identities(task)
     return job

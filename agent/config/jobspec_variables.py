@@ -3,13 +3,12 @@
 Source: Nomad's reference of input variables; type constraints as in HCL2.
 """
 
-import difflib
 import json
 from collections.abc import Iterator, Mapping
 
 from agent.config import hcl_ast as ast
 from agent.config.hcl_ast import HclError, Position
-from agent.config.hcl_eval import Scope, check_size, evaluate
+from agent.config.hcl_eval import Effort, Scope, check_size, did_you_mean, evaluate
 from agent.config.hcl_functions import Value, to_bool, to_number, to_text, type_name
 from agent.config.hcl_parser import parse, parse_expression
 
@@ -24,13 +23,13 @@ def build_scope(body: ast.Body, given: Mapping[str, str], filename: str) -> Scop
     declared = dict(_declarations(body))
     for name in sorted(given):
         if name not in declared:
-            near = difflib.get_close_matches(name, list(declared), n=1)
-            hint = f'; did you mean "{near[0]}"?' if near else ""
+            hint = did_you_mean(name, declared)
             raise HclError(
                 Position(filename), f'a value is given for the variable "{name}", which is not declared{hint}'
             )
-    values = {name: _value(name, block, given.get(name)) for name, block in declared.items()}
-    scope = Scope(variables=values, local=dict(_locals(body)))
+    effort = Effort()
+    values = {name: _value(name, block, given.get(name), Scope(effort=effort)) for name, block in declared.items()}
+    scope = Scope(variables=values, local=dict(_locals(body)), effort=effort)
     for name, block in declared.items():
         _validate(name, block, scope)
     return scope
@@ -41,7 +40,8 @@ def values_in(text: str, filename: str) -> dict[str, str]:
     body = parse(text, filename)
     for block in body.blocks:
         raise HclError(block.position, f"found a block, expected {block.type} = …")
-    values = {item.name: evaluate(item.value, Scope()) for item in body.attributes}
+    scope = Scope()
+    values = {item.name: evaluate(item.value, scope) for item in body.attributes}
     return {name: value if isinstance(value, str) else json.dumps(value) for name, value in values.items()}
 
 
@@ -81,7 +81,7 @@ def _locals(body: ast.Body) -> Iterator[tuple[str, ast.Expression]]:
                 yield item.name, item.value
 
 
-def _value(name: str, block: ast.Block, text: str | None) -> Value:
+def _value(name: str, block: ast.Block, text: str | None, scope: Scope) -> Value:
     """Return the value of one variable: what was given, else its default, in its type."""
     attributes = {item.name: item.value for item in block.body.attributes}
     for key, attribute in attributes.items():
@@ -89,30 +89,32 @@ def _value(name: str, block: ast.Block, text: str | None) -> Value:
             expected = ", ".join(_VARIABLE_KEYS)
             raise HclError(attribute.position, f'found "{key}" in variable "{name}", expected one of {expected}')
     wanted = attributes.get("type")
-    default = evaluate(attributes["default"], Scope()) if "default" in attributes else None
+    default = evaluate(attributes["default"], scope) if "default" in attributes else None
     if text is None:
         if "default" not in attributes:
             raise HclError(
                 block.position, f'the variable "{name}" has no value: give it with -var {name}=… or a default'
             )
-        return _convert(default, wanted, attributes["default"].position) if wanted else default
+        return _convert(default, wanted, attributes["default"].position, scope) if wanted else default
     place = Position(f"the value of variable {name}")
     if wanted is None:
         # without a type, the type of the default decides; without a default it is a string
-        return _parsed(text, place) if default is not None and not isinstance(default, str) else text
+        return _parsed(text, place, scope) if default is not None and not isinstance(default, str) else text
     primitive = isinstance(wanted, ast.Name) and wanted.name in {"string", "any", "number", "bool"}
-    value: Value = text if primitive else _parsed(text, place)
+    value: Value = text if primitive else _parsed(text, place, scope)
     check_size(value, place)
-    return _convert(value, wanted, place)
+    return _convert(value, wanted, place, scope)
 
 
-def _parsed(text: str, place: Position) -> Value:
+def _parsed(text: str, place: Position, scope: Scope) -> Value:
     """Return a value given as text, which is an expression like any other."""
-    return evaluate(parse_expression(text, place.file), Scope())
+    scope.effort.spend(4 * len(text), place)
+    return evaluate(parse_expression(text, place.file), scope)
 
 
-def _convert(value: Value, wanted: ast.Expression, place: Position) -> Value:
+def _convert(value: Value, wanted: ast.Expression, place: Position, scope: Scope) -> Value:
     """Return *value* in the type that *wanted* names. Raises HclError."""
+    scope.effort.spend(4, place)
     if value is None:
         return None
     match wanted:
@@ -127,24 +129,26 @@ def _convert(value: Value, wanted: ast.Expression, place: Position) -> Value:
         case ast.Call(function="list" | "set", arguments=(inner,)):
             if not isinstance(value, list):
                 raise HclError(place, f"found {type_name(value)}, expected a list")
-            return [_convert(item, inner, place) for item in value]
+            return [_convert(item, inner, place, scope) for item in value]
         case ast.Call(function="map", arguments=(inner,)):
             if not isinstance(value, dict):
                 raise HclError(place, f"found {type_name(value)}, expected a map")
-            return {key: _convert(item, inner, place) for key, item in value.items()}
+            return {key: _convert(item, inner, place, scope) for key, item in value.items()}
         case ast.Call(function="tuple", arguments=(ast.ListExpression(items=items),)):
             if not isinstance(value, list) or len(value) != len(items):
                 raise HclError(place, f"found {type_name(value)}, expected a list of {len(items)}")
-            return [_convert(item, inner, place) for item, inner in zip(value, items, strict=True)]
+            return [_convert(item, inner, place, scope) for item, inner in zip(value, items, strict=True)]
         case ast.Call(function="object", arguments=(ast.ObjectExpression(items=pairs),)):
-            return _convert_object(value, pairs, place)
+            return _convert_object(value, pairs, place, scope)
         case _:
             raise HclError(
                 wanted.position, "found no type, expected string, number, bool, list(…), map(…) or object({…})"
             )
 
 
-def _convert_object(value: Value, pairs: tuple[tuple[ast.Expression, ast.Expression], ...], place: Position) -> Value:
+def _convert_object(
+    value: Value, pairs: tuple[tuple[ast.Expression, ast.Expression], ...], place: Position, scope: Scope
+) -> Value:
     if not isinstance(value, dict):
         raise HclError(place, f"found {type_name(value)}, expected an object")
     result: dict[str, Value] = {}
@@ -154,7 +158,7 @@ def _convert_object(value: Value, pairs: tuple[tuple[ast.Expression, ast.Express
         if name not in value and not optional:
             raise HclError(place, f'found an object without "{name}"')
         kind = inner.arguments[0] if isinstance(inner, ast.Call) and optional else inner
-        result[name] = _convert(value.get(name), kind, place)
+        result[name] = _convert(value.get(name), kind, place, scope)
     return result
 
 
