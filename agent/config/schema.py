@@ -12,6 +12,7 @@ from agent.tls.settings import TlsSettings
 from telemetry.stanza import TelemetryConfig
 
 ALL_SCHEDULERS = ("service", "batch", "system", "sysbatch")
+JOB_COUNT_DEFAULT = 50_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -90,6 +91,8 @@ class ServerConfig:
     authoritative_region: str = ""
     oidc_issuer: str = ""
     root_key_rotation_threshold_seconds: float = 720 * 3600.0
+    job_max_count: int = JOB_COUNT_DEFAULT
+    job_max_source_size: int = 1_000_000
     job_gc_interval_seconds: float = 300.0
     node_gc_interval_seconds: float = 300.0
     eval_gc_threshold_seconds: float = 3600.0

@@ -49,8 +49,8 @@ _LEGACY_JOIN = (
 
 _KEYS_WITHOUT_EFFECT = (
     "batch_eval_gc_threshold", "csi_plugin_gc_threshold", "csi_volume_claim_gc_interval", "csi_volume_claim_gc_threshold",
-    "enable_event_broker", "event_buffer_size", "job_default_priority", "job_max_count", "job_max_priority",
-    "job_max_source_size", "job_tracked_versions", "license_path", "non_voting_server", "protocol_version",
+    "enable_event_broker", "event_buffer_size", "job_default_priority", "job_max_priority",
+    "job_tracked_versions", "license_path", "non_voting_server", "protocol_version",
     "raft_protocol", "raft_snapshot_interval", "redundancy_zone", "root_key_gc_interval", "root_key_gc_threshold",
     "start_timeout", "upgrade_version",
 )  # fmt: skip
@@ -103,6 +103,8 @@ SERVER = BlockSpec(
         working("rejoin_after_leave", Kind.BOOL, "joins again after a graceful leave"),
         working("authoritative_region", Kind.STRING, "where policies, roles and global tokens are written"),
         working("oidc_issuer", Kind.STRING, "the URL that workload identities name as their issuer"),
+        working("job_max_count", Kind.INT, "allocations of one job; 0 is no limit", merge=Merge.ALWAYS, minimum=0),
+        working("job_max_source_size", Kind.SIZE, "a larger job file gets a warning", merge=Merge.ALWAYS),
         working("root_key_rotation_threshold", Kind.DURATION, "age at which the root key is replaced", minimum=1),
         *(
             working(f"{name}_gc_interval", Kind.DURATION, "time between garbage collections", minimum=1)

@@ -9,6 +9,7 @@ import msgspec
 from agent.endpoints.context import Context, Handlers
 from agent.endpoints.scheduler import require_registration
 from agent.errors import NotFound, RequestRefused
+from agent.model import bounds
 from agent.model.base import JobID
 from agent.model.blocks import Parameterized, read
 from agent.model.command import RegisterJob
@@ -43,7 +44,7 @@ class ChildrenEndpoint:
         """Start a parameterized job, unless a child with the same idempotency token exists."""
         require_registration(self._context, request)
         context, parent, token = self._context, self._parent(request), request.idempotency_token
-        if problem := _problem(parent, request):
+        if problem := _problem(parent, request) or context.duties.oversized.excess(parent):
             raise RequestRefused(problem, 400)
         async with self._with_token if token else contextlib.nullcontext():
             for child in context.state.children_of(parent) if token else ():
@@ -57,6 +58,8 @@ class ChildrenEndpoint:
                 meta=(parent.meta or {}) | request.meta or None, priority=request.priority or parent.priority,
                 payload=base64.b64encode(request.payload).decode() or None, dispatch_idempotency_token=token,
             )  # fmt: skip
+            with bounds.refusing(child):
+                bounds.require_storable(child)
             evaluation = (
                 None if child.is_template else Evaluation.of(child, Trigger.JOB_REGISTER, context.new_id(), now_ns)
             )
@@ -84,6 +87,8 @@ def _problem(parent: Job, request: changes.JobDispatchRequest) -> str:
         return f"Payload exceeds maximum size; {len(request.payload)} > {PAYLOAD_BYTES_MAX}"
     if not 0 <= request.priority <= 100 or not set(request.id_prefix).isdisjoint(" \0"):
         return "The priority goes from 1 to 100, and the id's prefix has no spaces"
+    if max(len(request.id_prefix), len(request.idempotency_token)) > bounds.NAME_MAX:
+        return f"The id's prefix and the idempotency token have at most {bounds.NAME_MAX} characters each"
     required = set(rules.meta_required or ())
     if unknown := request.meta.keys() - required - set(rules.meta_optional or ()):
         return f"Dispatch request included unpermitted metadata keys: [{' '.join(sorted(unknown))}]"

@@ -5,6 +5,8 @@ Source: nomad/eval_endpoint.go, nomad/plan_endpoint.go.
 
 import asyncio
 
+import msgspec
+
 from agent.endpoints.context import Context, Handlers, evals_asked
 from agent.errors import NotLeader, RequestRefused
 from agent.leader.eval_broker import Acknowledged, Delivery, StaleTokenError
@@ -140,7 +142,9 @@ class EvalEndpoint:
         return context.fresh(m.PlanSubmitResponse(result=result), max(result.alloc_index, context.state.index))
 
     def _delivered(self, delivery: Delivery, backlog: int) -> m.EvalDequeueResponse:
-        evaluation = delivery.evaluation
+        # The leader's limits count, whichever server schedules.
+        excess = self._context.duties.oversized.excess(self._context.state.job(*delivery.evaluation.job_key))
+        evaluation = msgspec.structs.replace(delivery.evaluation, quota_limit_reached=excess)
         self._context.recorder.observe(metrics.WAIT_TIME, delivery.waited_seconds * 1000, _labels(evaluation))
         # The scheduler must know what the job's last plan wrote, or it places the same group twice.
         newest = max(evaluation.modify_index, evaluation.snapshot_index, self._job_index(evaluation))

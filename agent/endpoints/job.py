@@ -4,13 +4,15 @@ from collections.abc import Iterable
 
 import msgspec
 
+from agent.config.schema import JOB_COUNT_DEFAULT
 from agent.endpoints.context import Context, Handlers, jobs_asked
 from agent.endpoints.names import misplaced
 from agent.endpoints.scheduler import require_registration
+from agent.endpoints.turns import Turns
 from agent.errors import NotFound, RequestRefused
-from agent.model import blocks, limits
+from agent.model import blocks, bounds, limits
 from agent.model.alloc import Allocation, AllocStub, ClientStatus
-from agent.model.canonical import canonicalize, refusal
+from agent.model.canonical import canonicalize, refusal, several
 from agent.model.command import DeregisterJob, RegisterJob
 from agent.model.evaluation import Evaluation, Trigger
 from agent.model.ids import derived_id
@@ -19,12 +21,16 @@ from agent.rpc import methods as m
 from agent.state.fsm import NOT_UPGRADED
 from agent.state.store import State, Table
 
+CHECKED_IN_LOOP_BYTES_MAX = 32 * 1024
+"""A larger job is checked in a thread: it takes milliseconds, in which no heartbeat is answered."""
+
 
 class JobEndpoint:
     """`Job.*`."""
 
     def __init__(self, context: Context) -> None:
         self._context = context
+        self._checks = Turns("check")
 
     def handlers(self) -> Handlers:
         """Return what answers which method."""
@@ -44,7 +50,7 @@ class JobEndpoint:
     async def register(self, request: m.JobRegisterRequest) -> m.JobRegisterResponse:
         """Create or change a job, with the evaluation that places it; raises RequestRefused if the job is invalid."""
         require_registration(self._context, request)
-        job = checked(request.job, self._context.state)
+        job = await self.checked(request.job)
         context = self._context
         now_ns = context.now_ns()
         job = msgspec.structs.replace(job, submit_time=now_ns)
@@ -62,7 +68,21 @@ class JobEndpoint:
         )
         stored = context.state.job(job.namespace, job.id)
         job_index = stored.job_modify_index if stored else result.index
-        return self.answer(evaluation, result.index, job_index, limits.warnings(job))
+        source_max = context.config.server.job_max_source_size
+        source = (
+            f"the job's source has {request.source_bytes} bytes, more than job_max_source_size ({source_max}), "
+            "and is not kept"
+        )
+        warnings = limits.warnings(job, *[source] * (request.source_bytes > source_max))
+        return self.answer(evaluation, result.index, job_index, warnings)
+
+    async def checked(self, job: Job) -> Job:
+        """Return *job* with its defaults; raises as the function `checked`, and Overloaded."""
+        state, count_max = self._context.state, self._context.config.server.job_max_count
+        size = len(msgspec.msgpack.encode(job))
+        if size <= CHECKED_IN_LOOP_BYTES_MAX:
+            return checked(job, state, count_max)
+        return await self._checks.run(size, lambda _: checked(job, state, count_max))
 
     async def deregister(self, request: m.JobDeregisterRequest) -> m.JobRegisterResponse:
         """Stop a job, or remove it. An unknown job gets an evaluation too, as in Nomad."""
@@ -91,13 +111,16 @@ class JobEndpoint:
         )
 
     async def list_jobs(self, request: m.Request) -> m.JobListResponse:
-        """Return the jobs of a namespace, or of all with "*"."""
+        """Return the jobs of a namespace, or of all with "*", without their groups."""
         return await self._context.read(
             request,
             (Table.JOBS, Table.JOB_SUMMARIES),
             lambda state: m.JobListResponse(
                 jobs=[
-                    m.JobWithSummary(job=job, summary=state.job_summary(job.namespace, job.id))
+                    m.JobWithSummary(
+                        job=msgspec.structs.replace(job, task_groups=[]),
+                        summary=state.job_summary(job.namespace, job.id),
+                    )
                     for job in jobs_asked(state, request)
                 ]
             ),
@@ -141,7 +164,7 @@ class JobEndpoint:
     async def validate(self, request: m.JobValidateRequest) -> m.JobValidateResponse:
         """Validate a job; nothing is written."""
         try:
-            response = m.JobValidateResponse(warnings=limits.warnings(checked(request.job, self._context.state)))
+            response = m.JobValidateResponse(warnings=limits.warnings(await self.checked(request.job)))
         except RequestRefused as error:
             response = m.JobValidateResponse(problem=str(error))
         return self._context.fresh(response, self._context.state.index)
@@ -181,10 +204,13 @@ def _scale(job: Job | None, allocs: Iterable[Allocation]) -> m.JobScaleStatusRes
     """Count the allocations that may still run. Source: nomad/job_endpoint.go, ScaleStatus."""
     if job is None:
         return m.JobScaleStatusResponse()
-    live = [alloc for alloc in allocs if not alloc.terminal]
+    live: dict[str, list[Allocation]] = {}
+    for alloc in allocs:
+        if not alloc.terminal:
+            live.setdefault(alloc.task_group, []).append(alloc)
     groups = {}
     for group in job.task_groups:
-        own = [alloc for alloc in live if alloc.task_group == group.name]
+        own = live.get(group.name, [])
         health = [alloc.deployment_status.healthy for alloc in own if alloc.deployment_status is not None]
         groups[group.name] = m.TaskGroupScale(
             desired=group.count,
@@ -203,12 +229,13 @@ def _allocs_of(state: State, request: m.JobSpecificRequest) -> list[Allocation]:
     return [alloc for alloc in allocs if alloc.job is None or alloc.job.create_index >= since]
 
 
-def checked(job: Job, state: State) -> Job:
+def checked(job: Job, state: State, count_max: int = JOB_COUNT_DEFAULT) -> Job:
     """Return *job* with its defaults; raises RequestRefused if it is invalid, or this cluster cannot run it."""
-    try:
+    with bounds.refusing(job):
         job = _with_consul(canonicalize(job), state)
-    except ValueError as error:
-        raise RequestRefused(f'job "{job.id}": {error}', 400) from error
+        bounds.require_storable(job)
+    if problem := bounds.excess(job, count_max, state.nodes):
+        raise RequestRefused(several([problem]))
     if problem := refusal(job) or limits.refusal(job) or (misplaced(state, job) if state.upgraded else _too_new(job)):
         raise RequestRefused(problem)
     return job
@@ -216,14 +243,16 @@ def checked(job: Job, state: State) -> Job:
 
 def _with_consul(job: Job, state: State) -> Job:
     """Keep groups with Consul services on clients that have Consul. In a cluster without any, they run unregistered."""
-    lacking = [
-        group for group in job.task_groups if len(blocks.registered_services(group)) < len(blocks.services_of(group))
-    ]
+    lacking = {
+        group.name
+        for group in job.task_groups
+        if len(blocks.registered_services(group)) < len(blocks.services_of(group))
+    }
     if not lacking or not any(blocks.CONSUL_ATTRIBUTE in node.attributes for node in state.nodes()):
         return job
     groups = [
         msgspec.structs.replace(group, constraints=[*(group.constraints or ()), blocks.NEEDS_CONSUL])
-        if group in lacking
+        if group.name in lacking
         else group
         for group in job.task_groups
     ]

@@ -3,13 +3,15 @@
 Source: nomad/job_endpoint.go, Plan, Revert, Scale and Evaluate.
 """
 
-import asyncio
 import random
+from collections.abc import Callable
+from functools import partial
 
 import msgspec
 
 from agent.endpoints.context import Context, Handlers
-from agent.endpoints.job import JobEndpoint, checked
+from agent.endpoints.job import JobEndpoint
+from agent.endpoints.turns import Turns
 from agent.errors import RequestRefused
 from agent.model import limits
 from agent.model.command import MarkJobStable, RegisterJob, UpdateAllocDesiredTransition, UpdateEvals
@@ -20,6 +22,7 @@ from agent.rpc import methods as m
 from agent.scheduler.job_diff import job_diff
 from agent.scheduler.process import process
 from agent.state import fsm
+from agent.state.store import State
 
 _SCALED = frozenset({JobType.SERVICE, JobType.BATCH})
 """Types of jobs whose groups have a count that means something."""
@@ -31,6 +34,7 @@ class JobChangesEndpoint:
     def __init__(self, context: Context, jobs: JobEndpoint) -> None:
         self._context = context
         self._jobs = jobs
+        self._plans = Turns("plan")
 
     def handlers(self) -> Handlers:
         """Return what answers which method."""
@@ -45,29 +49,34 @@ class JobChangesEndpoint:
 
     async def plan(self, request: changes.JobPlanRequest) -> changes.JobPlanResponse:
         """Return what registering a job would change; nothing is written. Raises RequestRefused if it is invalid."""
-        job = checked(request.job, self._context.state)
-        context, state = self._context, self._context.state
+        job, context = await self._jobs.checked(request.job), self._context
+        work = partial(self._dry_run, job, context.state, with_diff=request.diff)
+        response = await self._plans.run(len(msgspec.msgpack.encode(job)), work)
+        return context.fresh(response, response.job_modify_index)
+
+    def _dry_run(
+        self, job: Job, state: State, is_wanted: Callable[[], bool], *, with_diff: bool
+    ) -> changes.JobPlanResponse:
+        context = self._context
         now_ns = context.now_ns()
         evaluation = self._jobs.new_evaluation(job, Trigger.JOB_REGISTER, now_ns)
         # The real registration, on a copy of the state that nobody else sees.
         registered = fsm.apply(state, state.index + 1, RegisterJob(request_id="", at=now_ns, job=job, eval=evaluation))
-        outcome = await asyncio.to_thread(
-            process, evaluation, registered.state, now_ns, random.Random(evaluation.id), context.new_id
-        )
+        rng = random.Random(evaluation.id)
+        outcome = process(evaluation, registered.state, now_ns, rng, context.new_id, dry_run=True, is_wanted=is_wanted)
         *created, done = outcome.evals
         if done.status_description and done.plan_annotations is None:
             raise RequestRefused(done.status_description)
         old = state.job(job.namespace, job.id)
         updates = done.plan_annotations["DesiredTGUpdates"]
-        response = changes.JobPlanResponse(
+        return changes.JobPlanResponse(
             annotations=done.plan_annotations,
             failed_tg_allocs=done.failed_tg_allocs,
             created_evals=created,
             job_modify_index=old.job_modify_index if old is not None else 0,
-            diff=job_diff(old, job, updates) if request.diff else None,
+            diff=job_diff(old, job, updates) if with_diff and is_wanted() else None,
             warnings=limits.warnings(job),
         )
-        return context.fresh(response, response.job_modify_index)
 
     async def revert(self, request: changes.JobRevertRequest) -> m.JobRegisterResponse:
         """Register an earlier version of a job again; raises RequestRefused if it is gone, or is the current one."""

@@ -2,6 +2,7 @@
 
 from msgspec.structs import replace
 
+from agent.endpoints.alloc import listed
 from agent.endpoints.context import Context, Handlers
 from agent.errors import NotFound, RequestRefused
 from agent.leader.node_evals import evals_for_node
@@ -189,7 +190,7 @@ class NodeEndpoint:
         return await self._context.read(
             request,
             (Table.ALLOCS,),
-            lambda state: m.AllocsResponse(allocs=list(state.allocs_by_node(request.node_id))),
+            lambda state: m.AllocsResponse(allocs=listed(state.allocs_by_node(request.node_id))),
         )
 
     async def get_client_allocs(self, request: m.NodeSpecificRequest) -> m.NodeClientAllocsResponse:

@@ -14,7 +14,7 @@ from agent.http.bodies import evaluation_body, register_body
 from agent.http.decode import decode_body, optional_body, read_as, read_body, read_json
 from agent.http.jobs import one_namespace, placed, posted_job, scale_status
 from agent.http.query import CALL_TIMEOUT_SECONDS, read_query
-from agent.http.reply import Reply, Route, write, write_reply
+from agent.http.reply import Reply, Route, compute, write, write_reply
 from agent.model.base import JobID, Model
 from agent.rpc import job_changes as changes
 from agent.rpc.methods import JobSpecificRequest
@@ -173,7 +173,7 @@ ROUTES = (
     write(f"{_JOB}/dispatch", dispatch),
     write(f"{_JOB}/dispatch/payload", dispatch),
     write(f"{_JOB}/periodic/force", force),
-    write(f"{_JOB}/plan", plan),
+    compute(f"{_JOB}/plan", plan),
     write(f"{_JOB}/revert", revert),
     write(f"{_JOB}/evaluate", evaluate),
     Route(f"{_JOB}/scale", {"GET": scale_status, "POST": scale, "PUT": scale}),

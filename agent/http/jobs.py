@@ -1,6 +1,5 @@
 """Jobs: /v1/jobs, /v1/jobs/parse, /v1/job/:id and what belongs to it. Ids may hold slashes, as children's do."""
 
-import asyncio
 import itertools
 from typing import Any
 from urllib.parse import quote
@@ -8,6 +7,7 @@ from urllib.parse import quote
 import msgspec
 from aiohttp import web
 
+from agent.endpoints.turns import Turns
 from agent.errors import ConfigError, RequestRefused
 from agent.http.access import in_namespace
 from agent.http.api import AgentApi
@@ -27,15 +27,16 @@ from agent.http.reply import (
     Reply,
     Route,
     by_namespace,
+    compute,
     get,
     json_reply,
     one_reply,
     paged,
     read_headers,
     read_reply,
-    write,
     write_reply,
 )
+from agent.model import bounds
 from agent.model.base import JobID, Model
 from agent.model.canonical import canonicalize
 from agent.model.inherited import with_shared_blocks
@@ -45,6 +46,21 @@ from agent.scheduler.job_diff import job_diff
 
 NO_JOB = "job not found"
 
+_PARSES, _DIFFS = Turns("parse"), Turns("diff")
+
+
+class Submission(Model, frozen=True):
+    """The job file that Nomad's commands post beside the job."""
+
+    source: str = ""
+    variables: str = ""
+    variable_flags: dict[str, str] = msgspec.field(default_factory=dict)
+
+    @property
+    def size_bytes(self) -> int:
+        """What `job_max_source_size` is compared with."""
+        return len("".join((self.source, self.variables, *self.variable_flags, *self.variable_flags.values())).encode())
+
 
 class RegisterBody(Model, frozen=True):
     """What is posted to register a job."""
@@ -52,6 +68,7 @@ class RegisterBody(Model, frozen=True):
     job: dict[str, Any] | None = None
     enforce_index: bool = False
     job_modify_index: int = 0
+    submission: Submission = Submission()
 
 
 class PostedJob(Model, frozen=True):
@@ -103,6 +120,7 @@ async def register(api: AgentApi, request: web.Request) -> Reply:
         job=job,
         enforce_index=posted.enforce_index,
         job_modify_index=posted.job_modify_index,
+        source_bytes=posted.submission.size_bytes,
     )
     response = await api.caller.call(m.JOB_REGISTER, asked, CALL_TIMEOUT_SECONDS)
     return write_reply(response, register_body(response))
@@ -110,15 +128,20 @@ async def register(api: AgentApi, request: web.Request) -> Reply:
 
 async def parse(_api: AgentApi, request: web.Request) -> Reply:
     """Answer with the JSON of a job file; nothing is registered."""
+    body = await read_body(request)
+    posted = decode_body(body, ParseBody)
+    if not posted.job_hcl:
+        raise RequestRefused("Job spec is empty", 400)
+    return await _PARSES.run(len(body), lambda _: _parsed(posted))
+
+
+def _parsed(posted: ParseBody) -> Reply:
     # Imported here, because the parser of job files is large and few agents need it.
     from agent.config.jobspec import parse_job  # noqa: PLC0415
     from agent.config.jobspec_variables import values_in  # noqa: PLC0415
 
-    posted = decode_body(await read_body(request), ParseBody)
-    if not posted.job_hcl:
-        raise RequestRefused("Job spec is empty", 400)
     try:
-        job = await asyncio.to_thread(parse_job, posted.job_hcl, "input.hcl", values_in(posted.variables, "variables"))
+        job = parse_job(posted.job_hcl, "input.hcl", values_in(posted.variables, "variables"))
         return json_reply(
             canonicalize(posted_job(read_json(msgspec.json.encode({"Job": job})))) if posted.canonicalize else job
         )
@@ -175,7 +198,8 @@ async def versions(api: AgentApi, request: web.Request) -> Reply:
         return one_reply(response, None, "job versions not found")
     diffs = None
     if boolean(request.query, "diffs"):
-        diffs = [job_diff(old, new, {}) for new, old in itertools.pairwise(response.versions)]
+        pairs = itertools.pairwise(response.versions)
+        diffs = await _DIFFS.run(0, lambda is_wanted: [job_diff(old, new, {}) for new, old in pairs if is_wanted()])
     return read_reply(response, {"Versions": response.versions, "Diffs": diffs, **meta(response)})
 
 
@@ -208,10 +232,14 @@ async def _ask(api: AgentApi, request: web.Request, method: m.Method[m.JobSpecif
 def posted_job(body: Any) -> Job:
     """Return the job in *body*, as `read_json` returned it, with the blocks that its groups inherit."""
     job = read_as(body, PostedJob).job
-    try:
-        return with_shared_blocks(job, body["Job"])
-    except msgspec.ValidationError as error:
-        raise RequestRefused(f"json: {error}", 400) from error
+    with bounds.refusing(job):
+        bounds.require_few_tasks(job)
+        try:
+            job = with_shared_blocks(job, body["Job"])
+        except msgspec.ValidationError as error:
+            raise RequestRefused(f"json: {error}", 400) from error
+        bounds.require_small(job)
+    return job
 
 
 def placed(job: Job, posted: dict[str, Any], query: Query, request: web.Request) -> Job:
@@ -233,11 +261,11 @@ _ID = "{job_id:.+}"
 # The longer paths come first: an id may itself hold slashes.
 ROUTES = (
     Route("/v1/jobs", {"GET": jobs, "POST": register, "PUT": register}),
-    write("/v1/jobs/parse", parse, in_namespace("parse-job")),
+    compute("/v1/jobs/parse", parse, in_namespace("parse-job")),
     get(f"/v1/job/{_ID}/allocations", allocations),
     get(f"/v1/job/{_ID}/evaluations", evaluations),
     get(f"/v1/job/{_ID}/summary", summary),
     get(f"/v1/job/{_ID}/versions", versions),
-    write("/v1/validate/job", validate),
+    compute("/v1/validate/job", validate),
     Route(f"/v1/job/{_ID}", {"GET": job, "POST": register, "PUT": register, "DELETE": deregister}),
 )

@@ -59,6 +59,8 @@ class Route:
     handlers: Mapping[str, Handler]
     needs: Need | None = None
     """Who may ask, from `http.access`; None for a route that only calls the servers."""
+    only_computes: bool = False
+    """Whether POST and PUT change nothing, so that the work ends when its caller disconnects."""
 
 
 def get(path: str, handler: Handler, needs: Need | None = None) -> Route:
@@ -69,6 +71,11 @@ def get(path: str, handler: Handler, needs: Need | None = None) -> Route:
 def write(path: str, handler: Handler, needs: Need | None = None) -> Route:
     """Return a route for a change. As in Nomad, POST and PUT mean the same."""
     return Route(path, {"POST": handler, "PUT": handler}, needs)
+
+
+def compute(path: str, handler: Handler, needs: Need | None = None) -> Route:
+    """Return a route that takes a body and changes nothing."""
+    return Route(path, {"POST": handler, "PUT": handler}, needs, only_computes=True)
 
 
 def json_reply(value: Any, status: int = 200, headers: Mapping[str, str] | None = None) -> Reply:

@@ -184,15 +184,14 @@ class HttpServer:
             if handler is None:
                 raise RequestRefused(INVALID_METHOD, 405)
             _refuse_foreign_page(request)
-            reply = await self._carry_out(handler, await admitted(self._api, route, request), request)
+            run = self._read if request.method == "GET" or route.only_computes else self._write
+            reply = await run(handler, await admitted(self._api, route, request), request)
             return _response(request, reply) if reply.socket is None else reply.socket
 
         return endpoint
 
-    async def _carry_out(self, handler: Handler, api: AgentApi, request: web.Request) -> Reply:
-        """Run *handler*. A write continues when its sender disconnects, because its outcome is already on the way."""
-        if request.method == "GET":
-            return await self._read(handler, api, request)
+    async def _write(self, handler: Handler, api: AgentApi, request: web.Request) -> Reply:
+        """Run a write. It continues when its sender disconnects, because its outcome is already on the way."""
         task = asyncio.ensure_future(handler(api, request))
         self._writes.add(task)
         task.add_done_callback(self._writes.discard)

@@ -3,6 +3,7 @@
 Source: Nomad, nomad/deploymentwatcher.
 """
 
+from collections import Counter
 from typing import Any
 
 from agent.model import blocks
@@ -30,11 +31,11 @@ def next_step(state: State, job: Job, deployment: Deployment, now_ns: int) -> di
     if health := _unreported_health(state, job, allocs, now_ns):
         return {"health": health}
     groups = deployment.task_groups
+    healthy = Counter(alloc.task_group for alloc in allocs if state.is_healthy(alloc))
     behind = [
         group
         for name, group in groups.items()
-        if sum(alloc.task_group == name and state.is_healthy(alloc) for alloc in allocs)
-        < (group.desired_canaries if group.awaits_promotion else group.desired_total)
+        if healthy[name] < (group.desired_canaries if group.awaits_promotion else group.desired_total)
     ]
     waiting = [name for name, group in groups.items() if group.awaits_promotion]
     if not behind and not waiting:
@@ -63,8 +64,9 @@ def _failure(groups: list[GroupDeployment], description: str) -> dict[str, Any]:
 def _unreported_health(state: State, job: Job, allocs: list[Allocation], now_ns: int) -> dict[str, bool]:
     """Judge the allocations on clients of release 0.1.0 by their task states."""
     found: dict[str, bool] = {}
+    groups = {group.name: group for group in job.task_groups}
     for alloc in allocs:
-        node, group = state.node(alloc.node_id), job.group(alloc.task_group)
+        node, group = state.node(alloc.node_id), groups.get(alloc.task_group)
         if alloc.healthy is None and alloc.task_states and group and node and not node.is_current:
             update = blocks.read(blocks.Update, group.update)
             healthy = verdict(group, update, alloc.task_states, max(alloc.create_time, job.submit_time), 0, now_ns)

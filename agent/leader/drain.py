@@ -7,6 +7,7 @@ left on the client, except ignored system jobs; in Nomad it is complete when the
 Source: Nomad, nomad/drainer, handleTaskGroup and handleMigratedAllocs.
 """
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
 
@@ -57,8 +58,14 @@ def next_step(state: State, node_ids: Iterable[NodeID], now_ns: int) -> DrainSte
                     by_group.setdefault(((alloc.namespace, alloc.job_id), alloc.task_group), []).append(alloc)
         if force_deadline_ns(strategy) > now_ns:
             deadlines.append(force_deadline_ns(strategy))
+    staying = Counter(
+        (key, alloc.task_group)
+        for key in {key for key, _ in by_group}
+        for alloc in state.allocs_by_job(*key)
+        if alloc.id not in at_once and _serves(state, alloc)
+    )
     for (key, name), allocs in sorted(by_group.items()):
-        at_once.update((alloc.id, alloc) for alloc in _in_turn(state, key, name, allocs, at_once.keys()))
+        at_once.update((alloc.id, alloc) for alloc in _in_turn(state, key, name, allocs, staying[key, name]))
     return DrainStep(tuple(at_once.values())[:MIGRATIONS_AT_ONCE], complete, min(deadlines, default=None))
 
 
@@ -74,10 +81,8 @@ def _counts(alloc: Allocation, strategy: DrainStrategy) -> bool:
     return not alloc.client_terminal and not (strategy.ignore_system_jobs and _is_system(alloc))
 
 
-def _in_turn(
-    state: State, key: JobKey, name: str, drainable: Sequence[Allocation], leaving: Iterable[str]
-) -> list[Allocation]:
-    """Return the allocations among *drainable* that may move now; those with ids in *leaving* move anyway.
+def _in_turn(state: State, key: JobKey, name: str, drainable: Sequence[Allocation], healthy: int) -> list[Allocation]:
+    """Return the allocations among *drainable* that may move now, of a group with so many *healthy* ones.
 
     Allocations that do not run move at once. Of the running ones, the group keeps its count less `max_parallel`.
     """
@@ -88,12 +93,8 @@ def _in_turn(
     running = [
         alloc for alloc in drainable if alloc.client_status == ClientStatus.RUNNING and alloc.healthy is not False
     ]
-    idle = [alloc for alloc in drainable if alloc not in running]
-    gone = set(leaving)
-    healthy = sum(
-        alloc.task_group == name and alloc.id not in gone and _serves(state, alloc)
-        for alloc in state.allocs_by_job(*key)
-    )
+    running_ids = {alloc.id for alloc in running}
+    idle = [alloc for alloc in drainable if alloc.id not in running_ids]
     room = max(0, healthy - (group.count - _max_parallel(group)))
     return [*idle, *running[:room]]
 

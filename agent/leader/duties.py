@@ -21,6 +21,7 @@ from agent.leader.eval_broker import FAILED_QUEUE, EvalBroker
 from agent.leader.heartbeats import Heartbeats, HeartbeatSettings
 from agent.leader.locks import Locks
 from agent.leader.node_evals import evals_for_node, failed_evals
+from agent.leader.oversized import Oversized
 from agent.leader.periodic import Launcher
 from agent.leader.plan_apply import evaluate_plan
 from agent.leader.plan_queue import PlanQueue
@@ -85,7 +86,8 @@ class LeaderDuties:
         self.heartbeats = Heartbeats(heartbeat_settings, around.rng)
         self._drainer = Drainer(around)
         self._deployer = Deployer(around)
-        self.launcher = Launcher(around)
+        self.oversized = Oversized(around)
+        self.launcher = Launcher(around, self.oversized)
         self.locks = Locks(around)
         self.collector = Collector(around)
         self.more: dict[str, Callable[[], Awaitable[None]]] = {}
@@ -120,6 +122,7 @@ class LeaderDuties:
             ("plan-applier", self._plan_loop),
             ("drainer", self._drainer.run),
             ("deployer", self._deployer.run),
+            ("oversized", self.oversized.run),
             ("periodic", self.launcher.run),
             ("locks", self.locks.run),
             ("upgrade", self._upgrade_loop),
@@ -175,6 +178,7 @@ class LeaderDuties:
         for pending in self.plans.disable():
             _answer(pending.answer, NotLeader())
         self.heartbeats.clear()
+        self.oversized.forget()
 
     def on_changes(self, changes: Changes) -> None:
         """Pass changes from the log to broker and blocked evaluations; does nothing on a server that does not lead."""

@@ -6,7 +6,9 @@ import math
 import msgspec
 
 from agent.errors import OutriderError, RequestRefused
+from agent.leader.oversized import Oversized
 from agent.leader.surroundings import Surroundings
+from agent.model import bounds
 from agent.model.base import JobID, JobKey
 from agent.model.block_problems import crons
 from agent.model.blocks import Periodic, read
@@ -31,8 +33,9 @@ def next_launch(job: Job | None, after: float) -> float:
 class Launcher:
     """The periodic jobs of one leader. Belongs to one event loop."""
 
-    def __init__(self, around: Surroundings) -> None:
+    def __init__(self, around: Surroundings, oversized: Oversized | None = None) -> None:
         self._around = around
+        self._oversized = oversized or Oversized(around)
         self._due: dict[JobKey, float] = {}
 
     def on_changes(self, changes: Changes) -> None:
@@ -56,6 +59,8 @@ class Launcher:
     async def launch(self, job: Job, due: float) -> tuple[str, int]:
         """Register the child of *job* for the time *due*; return its evaluation and index. Raises as a write."""
         around = self._around
+        if problem := self._oversized.excess(job) or self._too_many_children(job):
+            raise RequestRefused(problem, 400)
         name, now_ns = f"{job.id}/periodic-{int(due)}", around.now_ns()
         child = msgspec.structs.replace(
             job, id=JobID(name), name=name, parent_id=job.id, periodic=None, submit_time=now_ns
@@ -64,6 +69,22 @@ class Launcher:
         # The child must not exist, so that a repeated start runs once.
         command = RegisterJob(request_id=around.new_id(), at=now_ns, job=child, eval=evaluation, enforce_index=True)
         return evaluation.id, (await around.propose(command)).index
+
+    def _too_many_children(self, job: Job) -> str:
+        """Return why the state has no room for another child, or "". Each is a copy of *job* with its own allocations."""
+        state, count_max = self._around.state(), self._around.config.server.job_max_count
+        summary = state.job_summary(*job.key)
+        if not count_max or summary is None:
+            return ""
+        each = len(msgspec.msgpack.encode(job)) + bounds.allocs_bytes(job, state.nodes)
+        most = max(1, bounds.kept_bytes_max(count_max) // each)
+        # The summary also counts collected children, but does not have to read all jobs.
+        if sum(msgspec.structs.astuple(summary.children)) < most or len(state.children_of(job)) < most:
+            return ""
+        return (
+            f"the servers keep at most {most} children of a job of this size; "
+            "start it less often, stop its waiting children, or lower job_gc_threshold"
+        )
 
     async def _start(self, key: JobKey, due: float) -> None:
         state = self._around.state()
@@ -81,8 +102,11 @@ class Launcher:
 
     def _plan(self, key: JobKey, after: float) -> None:
         self._due.pop(key, None)
+        job = self._around.state().job(*key)
+        if job is None or job.periodic is None or self._oversized.excess(job):
+            return
         try:
-            due = next_launch(self._around.state().job(*key), after)
+            due = next_launch(job, after)
         except CronError as error:  # this server lacks a time zone that the last leader had
             self._around.logger.warning("periodic job not planned: job=%s reason=%s", key[1], error)
             return

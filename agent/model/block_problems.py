@@ -95,7 +95,7 @@ def of_task(task: Task, group: TaskGroup) -> Iterator[str]:
     if task.dispatch_payload:
         yield from _inside("dispatch_payload.file", f"local/{read(blocks.DispatchPayload, task.dispatch_payload).file}")
     for mount in read_all(blocks.VolumeMount, task.volume_mounts):
-        if mount.volume not in blocks.volumes_of(group):
+        if mount.volume not in (group.volumes or ()):
             yield f'volume_mount names the volume "{mount.volume}", which its group does not have'
 
 

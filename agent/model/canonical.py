@@ -3,12 +3,14 @@
 Source: Nomad, Job.Canonicalize and Job.Validate; bodies of `GET /v1/job/:id` and of a refused `POST /v1/jobs`.
 """
 
+import re
 from typing import Any
 
 import msgspec
 
 from agent.model import block_problems, blocks
 from agent.model.blocks import completed, completed_all
+from agent.model.bounds import NAME_MAX, require_small
 from agent.model.job import (
     SECOND_NS,
     EphemeralDisk,
@@ -26,6 +28,7 @@ PRIORITY_DEFAULT = 50
 PRIORITY_MIN, PRIORITY_MAX = 1, 100
 CPU_MHZ_MIN, MEMORY_MB_MIN = 1, 10
 _DAY_NS = 86_400 * SECOND_NS
+_NAME_PART = re.compile(r"\$\{(JOB|TASKGROUP|TASK|BASE)\}")
 
 _SCHEDULED_TYPES = frozenset({JobType.SERVICE, JobType.BATCH, JobType.SYSTEM, JobType.SYSBATCH})
 _RUN_TO_END = frozenset({JobType.BATCH, JobType.SYSBATCH})
@@ -46,8 +49,9 @@ _RESCHEDULE: dict[str, ReschedulePolicy] = {
 def canonicalize(job: Job) -> Job:
     """Return *job* with Nomad's defaults where it says nothing; canonicalizing twice changes nothing more.
 
-    Raises ValueError for a malformed block.
+    Raises ValueError for a malformed block, and for a job that is too large.
     """
+    require_small(job)
     job_type = job.type or JobType.SERVICE
     return msgspec.structs.replace(
         job,
@@ -163,15 +167,30 @@ def _services(posted: Any, names: dict[str, str]) -> list[Any] | None:
     """Return services with their names filled in; checks inherit what their service says."""
     services = completed_all(blocks.Service, posted, "service")
     for service in services or ():
-        name = service["Name"] or "${BASE}"
-        for word, value in (names | {"BASE": "-".join(names.values())}).items():
-            name = name.replace(f"${{{word}}}", value)
+        name = _service_name(service["Name"] or "${BASE}", names)
         service["Name"], service["TaskName"] = name, service["TaskName"] or names.get("TASK", "")
+        for key in ("TaskName", "OnUpdate"):
+            _require_short(key, len(service[key]))
         for check in service["Checks"] or ():
             check["Name"] = check["Name"] or f'service: "{name}" check'
             for key in ("OnUpdate", "CheckRestart", "TaskName"):
                 check[key] = check[key] or service[key]
     return services
+
+
+def _service_name(written: str, names: dict[str, str]) -> str:
+    _require_short("Name", len(written))
+    values = names | {"BASE": "-".join(names.values())} if "${BASE}" in written else names
+    parts = _NAME_PART.split(written)
+    parts[1::2] = [values.get(word, f"${{{word}}}") for word in parts[1::2]]
+    _require_short("Name", sum(map(len, parts)))
+    return "".join(parts)
+
+
+def _require_short(key: str, characters: int) -> None:
+    """Refuse a long text of a service, because each of its checks gets a copy."""
+    if characters > NAME_MAX:
+        raise ValueError(f"the {key} of a service has {characters} characters, and the limit is {NAME_MAX}")
 
 
 def restart_policy(job_type: str) -> RestartPolicy:

@@ -4,7 +4,9 @@ A command contains everything that depends on the proposer or the time: ids, tim
 with a default is compatible; any other change needs a new tag.
 """
 
+import zlib
 from collections.abc import Iterator, Sequence
+from functools import lru_cache
 from typing import ClassVar, TypeVar
 
 import msgspec
@@ -18,7 +20,10 @@ from agent.model.kinds import Packed
 from agent.model.node import DrainSpec, DrainStrategy, Eligibility, Node, NodeEvent
 from agent.model.records import Deployment
 
-VERSION = 1
+VERSION, COMPRESSED = 1, 2
+"""The first byte of a command."""
+
+UNPACKED_BYTES_MAX = 8 * 1024 * 1024
 
 PART_BYTES_MAX = 256 * 1024
 """What `parts` puts into one command: half of what the log takes, as the rest of a command wants room."""
@@ -299,14 +304,33 @@ def encode(command: AnyCommand) -> bytes:
     return bytes((VERSION,)) + _ENCODER.encode(command)
 
 
+def compressed(data: bytes) -> bytes:
+    """Return an encoded command in fewer bytes, unless it is too large to unpack. Older servers would skip the result."""
+    return bytes((COMPRESSED,)) + zlib.compress(data) if len(data) <= UNPACKED_BYTES_MAX else data
+
+
 def decode(data: bytes) -> AnyCommand:
     """Return the command in *data*; raises ValueError on an unknown version or damaged bytes."""
-    if data[:1] != bytes((VERSION,)):
-        raise ValueError(f"command version {data[:1].hex() or 'missing'}, this server knows {VERSION}")
     try:
-        return _DECODER.decode(memoryview(data)[1:])
-    except (msgspec.MsgspecError, UnicodeDecodeError) as error:
+        if data[:1] == bytes((COMPRESSED,)):
+            data = zlib.decompressobj().decompress(data[1:], UNPACKED_BYTES_MAX)
+        if data[:1] != bytes((VERSION,)):
+            raise ValueError(f"command version {data[:1].hex() or 'missing'}, this server knows {VERSION}")
+        command = _DECODER.decode(memoryview(data)[1:])
+    except (msgspec.MsgspecError, UnicodeDecodeError, zlib.error) as error:
         raise ValueError(f"damaged command: {error}") from error
+    if isinstance(command, ApplyPlanResults):
+        # Allocations that get an older version of their job each bring a copy. The state keeps one.
+        command.updated[:] = [
+            alloc if alloc.job is None else msgspec.structs.replace(alloc, job=_shared_job(_ENCODER.encode(alloc.job)))
+            for alloc in command.updated
+        ]
+    return command
+
+
+@lru_cache(maxsize=16)
+def _shared_job(data: bytes) -> Job:
+    return msgspec.msgpack.decode(data, type=Job)
 
 
 def parts(items: Sequence[T]) -> Iterator[list[T]]:

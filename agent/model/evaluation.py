@@ -65,6 +65,7 @@ class Evaluation(Model, frozen=True):
     class_eligibility: dict[str, bool] | None = None
     escaped_computed_class: bool = False
     quota_limit_reached: str = ""
+    """The limit of `bounds` that the job exceeds. Its allocations are then only replaced, and it gets no further ones."""
     queued_allocations: dict[str, int] | None = None
     plan_annotations: Any = None
     snapshot_index: int = 0

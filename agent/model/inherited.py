@@ -24,6 +24,9 @@ _NOTHING: Body = MappingProxyType({})
 _KEPT_IN_JOB = ("MaxParallel", "Stagger")
 """What of the update block the job itself keeps; Nomad does it for old clients."""
 
+_SHARED_KEYS_MAX = 32
+"""Each group gets a copy of a shared block. The largest has nine keys."""
+
 
 def with_shared_blocks(job: Job, posted: Body) -> Job:
     """Return *job*, which was read from *posted*, with every group's blocks whole; raises msgspec.ValidationError."""
@@ -71,6 +74,8 @@ def _policy(kind: type[P], default: P | None, *given: Body) -> P | None:
 def _shared(posted: Body, name: str) -> Body:
     """Return a block of the job. Zeros are values: `max_parallel = 0` and `attempts = 0` turn something off."""
     found = _block(posted, name)
+    if len(found) > _SHARED_KEYS_MAX:
+        raise msgspec.ValidationError(f"Expected at most {_SHARED_KEYS_MAX} keys, got {len(found)} - at `$.{name}`")
     # Nomad shows a missing block as zeros and empty texts, and ignores zeros in a block that the type does not have.
     is_missing = "" in found.values() or (name != "Reschedule" and posted.get("Type") in ("batch", "sysbatch"))
     return {} if is_missing and not any(found.values()) else found

@@ -56,6 +56,13 @@ class RestartPolicy(Model, frozen=True):
     render_templates: bool = False
 
 
+RESCHEDULE_DELAY_MIN = 5 * SECOND_NS
+"""Nomad refuses a shorter delay. Without one, a task that fails at once would fill the state with allocations."""
+
+RESCHEDULE_ATTEMPTS_MAX = 100
+"""Each allocation records the attempts before it. A policy that allows more is unlimited."""
+
+
 class ReschedulePolicy(Model, frozen=True):
     """How often the scheduler replaces a failed allocation elsewhere."""
 
@@ -204,6 +211,15 @@ class Job(Model, frozen=True):
     def is_template(self) -> bool:
         """Whether only its children run: it is periodic, or waits for a dispatch."""
         return self.periodic is not None or (self.parameterized_job is not None and not self.dispatched)
+
+    @property
+    def is_on_each_node(self) -> bool:
+        """Whether it has one allocation of each group on every suitable node, instead of a count."""
+        return self.type in {JobType.SYSTEM, JobType.SYSBATCH}
+
+    def only(self, name: str) -> "Job":
+        """Return the job without its other groups: all that an allocation of the group *name* needs."""
+        return msgspec.structs.replace(self, task_groups=[group for group in self.task_groups if group.name == name])
 
     def group(self, name: str) -> TaskGroup | None:
         """Return the group called *name*, or None."""

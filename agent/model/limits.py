@@ -7,7 +7,16 @@ the job runs, and a warning says that they have no effect.
 from collections.abc import Iterator
 
 from agent.model import blocks, driver_configs
-from agent.model.job import EphemeralDisk, Job, JobType, Resources, Task, TaskGroup
+from agent.model.job import (
+    RESCHEDULE_ATTEMPTS_MAX,
+    RESCHEDULE_DELAY_MIN,
+    EphemeralDisk,
+    Job,
+    JobType,
+    Resources,
+    Task,
+    TaskGroup,
+)
 
 _IDLE_IN_GROUP = ("disconnect", "max_client_disconnect", "stop_after_client_disconnect", "max_run_duration")
 _IDLE_IN_TASK = ("schedule", "secrets", "actions", "consul")
@@ -55,14 +64,15 @@ def _lacked_by_task(task: Task) -> Iterator[str]:
     yield from (name for name in ("cores", "devices") if getattr(resources, name))
 
 
-def warnings(job: Job) -> str:
-    """Return what of *job* has no effect here, as Nomad lists warnings; an empty text when all has."""
+def warnings(job: Job, *more: str) -> str:
+    """Return what of *job* has no effect here, and *more*, as Nomad lists warnings; an empty text for none."""
     found = [f'group "{group.name}": {text}' for group in job.task_groups for text in _of_group(job, group)]
     found += driver_configs.warnings(job)
     if job.multiregion:
         found.append("multiregion has no effect: the job runs in this region alone")
     if job.all_at_once:
         found.append("all_at_once has no effect: what fits is placed")
+    found += more
     if not found:
         return ""
     head = "1 warning:" if len(found) == 1 else f"{len(found)} warnings:"
@@ -72,6 +82,11 @@ def warnings(job: Job) -> str:
 def _of_group(job: Job, group: TaskGroup) -> Iterator[str]:
     if len(blocks.registered_services(group)) < len(blocks.services_of(group)):
         yield 'Consul services are not registered and their checks do not run, because no client has a consul block; add one, or set provider = "nomad"'
+    if (policy := group.reschedule_policy) is not None and (policy.unlimited or policy.attempts > 0):
+        if policy.delay < RESCHEDULE_DELAY_MIN:
+            yield "reschedule.delay is below 5s, so the delay is 5s"
+        if policy.attempts > RESCHEDULE_ATTEMPTS_MAX and not policy.unlimited:
+            yield f"reschedule.attempts is above {RESCHEDULE_ATTEMPTS_MAX}, so the attempts are unlimited"
     idle = [name for name in _IDLE_IN_GROUP if getattr(group, name)]
     if job.type != JobType.SERVICE:
         update = blocks.read(blocks.Update, group.update)

@@ -56,7 +56,7 @@ PING_TIMEOUT_SECONDS = 3.0
 notices it no later, and alerts compare the two."""
 
 _OPTIONS = (
-    ("grpc.max_receive_message_length", wire.MESSAGE_SIZE_MAX + 2 * trunk.BATCH_BYTES),
+    ("grpc.max_receive_message_length", wire.ANSWER_SIZE_MAX + 2 * trunk.BATCH_BYTES),
     ("grpc.max_send_message_length", wire.MESSAGE_SIZE_MAX),
     # A fail-over takes tenths of a second. gRPC's default back-off, from 1 s up to 120 s, would hide a server that is
     # back.

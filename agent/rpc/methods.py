@@ -175,6 +175,8 @@ class JobRegisterRequest(Request, frozen=True, kw_only=True):
     job: Job
     enforce_index: bool = False
     job_modify_index: int = 0
+    source_bytes: int = 0
+    """The size of the job file and the variables that were posted with it."""
 
 
 class JobRegisterResponse(Response, frozen=True, kw_only=True):

@@ -35,7 +35,7 @@ PING_INTERVAL_MIN_MS = 1_000
 
 _OPTIONS = (
     ("grpc.max_receive_message_length", wire.MESSAGE_SIZE_MAX),
-    ("grpc.max_send_message_length", wire.MESSAGE_SIZE_MAX + 2 * trunk.BATCH_BYTES),
+    ("grpc.max_send_message_length", wire.ANSWER_SIZE_MAX + 2 * trunk.BATCH_BYTES),
     # Two agents on one port must be an error. With SO_REUSEPORT, each would get half of the calls.
     ("grpc.so_reuseport", 0),
     ("grpc.http2.min_ping_interval_without_data_ms", PING_INTERVAL_MIN_MS),

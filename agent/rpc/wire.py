@@ -18,7 +18,10 @@ from agent.rpc.methods import Request, Response
 SERVICE_PREFIX = "/nomad."
 
 MESSAGE_SIZE_MAX = 8 * 1024 * 1024
-"""The most bytes of a request or an answer; also the limit of one command in the replicated log."""
+"""The most bytes of a request."""
+
+ANSWER_SIZE_MAX = 48 * 1024 * 1024
+"""The most bytes of an answer. A client fetches 64 allocations at once, and each has up to 640 KiB with its group."""
 
 ERROR_TEXT_MAX = 2048
 """The most characters of an error's message: all metadata of a call must stay below gRPC's 8 KiB."""
@@ -81,11 +84,12 @@ def _decoder(kind: type[T]) -> "msgspec.msgpack.Decoder[T]":
 
 
 def encode(value: Request | Response) -> bytes:
-    """Return *value* as bytes; raises RequestRefused (413) when there are more than MESSAGE_SIZE_MAX."""
+    """Return *value* as bytes; raises RequestRefused (413) when there are more than one message may have."""
     data = _ENCODER.encode(value)
-    if len(data) > MESSAGE_SIZE_MAX:
+    most = ANSWER_SIZE_MAX if isinstance(value, Response) else MESSAGE_SIZE_MAX
+    if len(data) > most:
         raise errors.RequestRefused(
-            f"{type(value).__name__} has {len(data)} bytes, more than the {MESSAGE_SIZE_MAX} that one message may have",
+            f"{type(value).__name__} has {len(data)} bytes, more than the {most} that one message may have",
             413,
         )
     return data

@@ -9,6 +9,7 @@ Source: Nomad, `POST /v1/job/:id/plan`; scheduler/annotate.go for what each chan
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from enum import StrEnum
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -45,6 +46,9 @@ _KEPT_BY_SERVERS = frozenset({
 
 _BY_KEY = frozenset({"Meta", "Env"})
 """Maps whose members are shown as fields of their owner, as in `Env[HOME]`."""
+
+_PATH_MAX = 200
+"""Each field repeats its path. Below a longer one, the whole value is one field."""
 
 _LIVE = frozenset(field.encode_name for field in msgspec.structs.fields(Task) if field.name in LIVE_FIELDS)
 
@@ -148,6 +152,7 @@ def _object(name: str, old: Body, new: Body) -> list[Body]:
 
 def _set(name: str, old: list[Any], new: list[Any]) -> list[Body]:
     """Return the items that only one of two lists has: plain values as one object, others as an object each."""
+    name = name[:_PATH_MAX]
     if all(isinstance(item, str | int | float) for item in (*old, *new)):
         before, after = Counter(map(_text, old)), Counter(map(_text, new))
         gone = [_field(name, text, None) for text in sorted((before - after).elements())]
@@ -157,9 +162,15 @@ def _set(name: str, old: list[Any], new: list[Any]) -> list[Body]:
         return [_told(kind if kind is not Change.NONE else Change.EDITED, name, fields, [])] if fields else []
     one = f"{name[:-3]}y" if name.endswith("ies") else name.removesuffix("s")
     return [
-        *(_told(Change.DELETED, one, *_parts(item, {})) for item in old if item not in new),
-        *(_told(Change.ADDED, one, *_parts({}, item)) for item in new if item not in old),
+        *(_told(Change.DELETED, one, *_parts(item, {})) for item in _without(old, new)),
+        *(_told(Change.ADDED, one, *_parts({}, item)) for item in _without(new, old)),
     ]
+
+
+def _without(items: list[Any], others: list[Any]) -> list[Any]:
+    encode = partial(msgspec.json.encode, order="sorted")
+    known = set(map(encode, others))
+    return [item for item in items if encode(item) not in known]
 
 
 def _told(kind: Change, name: str, fields: list[Body], objects: list[Body]) -> Body:
@@ -174,10 +185,10 @@ def _config(old: Body, new: Body) -> list[Body]:
 def _leaves(path: str, value: Any) -> Iterable[tuple[str, Any]]:
     """Yield the plain values under *value* with their paths: `args[0]`, `mount[0].source`."""
     match value:
-        case dict():
+        case dict() if len(path) < _PATH_MAX:
             for key, member in value.items():
                 yield from _leaves(f"{path}.{key}" if path else key, member)
-        case list():
+        case list() if len(path) < _PATH_MAX:
             for at, member in enumerate(value):
                 yield from _leaves(f"{path}[{at}]", member)
         case _:

@@ -8,9 +8,10 @@ Source: Nomad, scheduler/stack.go.
 
 import math
 import random
-from collections import Counter
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections import Counter, defaultdict
+from collections.abc import Hashable, Iterable
+from dataclasses import dataclass, replace
+from functools import cached_property
 from operator import itemgetter
 
 import msgspec
@@ -36,7 +37,7 @@ SCORES_KEPT = 5
 """How many ranked nodes are shown with an allocation, as in Nomad."""
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class GroupAsk:
     """A group with its requirements, and the resources of one allocation."""
 
@@ -46,6 +47,13 @@ class GroupAsk:
     task_resources: dict[str, Resources]
     shared: Resources
     total: Resources
+
+    @cached_property
+    def shape(self) -> Hashable:
+        """Equal for groups that fit on the same nodes."""
+        needs = self.needs if self.needs.distinct_group else replace(self.needs, group="")
+        tasks = tuple((name, part.cpu, part.memory_mb) for name, part in self.task_resources.items())
+        return needs, tasks, self.total.cpu, self.total.memory_mb, self.total.disk_mb
 
     @classmethod
     def of(cls, job: Job, group: TaskGroup) -> "GroupAsk":
@@ -119,14 +127,20 @@ class Placer:
         self._deck = Deck(self.nodes, rng)
         self._preferences: dict[str, Preferences | None] = {}
         self._ports: dict[str, ports.Taken] = {}
-        self._properties: dict[tuple[str, str], Counter[str | None]] = {}
+        self._properties: dict[str, dict[str, Counter[str | None]]] = {}
+        """By group, or "" for the job, and by property."""
         self._usage: dict[str, Usage] = {}
         self._verdicts: dict[str, Option | _Refusal] = {}
         """What is known of nodes for `_asked`, until the plan changes what they run."""
         self._asked: object = None
+        self._hopeless: dict[Hashable, Found] = {}
+        """Failed searches by shape, until the plan frees something. Each has read every node."""
         self._ports_ran_out = False
         self._obstacles: dict[tuple[str, int], str] = {}
-        self._neighbours: Counter[tuple[str, str]] = Counter()
+        self._group = ""
+        """The group of the last search. Groups are placed one after the other, and the caches hold only one."""
+        self._neighbours: dict[str, Counter[str]] = defaultdict(Counter)
+        """Live allocations by group and node."""
         self._on_node: Counter[str] = Counter()
         for alloc in state.allocs_by_job(job.namespace, job.id):
             if not alloc.terminal:
@@ -136,6 +150,7 @@ class Placer:
 
     def free(self, alloc: Allocation) -> None:
         """Count an allocation that the plan stops as free capacity."""
+        self._hopeless.clear()
         self._usage[alloc.node_id] = self._used(alloc.node_id).minus(alloc_usage(alloc))
         self._count(alloc.node_id, alloc.task_group, -1)
         if alloc.ports:
@@ -161,6 +176,8 @@ class Placer:
 
     def find(self, ask: GroupAsk, wanted: int, penalty: frozenset[str]) -> Found:
         """Return the best of a few nodes for *ask*. *wanted* is the group's count, *penalty* has nodes to avoid."""
+        if self._hopeless and ask.shape in self._hopeless:
+            return self._hopeless[ask.shape]
         # Dynamic ports hardly ever run out, and counting them reads all allocations of a node: ask the winner alone.
         needed = ask.needs.ports
         checks_ports = bool(needed) and (self._ports_ran_out or bool(needed[0].value))
@@ -168,14 +185,19 @@ class Placer:
         if needed and not checks_ports and found.node is not None and self._lacks_ports(found.node, needed):
             self._ports_ran_out = True
             return self.find(ask, wanted, penalty)
+        if found.node is None:
+            self._hopeless[ask.shape] = found
         return found
 
     def find_on(self, node: Node, ask: GroupAsk) -> Found:
         """Return *node* as a candidate if it has room for *ask*."""
         search = _Search(ask, 1, frozenset(), bool(ask.needs.ports))
+        self._obstacles = {}
         return self._chosen(search, self._some([node], search))
 
     def _search(self, search: _Search) -> Found:
+        if search.ask.group.name != self._group:
+            self._group, self._preferences, self._obstacles = search.ask.group.name, {}, {}
         preferences = self._preferences_of(search.ask.group)
         if preferences is None:
             return self._chosen(search, self._some(self._deck, search))
@@ -227,9 +249,8 @@ class Placer:
 
     def _occupied(self, group: str) -> list[tuple[Node, int]]:
         """Return the nodes with allocations of *group*, or with "" of the job, and how many each has."""
-        counted = (
-            (self._state.node(id_), count) for (id_, name), count in self._neighbours.items() if group in {"", name}
-        )
+        counts = self._neighbours[group] if group else self._on_node
+        counted = ((self._state.node(id_), count) for id_, count in counts.items())
         return [(node, count) for node, count in counted if node is not None]
 
     def _judge(self, node: Node, search: _Search) -> Option | _Refusal:
@@ -243,14 +264,14 @@ class Placer:
         fit = 1.0 - bin_pack(used, capacity) if self._prefers_empty else bin_pack(used, capacity)
         if node.id not in self._on_node and node.id not in search.penalty:
             return fit, node, fit, 0.0, 0.0, 0.0, 0.0
-        apart = anti_affinity(self._neighbours[node.id, needs.group], search.wanted)
+        apart = anti_affinity(self._neighbours[needs.group][node.id], search.wanted)
         poor = RESCHEDULE_PENALTY if node.id in search.penalty else 0.0
         return normalized(fit, apart, poor), node, fit, apart, poor, 0.0, 0.0
 
     def _obstacle(self, node: Node, needs: GroupNeeds) -> str:
         if needs.distinct_job and self._on_node[node.id]:
             return DISTINCT_HOSTS
-        if needs.distinct_group and self._neighbours[node.id, needs.group]:
+        if needs.distinct_group and self._neighbours[needs.group][node.id]:
             return DISTINCT_HOSTS
         for group, constraint in needs.distinct_properties:
             value, most = resolve(constraint.l_target, node), constraint.r_target
@@ -293,11 +314,12 @@ class Placer:
         return self._ports[node_id]
 
     def _property_counts(self, group: str, target: str) -> Counter[str | None]:
-        if (group, target) not in self._properties:
-            counts = self._properties[group, target] = Counter()
+        known = self._properties.setdefault(group, {})
+        if target not in known:
+            counts = known[target] = Counter()
             for node, count in self._occupied(group):
                 counts[resolve(target, node)] += count
-        return self._properties[group, target]
+        return known[target]
 
     def _used(self, node_id: str) -> Usage:
         known = self._usage.get(node_id)
@@ -305,14 +327,15 @@ class Placer:
 
     def _count(self, node_id: str, group: str, by: int) -> None:
         self._verdicts.pop(node_id, None)
-        self._neighbours[node_id, group] += by
+        self._neighbours[group][node_id] += by
         self._on_node[node_id] += by
         preferences = self._preferences.get(group)
         if (preferences or self._properties) and (node := self._state.node(node_id)) is not None:
             if preferences:
                 preferences.count(node, by)
-            for (scope, target), counts in self._properties.items():
-                counts[resolve(target, node)] += by * (scope in {"", group})
+            for scope in ("", group):
+                for target, counts in self._properties.get(scope, {}).items():
+                    counts[resolve(target, node)] += by
 
 
 def _with_refusals(metric: AllocMetric, search: _Search) -> AllocMetric:

@@ -34,18 +34,19 @@ def address_of(node: Node, network: str) -> str:
 def assign(node: Node, ports: Sequence[Port], taken: Taken, rng: random.Random) -> tuple[PortMapping, ...] | str:
     """Return a free port for each of *ports*, or in Nomad's words why there is none."""
     found: list[PortMapping] = []
+    own: Taken = set()
     low, high = node.node_resources.min_dynamic_port, node.node_resources.max_dynamic_port
     for port in ports:
         address = address_of(node, port.host_network)
         of_network = (node.host_networks or {}).get(port.host_network, {}).get("ReservedPorts", "")
         kept = _listed(f"{node.reserved_resources.networks.reserved_host_ports},{of_network}")
-        own = held_by(found)
         first = port.value or rng.randint(low, high)
         for value in (first,) if port.value else chain(range(first, high + 1), range(low, first)):
             if port.ignore_collision or not (value in kept or (address, value) in taken or (address, value) in own):
                 found.append(
                     PortMapping(port.label, value, value if port.to < 0 else port.to, address, port.ignore_collision)
                 )
+                own |= held_by(found[-1:])
                 break
         else:
             reason = (

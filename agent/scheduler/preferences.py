@@ -39,6 +39,15 @@ class Deck:
             yield order[place]
 
 
+class _Targets:
+    """The percentages of a spread, and how many allocations are on nodes with other values."""
+
+    def __init__(self, spread: Spread) -> None:
+        self.shares: dict[str | None, int] = {target.value: target.percent for target in spread.spread_target or ()}
+        self.rest = self.shares.get("*", 100 - sum(self.shares.values()))
+        self.elsewhere = 0
+
+
 class Preferences:
     """The preferences of one group of *wanted* allocations, and how its allocations are spread so far."""
 
@@ -54,6 +63,7 @@ class Preferences:
         self._wanted = max(wanted, 1)
         self._weight = sum(spread.weight for spread in spreads) or 1
         self._counts: list[Counter[str | None]] = [Counter() for _ in spreads]
+        self._targets = [_Targets(spread) if spread.spread_target else None for spread in spreads]
         total = sum(abs(each.weight) for each in affinities)
         classes: dict[tuple[float, Values], list[Node]] = defaultdict(list)
         for node in nodes:
@@ -64,8 +74,10 @@ class Preferences:
 
     def count(self, node: Node, by: int) -> None:
         """Count allocations of the group on *node*."""
-        for counts, value in zip(self._counts, self._values(node), strict=True):
+        for counts, targets, value in zip(self._counts, self._targets, self._values(node), strict=True):
             counts[value] += by
+            if targets is not None and value not in targets.shares:
+                targets.elsewhere += by
 
     def ranked(self) -> Iterator[tuple[float, float, Deck]]:
         """Yield every class with its scores for affinity and spread, the best first."""
@@ -81,22 +93,21 @@ class Preferences:
 
     def _spread(self, values: Values, least: list[int]) -> float:
         score = 0.0
-        for spread, counts, value, fewest in zip(self._spreads, self._counts, values, least, strict=True):
+        for spread, counts, targets, value, fewest in zip(
+            self._spreads, self._counts, self._targets, values, least, strict=True
+        ):
             if value is None:
                 part = -1.0
-            elif spread.spread_target:
-                part = self._toward_target(spread, counts, value)
+            elif targets is not None:
+                part = self._toward_target(targets, counts, value)
             else:
                 part = 2.0 / (1 + counts[value] - fewest) - 1.0
             score += part * spread.weight / self._weight
         return score
 
-    def _toward_target(self, spread: Spread, counts: Counter[str | None], value: str) -> float:
-        shares: dict[str | None, int] = {target.value: target.percent for target in spread.spread_target or ()}
-        if value in shares:
-            percent, has = shares[value], counts[value]
-        else:
-            percent = shares.get("*", 100 - sum(shares.values()))
-            has = sum(count for other, count in counts.items() if other not in shares)
+    def _toward_target(self, targets: _Targets, counts: Counter[str | None], value: str) -> float:
+        percent, has = (
+            (targets.shares[value], counts[value]) if value in targets.shares else (targets.rest, targets.elsewhere)
+        )
         desired = self._wanted * percent / 100
         return (desired - has - 1) / desired if desired else -float(self._wanted)

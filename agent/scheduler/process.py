@@ -5,6 +5,9 @@ submits `Outcome.plan` unless it is empty. If all of it was committed, the calle
 If the leader refused a part, the caller calls `process` again on a state with `PlanResult.refresh_index`; after the
 last attempt it writes `Outcome.evals_if_refused` instead.
 
+A plan has about `PLAN_BYTES_MAX` at most, and a following evaluation continues. So a plan fits into a message, other jobs
+get their turn, and the work ends when its job is stopped or purged.
+
 Service and batch jobs use `reconcile`, system and sysbatch jobs use `system`.
 
 Source: Nomad, scheduler/generic_sched.go.
@@ -33,7 +36,7 @@ from agent.model.node import Node
 from agent.model.plan import Plan
 from agent.scheduler import reschedule, rollout, system
 from agent.scheduler.placement import GroupAsk, Placer
-from agent.scheduler.reconcile import GroupChanges, Later, Place, Stop, reconcile
+from agent.scheduler.reconcile import GroupChanges, Later, Missing, Place, Stop, reconcile
 from agent.state.store import State
 
 BLOCKED_DESCRIPTION = "created to place remaining allocations"
@@ -41,12 +44,19 @@ CONFLICT_DESCRIPTION = "created due to placement conflicts"
 LATER_DESCRIPTION = "created for delayed rescheduling"
 ROLLING_UPDATE = "rolling-update"
 ROLLING_DESCRIPTION = "created for a rolling update"
+REST_DESCRIPTION = "created for the rest of a large plan"
+
+PLAN_BYTES_MAX = 4 * 1024 * 1024
+"""About 4,000 small allocations; half of what a request to the leader may have."""
 
 FOLLOW_UP_WINDOW_NS = 5 * SECOND_NS
 """Failed allocations that are due within this time of each other share one evaluation, as in Nomad."""
 
 _ONE_A_NODE = frozenset({JobType.SYSTEM, JobType.SYSBATCH})
 _SCHEDULED = frozenset({JobType.SERVICE, JobType.BATCH, *_ONE_A_NODE})
+
+_INT_MAX = 2**63 - 1
+_ENCODER = msgspec.msgpack.Encoder()
 
 NewId = Callable[[], str]
 
@@ -70,22 +80,53 @@ def process(
     new_id: NewId,
     *,
     last_attempt: bool = False,
+    dry_run: bool = False,
+    is_wanted: Callable[[], bool] = lambda: True,
 ) -> Outcome:
     """Return the outcome of *evaluation* on *state* at *now_ns*, Unix nanoseconds.
 
-    Only with *last_attempt* it has the evaluations to write if this plan is refused too.
+    Only with *last_attempt* it has the evaluations to write if this plan is refused too. A *dry_run* finds nodes for
+    all allocations, however many, and keeps none. Once *is_wanted* returns False, the plan ends where it is.
     """
     if evaluation.type not in _SCHEDULED:
         refusal = f'no scheduler for evaluations of type "{evaluation.type}"'
         failed = _ended(evaluation, state, now_ns, EvalStatus.FAILED, refusal)
         return Outcome(_plan(evaluation, state), [failed])
-    return _Scheduling(evaluation, state, now_ns, rng, new_id).outcome(last_attempt=last_attempt)
+    draft = _Draft(is_wanted, dry_run=dry_run)
+    return _Scheduling(evaluation, state, now_ns, rng, new_id, draft).outcome(last_attempt=last_attempt)
+
+
+class _Draft:
+    """The allocations of a plan, by node."""
+
+    def __init__(self, is_wanted: Callable[[], bool], *, dry_run: bool) -> None:
+        self._is_wanted = is_wanted
+        self._dry_run = dry_run
+        self._bytes = 0
+        self.stopped: dict[NodeID, list[Allocation]] = {}
+        self.placed: dict[NodeID, list[Allocation]] = {}
+        self.is_cut = False
+        """Whether a change was left for the next evaluation."""
+
+    def takes_more(self) -> bool:
+        """Return whether one more change may be added; if not, the plan counts as cut."""
+        self.is_cut = self.is_cut or self._bytes >= PLAN_BYTES_MAX or not self._is_wanted()
+        return not self.is_cut
+
+    def add(self, alloc: Allocation) -> None:
+        """Add an allocation as it shall be."""
+        if not self._dry_run:
+            self._bytes += len(_ENCODER.encode(alloc))
+            by_node = self.stopped if alloc.desired_status == DesiredStatus.STOP else self.placed
+            by_node.setdefault(alloc.node_id, []).append(alloc)
 
 
 class _Scheduling:
     """Builds the plan and the following evaluations of one evaluation."""
 
-    def __init__(self, evaluation: Evaluation, state: State, now_ns: int, rng: random.Random, new_id: NewId) -> None:
+    def __init__(
+        self, evaluation: Evaluation, state: State, now_ns: int, rng: random.Random, new_id: NewId, draft: _Draft
+    ) -> None:
         self._evaluation = evaluation
         self._state = state
         self._now_ns = now_ns
@@ -99,8 +140,7 @@ class _Scheduling:
         self._job = job
         self._rng = rng
         self._asks = {group.name: GroupAsk.of(job, group) for group in job.task_groups} if job else {}
-        self._updates: dict[NodeID, list[Allocation]] = {}
-        self._placements: dict[NodeID, list[Allocation]] = {}
+        self._draft = draft
         self._failed: dict[str, AllocMetric] = {}
         self._queued: dict[str, int] = dict.fromkeys(self._asks, 0)
         self._annotations: dict[str, dict[str, int]] = {}
@@ -113,16 +153,20 @@ class _Scheduling:
         for name, change in changes.items():
             self._annotations[name] = _annotation(change)
             for stop in change.stop:
-                self._stop(stop)
-        for change in changes.values():
+                if self._draft.takes_more():
+                    self._stop(stop)
+        for name, change in changes.items():
             for alloc in change.in_place:
-                self._update_in_place(alloc)
-            for place in change.destructive:
+                if self._draft.takes_more():
+                    self._update_in_place(alloc)
+            for place in (*change.destructive, *change.place):
                 self._place(place)
-            for place in change.place:
-                self._place(place)
+            for missing in change.missing:
+                self._place_missing(name, missing)
         self._postpone([later for change in changes.values() for later in change.later])
         self._roll_on([change.next_update_at for change in changes.values() if change.next_update_at])
+        if self._draft.is_cut:
+            self._follow_ups.insert(0, self._successor(self._evaluation.triggered_by, REST_DESCRIPTION))
         return self._finished(last_attempt=last_attempt)
 
     @cached_property
@@ -145,7 +189,7 @@ class _Scheduling:
         alloc = stop.alloc
         if self._placer is not None and not alloc.terminal:
             self._placer.free(alloc)
-        self._updates.setdefault(alloc.node_id, []).append(self._stopped(stop))
+        self._draft.add(self._stopped(stop))
 
     def _stopped(self, stop: Stop) -> Allocation:
         return msgspec.structs.replace(
@@ -165,24 +209,33 @@ class _Scheduling:
             alloc, job=None, eval_id=self._evaluation.id, modify_time=self._now_ns, deployment_status=None,
             deployment_id=self._deployment_id(alloc.task_group) or alloc.deployment_id,
         )  # fmt: skip
-        self._placements.setdefault(alloc.node_id, []).append(updated)
+        self._draft.add(updated)
 
     def _deployment_id(self, group: str) -> str:
         deployment = self._deployment
         return deployment.id if deployment is not None and deployment.active and group in deployment.task_groups else ""
 
-    def _place(self, place: Place) -> None:
+    def _place_missing(self, name: str, missing: Missing) -> None:
+        for placed, place in enumerate(missing.places):
+            if not self._place(place):
+                self._queue(name, missing.count - placed - 1)
+                return
+
+    def _place(self, place: Place) -> bool:
         """Find a node, and only then stop the allocation that is replaced: an old one is better than none."""
         assert self._placer is not None
         name, ask, previous = place.group.name, self._asks[place.group.name], place.previous
+        # If there is no room for one allocation of a group, there is none for the next.
+        if (name in self._failed and place.node is None) or not self._draft.takes_more():
+            self._queue(name, 1)
+            return False
+        if previous is None and (excess := self._evaluation.quota_limit_reached):
+            self._not_placed(name, AllocMetric(quota_exhausted=[excess]))
+            return False
         if place.older_job is not None:
-            ask = self._older_asks.setdefault(name, GroupAsk.of(place.older_job, place.group))
-        failure = self._failed.get(name)
-        if failure is not None and place.node is None:
-            # If there is no room for one allocation of a group, there is none for the next.
-            self._failed[name] = msgspec.structs.replace(failure, coalesced_failures=failure.coalesced_failures + 1)
-            self._queued[name] += 1
-            return
+            if name not in self._older_asks:
+                self._older_asks[name] = GroupAsk.of(place.older_job, place.group)
+            ask = self._older_asks[name]
         frees = place.stop is not None and not place.stop.alloc.terminal
         if place.stop is not None and frees:
             self._placer.free(place.stop.alloc)
@@ -195,20 +248,22 @@ class _Scheduling:
             if place.stop is not None and frees:
                 self._placer.restore(place.stop.alloc)
             self._not_placed(name, found.metric)
-            return
+            return False
         if place.stop is not None:
-            stopped = self._stopped(place.stop)
-            self._updates.setdefault(stopped.node_id, []).append(stopped)
-        alloc = self._allocation(place, ask, found.node, found.metric)
-        self._placements.setdefault(found.node.id, []).append(alloc)
+            self._draft.add(self._stopped(place.stop))
+        self._draft.add(self._allocation(place, ask, found.node, found.metric))
+        return True
 
     def _not_placed(self, name: str, metric: AllocMetric) -> None:
-        self._queued[name] += 1
-        known = self._failed.get(name)
-        if known is None:
-            self._failed[name] = metric
-        else:
-            self._failed[name] = msgspec.structs.replace(known, coalesced_failures=known.coalesced_failures + 1)
+        self._queue(name, 1)
+        self._failed.setdefault(name, metric)
+
+    def _queue(self, name: str, count: int) -> None:
+        """Count allocations that this plan does not place; after a failure of their group, as further failures."""
+        self._queued[name] = min(self._queued[name] + count, _INT_MAX)
+        if (known := self._failed.get(name)) is not None:
+            further = min(known.coalesced_failures + count, _INT_MAX)
+            self._failed[name] = msgspec.structs.replace(known, coalesced_failures=further)
 
     def _allocation(self, place: Place, ask: GroupAsk, node: Node, metric: AllocMetric) -> Allocation:
         assert self._placer is not None
@@ -246,18 +301,20 @@ class _Scheduling:
         batch: Evaluation | None = None
         until = 0
         for item in sorted(later, key=lambda item: (item.at, item.alloc.id)):
+            if not self._draft.takes_more():
+                return
             if batch is None or item.at > until:
                 batch = self._follow_up(Trigger.ALLOC_RESCHEDULE, LATER_DESCRIPTION, item.at)
                 until = item.at + FOLLOW_UP_WINDOW_NS
             noted = msgspec.structs.replace(item.alloc, job=None, followup_eval_id=batch.id, modify_time=self._now_ns)
-            self._placements.setdefault(item.alloc.node_id, []).append(noted)
+            self._draft.add(noted)
 
     def _roll_on(self, due: list[int]) -> None:
         if due:
             self._follow_up(ROLLING_UPDATE, ROLLING_DESCRIPTION, min(due))
 
     def _follow_up(self, trigger: str, description: str, at: int) -> Evaluation:
-        created = msgspec.structs.replace(self._successor(trigger, description), wait_until=at)
+        created = msgspec.structs.replace(self._successor(trigger, description), wait_until=min(at, _INT_MAX))
         self._follow_ups.append(created)
         return created
 
@@ -306,8 +363,8 @@ class _Scheduling:
             done = msgspec.structs.replace(done, blocked_eval=blocked.id)
         plan = msgspec.structs.replace(
             _plan(self._evaluation, self._state),
-            node_update=self._updates,
-            node_allocation=self._placements,
+            node_update=self._draft.stopped,
+            node_allocation=self._draft.placed,
             deployment=self._begun,
         )
         return Outcome(plan, [*created, done], self._given_up() if last_attempt and not plan.empty else [])
@@ -324,10 +381,11 @@ class _Scheduling:
 
 def _annotation(change: GroupChanges) -> dict[str, int]:
     """Return the counts of a group's changes that a plan shows to operators."""
-    canaries = sum(place.canary for place in change.place)
+    places = len(change.place) + sum(each.count for each in change.missing)
+    canaries = sum(place.canary for place in change.place) + sum(each.count for each in change.missing if each.canary)
     return {
         "Ignore": change.ignore,
-        "Place": max(0, len(change.place) - change.migrate - canaries),
+        "Place": max(0, places - change.migrate - canaries),
         "Migrate": change.migrate,
         "Stop": len(change.stop) - change.migrate + change.reschedule_now,
         "InPlaceUpdate": len(change.in_place),

@@ -4,7 +4,8 @@
 and a finished job.
 """
 
-from collections.abc import Callable, Sequence
+import itertools
+from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from agent.model.alloc import Allocation, ClientStatus, DesiredStatus
@@ -53,6 +54,15 @@ class Place:
 
 
 @dataclass(frozen=True, slots=True)
+class Missing:
+    """Allocations that replace none. Each is made only when it is read, so a large count costs nothing."""
+
+    count: int
+    places: Iterator[Place]
+    canary: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class Later:
     """A failed allocation, to be replaced at `at`, Unix nanoseconds."""
 
@@ -65,6 +75,7 @@ class GroupChanges:
     """The changes of one group; each list in the order of the names."""
 
     place: list[Place] = field(default_factory=list)
+    missing: list[Missing] = field(default_factory=list)
     destructive: list[Place] = field(default_factory=list)
     in_place: list[Allocation] = field(default_factory=list)
     stop: list[Stop] = field(default_factory=list)
@@ -167,7 +178,6 @@ class _Group:
         self._changes = GroupChanges()
         self._used: set[int] = set()
         """Numbers of names that are in use."""
-        self._lowest_free = 0
 
     def changes(self, allocs: Sequence[Allocation]) -> GroupChanges:
         """Return the changes, given *allocs*, all allocations of this group."""
@@ -187,16 +197,18 @@ class _Group:
                 self._serve(place)
             elif place.stop is not None:
                 self._changes.stop.append(Stop(place.stop.alloc, NOT_NEEDED))
-        for _ in range(wanted - served):
-            self._changes.place.append(Place(self._group, self._free_name()))
-        self._update(kept)
-        if self._deployment is not None and (self._canaries or not self._advances):
-            self._hold_back(allocs)
+        self._update(kept, len(self._changes.place) + wanted - served)
+        group, older_job = self._approved(allocs)
+        if older_job is not None:
+            self._changes.place = [replace(place, group=group, older_job=older_job) for place in self._changes.place]
+        self._add_missing(wanted - served, self._used, Place(group, "", older_job=older_job))
         self._keep_canaries([alloc for alloc in allocs if alloc.canary])
         return self._changes
 
-    def _hold_back(self, allocs: Sequence[Allocation]) -> None:
-        """Place what is missing with the last version that was healthy, because the newest is not approved."""
+    def _approved(self, allocs: Sequence[Allocation]) -> tuple[TaskGroup, Job | None]:
+        """Return the group to place. While the newest is not approved, it is the last healthy one, with its job."""
+        if self._deployment is None or (self._advances and not self._canaries):
+            return self._group, None
         older = [
             alloc
             for alloc in allocs
@@ -204,23 +216,27 @@ class _Group:
         ]
         best = max(older, key=lambda alloc: (bool(alloc.healthy), alloc.job.version if alloc.job else 0), default=None)
         if best is not None and best.job is not None and (group := best.job.group(self._group.name)) is not None:
-            self._changes.place = [replace(place, group=group, older_job=best.job) for place in self._changes.place]
+            return group, best.job.only(group.name)
+        return self._group, None
 
     def _keep_canaries(self, canaries: list[Allocation]) -> None:
         """Keep the canaries that the deployment wants, beside the group's count; stop all others."""
         wanted = self._deployment.id if self._deployment and self._deployment.active and self._canaries else None
         standing: list[Allocation] = []
-        replacing: dict[str, Place] = {}
+        replacing: dict[int, Place] = {}
         for alloc in canaries:
             if alloc.deployment_id != wanted:
                 self._changes.stop += stop_all(self._state, [alloc]).stop
             elif (place := self._sort(alloc, standing)) is not None:
-                replacing[place.name] = place
+                replacing[index_of(place.name)] = place
         self._changes.ignore += len(standing)
-        present = {alloc.name for alloc in standing}
-        for name in map(self._name, range(self._canaries if self._advances else 0)):
-            if name not in present:
-                self._serve(replace(replacing.get(name) or Place(self._group, name), canary=True))
+        count = self._canaries if self._advances else 0
+        present = {index_of(alloc.name) for alloc in standing}
+        for number in sorted(replacing.keys() - present):
+            if 0 <= number < count:
+                self._serve(replace(replacing[number], canary=True))
+        taken = {number for number in (*present, *replacing) if 0 <= number < count}
+        self._add_missing(count - len(taken), taken, Place(self._group, "", canary=True))
 
     def _sort(self, alloc: Allocation, standing: list[Allocation]) -> Place | None:
         """Add *alloc* to *standing* if it keeps its place, or return its replacement if it needs one."""
@@ -308,20 +324,22 @@ class _Group:
             place = replace(place, stop=None)
         self._changes.place.append(place)
 
-    def _free_name(self) -> str:
-        # Numbers are never released, so the search continues where the last one ended.
-        while self._lowest_free in self._used:
-            self._lowest_free += 1
-        self._used.add(self._lowest_free)
-        return self._name(self._lowest_free)
+    def _add_missing(self, count: int, used: set[int], model: Place) -> None:
+        """Ask for *count* allocations like *model*, with the lowest numbers that are not in *used*."""
+        if count <= 0:
+            return
+        stem = f"{self._job.name or self._job.id}.{self._group.name}"
+        free = itertools.filterfalse(frozenset(used).__contains__, itertools.count())
+        places = (
+            Place(model.group, f"{stem}[{number}]", canary=model.canary, older_job=model.older_job)
+            for _, number in zip(range(count), free, strict=False)
+        )
+        self._changes.missing.append(Missing(count, places, model.canary))
 
-    def _name(self, number: int) -> str:
-        return f"{self._job.name or self._job.id}.{self._group.name}[{number}]"
-
-    def _update(self, kept: list[Allocation]) -> None:
+    def _update(self, kept: list[Allocation], unsettled: int) -> None:
         """Sort the remaining allocations by what the job's newest version requires of them."""
         changes = self._changes
-        unsettled = len(changes.place)
+        comparison = updates.Comparison(self._state, self._job, self._group)
         stale: list[Allocation] = []
         for alloc in kept:
             if self._is_replaced_at_once(alloc):
@@ -331,7 +349,7 @@ class _Group:
                 changes.ignore += 1
                 unsettled += alloc.client_status == ClientStatus.FAILED and not self._older(alloc)
                 continue
-            match updates.needed_on(self._state, alloc, self._job, self._group):
+            match comparison.needed_on_node(alloc):
                 case updates.Update.IN_PLACE:
                     changes.in_place.append(alloc)
                 case updates.Update.DESTRUCTIVE:

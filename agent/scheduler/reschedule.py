@@ -8,10 +8,13 @@ from datetime import UTC, datetime
 from typing import Any
 
 from agent.model.alloc import Allocation
-from agent.model.job import ReschedulePolicy
+from agent.model.job import RESCHEDULE_ATTEMPTS_MAX, RESCHEDULE_DELAY_MIN, ReschedulePolicy
 
 EVENTS_KEPT = 5
 """How many earlier attempts an allocation records if their number is unlimited."""
+
+_DELAY_MAX = 2**62
+"""146 years. A delay that keeps doubling must fit into 64 bits."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,11 +31,11 @@ def next_attempt(alloc: Allocation, policy: ReschedulePolicy | None) -> Attempt 
         return None
     failed_at = ended_at(alloc)
     events = past_events(alloc)
-    if not policy.unlimited:
+    if not _is_unlimited(policy):
         recent = [event for event in events if failed_at - event["RescheduleTime"] < policy.interval]
         if len(recent) >= policy.attempts:
             return None
-    delay = _delay(policy, events, failed_at)
+    delay = min(max(_delay(policy, events, failed_at), RESCHEDULE_DELAY_MIN), _DELAY_MAX)
     return Attempt(failed_at + delay, delay)
 
 
@@ -45,7 +48,7 @@ def tracker_after(alloc: Allocation, attempt: Attempt, now_ns: int, policy: Resc
         "Delay": attempt.delay,
     }
     events = past_events(alloc)
-    if policy.unlimited:
+    if _is_unlimited(policy):
         kept = events[-(EVENTS_KEPT - 1) :]
     else:
         kept = [past for past in events if now_ns - past["RescheduleTime"] < policy.interval]
@@ -75,6 +78,10 @@ def ended_at(alloc: Allocation) -> int:
     """Return when the last task of *alloc* ended, or else when the allocation last changed."""
     ends = [_nanoseconds(state.finished_at) for state in (alloc.task_states or {}).values()]
     return max((end for end in ends if end), default=0) or alloc.modify_time
+
+
+def _is_unlimited(policy: ReschedulePolicy) -> bool:
+    return policy.unlimited or policy.attempts > RESCHEDULE_ATTEMPTS_MAX
 
 
 def _delay(policy: ReschedulePolicy, events: list[dict[str, Any]], failed_at: int) -> int:

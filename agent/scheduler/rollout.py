@@ -19,14 +19,16 @@ def begun(state: State, job: Job, new_id: Callable[[], str]) -> Deployment | Non
     allocs = state.allocs_by_job(*job.key)
     if any(updates.is_current(alloc, job) for alloc in allocs):
         return None  # Its rollout began before the servers were upgraded.
+    live: dict[str, list[Allocation]] = {}
+    for alloc in allocs:
+        if not alloc.terminal and not alloc.canary:
+            live.setdefault(alloc.task_group, []).append(alloc)
     groups = {}
     for group in job.task_groups:
         update = rolling(group) if group.count else None
         if update is not None:
-            live = (
-                alloc for alloc in allocs if alloc.task_group == group.name and not alloc.terminal and not alloc.canary
-            )
-            replaces = any(updates.needed_on(state, alloc, job, group) is updates.Update.DESTRUCTIVE for alloc in live)
+            needed = updates.Comparison(state, job, group).needed_on_node
+            replaces = updates.Update.DESTRUCTIVE in map(needed, live.get(group.name, ()))
             groups[group.name] = GroupDeployment(
                 auto_revert=update.auto_revert,
                 auto_promote=update.auto_promote,

@@ -54,6 +54,7 @@ def _group(
     served: set[str] = set()
     stale: list[Allocation] = []
     unsettled = 0
+    comparison = updates.Comparison(state, job, group)
     for alloc in sorted(allocs, key=lambda alloc: (alloc.terminal, alloc.create_index, alloc.id)):
         if alloc.terminal:
             if _holds_its_node(alloc, evaluation, job):
@@ -66,7 +67,7 @@ def _group(
             changes.stop.append(Stop(alloc, NOT_NEEDED if alloc.node_id in served else NOT_ALLOWED))
         else:
             served.add(alloc.node_id)
-            match updates.needed(alloc, job, group):
+            match comparison.needed(alloc):
                 case updates.Update.IN_PLACE:
                     changes.in_place.append(alloc)
                 case updates.Update.DESTRUCTIVE:

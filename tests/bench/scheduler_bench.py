@@ -5,10 +5,12 @@ of its range in the same case; there a ratio above 1 is faster than Nomad. No no
 """
 
 import itertools
+import math
 import random
 import statistics
 import sys
 import time
+from unittest import mock
 
 from agent.model.base import EvalID, JobID, NodeID
 from agent.model.canonical import canonicalize
@@ -16,7 +18,7 @@ from agent.model.command import RegisterJob, RegisterNode
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job, JobType, Resources, Task, TaskGroup
 from agent.model.node import DriverInfo, Node, NodeCpu, NodeDisk, NodeMemory, NodeNetwork, NodeResources, NodeStatus
-from agent.scheduler.process import process
+from agent.scheduler import process
 from agent.state.fsm import apply
 from agent.state.store import State
 from tests.bench.figures import figure
@@ -76,7 +78,8 @@ def seconds_of(state: State, kind: str, allocs: int, seed: int, **blocks: object
     evaluation = Evaluation(id=EvalID("e"), job_id=job.id, type=kind, triggered_by="job-register")
     ids = itertools.count()
     started = time.process_time()
-    outcome = process(evaluation, state, 0, random.Random(seed), lambda: f"alloc-{next(ids)}")
+    with mock.patch.object(process, "PLAN_BYTES_MAX", math.inf):
+        outcome = process.process(evaluation, state, 0, random.Random(seed), lambda: f"alloc-{next(ids)}")
     took = time.process_time() - started
     placed = sum(map(len, outcome.plan.node_allocation.values()))
     if placed != allocs:

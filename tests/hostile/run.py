@@ -4,7 +4,7 @@ A cluster in plain text and one with mutual TLS and encrypted gossip, each as pr
 huge lengths, cut and changed frames, words of their own protocols from strangers, wrong keys, pickles and bombs; on
 Raft, gossip over UDP and TCP, RPC and HTTP. Afterwards every process must live, in bounded memory and without a
 traceback; the cluster must take a write, and each server be alive to all and a voter; where TLS is on, nothing may have
-been decoded; no file may be a pickle.
+been decoded; no file may be a pickle. Before that, one server gets the jobs of `tests.hostile.jobs`.
 
     python -m tests.hostile.run [--inputs N] [--servers N] [--seed N]
 """
@@ -29,7 +29,7 @@ import requests
 
 from agent.gossip.sealing import Purpose
 from tests.certificates import Authority, plain_context
-from tests.hostile import inputs, trapped
+from tests.hostile import inputs, jobs, trapped
 from tests.integration.agents import Agent, batch_job, server_agents
 from tests.integration.watch import wait_until
 
@@ -272,6 +272,19 @@ def _pickles(folder):
                     yield path
 
 
+def _attack_with_jobs():
+    with tempfile.TemporaryDirectory() as folder:
+        report = jobs.attack(Path(folder))
+    slowest = max(report.seconds, key=report.seconds.get)
+    print(
+        f"jobs  {len(report.seconds)} requests, at most {report.seconds[slowest]:.2f} s of processor time ({slowest}) "
+        f"and {report.resident_bytes / 1e6:.0f} MB",
+        *(f"\n  wrong: {each}" for each in report.wrong),
+        flush=True,
+    )
+    return bool(report.wrong)
+
+
 def main():
     """Attack both clusters; the exit code says whether both held."""
     parser = argparse.ArgumentParser(prog="python -m tests.hostile.run")
@@ -281,7 +294,7 @@ def main():
     )
     parser.add_argument("--seed", type=int, default=1, help="what decides the inputs (1)")
     options = parser.parse_args()
-    failed = False
+    failed = _attack_with_jobs()
     for count, secured in ((options.servers, False), (options.servers, True), (1, True)):
         began = time.monotonic()
         with tempfile.TemporaryDirectory() as folder:
