@@ -24,10 +24,11 @@ from agent.config.schema import ArtifactLimits
 from agent.model.blocks import Artifact
 from agent.redaction import public_url
 
+DOWNLOADS_PER_CPU = 8
+"""At nice 10, these together get no more of a CPU than the agent does."""
+
 DOWNLOADS_MAX = 32
 """At once on one client. Each process needs about 40 MB."""
-
-DOWNLOADS_MAX_PER_JOB = 8
 
 _SCRATCH = ".artifact-"
 _PACKAGES = Path(__file__).parents[2]
@@ -39,16 +40,17 @@ class ArtifactError(Exception):
 
 
 class Downloads:
-    """Limits the downloads that run at once. One job cannot take all slots."""
+    """Limits the downloads that run at once. One job gets a quarter of the slots."""
 
-    def __init__(self) -> None:
-        self._all = asyncio.Semaphore(DOWNLOADS_MAX)
+    def __init__(self, cpus: int = 0) -> None:
+        slots = min(DOWNLOADS_MAX, DOWNLOADS_PER_CPU * (cpus or len(os.sched_getaffinity(0))))
+        self._all, self._per_job = asyncio.Semaphore(slots), slots // 4
         self._by_job: WeakValueDictionary[tuple[str, str], asyncio.Semaphore] = WeakValueDictionary()
 
     @contextlib.asynccontextmanager
     async def slot(self, namespace: str, job_id: str) -> AsyncIterator[None]:
         """Wait until the job may start another download."""
-        async with self._by_job.setdefault((namespace, job_id), asyncio.Semaphore(DOWNLOADS_MAX_PER_JOB)), self._all:
+        async with self._by_job.setdefault((namespace, job_id), asyncio.Semaphore(self._per_job)), self._all:
             yield
 
 

@@ -97,18 +97,23 @@ class Placing:
     def untar(self, source: IO[bytes], *, is_stream: bool) -> None:
         """Unpack a tar file. Devices and pipes are left out, and a hard link becomes a copy."""
         with tarfile.open(fileobj=source, mode="r|" if is_stream else "r") as archive:
-            for member in archive:
-                path = self._path(member.name)
+            entries = ((self._entry(archive, member), member) for member in archive)
+            # Where possible, check the whole archive before anything is written.
+            for path, member in entries if is_stream else list(entries):
+                self._disk.need(member.size)
                 if member.isdir():
                     self._files.make_directory(path)
                 elif member.issym():
                     self._files.link(path, member.linkname)
                 elif (content := archive.extractfile(member)) is not None:
-                    # A hard link has no size in its header, and may point to another link.
-                    self._add(content.seek(0, io.SEEK_END) if member.islnk() else member.size)
-                    if member.islnk():
-                        content.seek(0)
                     self._files.write(path, content, member.mode & 0o755)
+
+    def _entry(self, archive: tarfile.TarFile, member: tarfile.TarInfo) -> str:
+        # A hard link has no size in its header, and may point to another link.
+        if member.islnk() and (content := archive.extractfile(member)) is not None:
+            member.size = content.seek(0, io.SEEK_END)
+        self._add(member.size)
+        return self._path(member.name)
 
     def _unzip(self, got: Path) -> None:
         with _ZipSource(io.FileIO(got)) as file:

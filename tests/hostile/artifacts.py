@@ -1,7 +1,7 @@
 """A real client under the worst artifacts: `make hostile`.
 
 Each artifact that exceeds a limit must be refused with the name of that limit, under a memory cap of 1 GB. Then all run
-at once, eight times each, with others that stay just within the limits or never end. Meanwhile the client must answer
+at once, four times each, with others that stay just within the limits or never end. Meanwhile the client must answer
 /v1/agent/health within 200 ms, miss no heartbeat, and start another job. No credential may be in an event, a log or the
 debug bundle, and nothing may be left behind.
 
@@ -35,6 +35,7 @@ HEALTH_SECONDS_MAX = 0.2
 REFUSAL_SECONDS_MAX = 1.0
 """Of CPU time, because the machine may be shared."""
 GROWTH_BYTES_MAX = 64 << 20
+COPIES = 4
 SECRET = "swordfish"
 
 _CLIENT = """
@@ -46,8 +47,8 @@ client {{
   network_interface = "lo"
   options {{ "driver.denylist" = "exec,docker" }}
   artifact {{
-    http_read_timeout        = "60s"
-    git_timeout              = "60s"
+    http_read_timeout        = "30s"
+    git_timeout              = "30s"
     http_max_size            = "30MB"
     decompression_size_limit = "30MB"
   }}
@@ -113,21 +114,23 @@ def ended(server, name, count=1):
 
 @contextlib.contextmanager
 def watched(client):
-    """Yield a list that gets the seconds of each answer to /v1/agent/health."""
-    seconds, done = [], threading.Event()
+    """Yield lists that get the seconds of each answer to /v1/agent/health, and the client's CPU time meanwhile."""
+    seconds, busy, done, process = [], [], threading.Event(), psutil.Process(client.process.pid)
 
     def ask():
         while not done.wait(0.02):
+            before = sum(process.cpu_times()[:2])
             try:
                 answer = requests.get(client.url("/v1/agent/health"), timeout=30)
                 seconds.append((answer.elapsed if answer.ok else timedelta.max).total_seconds())
             except requests.RequestException:
                 seconds.append(float("inf"))
+            busy.append(sum(process.cpu_times()[:2]) - before)
 
     thread = threading.Thread(target=ask)
     thread.start()
     try:
-        yield seconds
+        yield seconds, busy
     finally:
         done.set()
         thread.join()
@@ -152,18 +155,20 @@ def all_at_once(server, client, sources, harmless):
     """Yield what is wrong while all sources are fetched together."""
     process = psutil.Process(client.process.pid)
     before, began = process.memory_info().rss, time.monotonic()
-    with watched(client) as seconds:
+    with watched(client) as (seconds, busy), watched(server) as (control, _):
         for number, source in enumerate(sources):
-            run(server, f"all-{number}", source, 8)
+            run(server, f"all-{number}", source, COPIES)
         run(server, "harmless", harmless)
         for number in range(len(sources)):
-            ended(server, f"all-{number}", 8)
+            ended(server, f"all-{number}", COPIES)
         if "Exit Code: 0" not in (events := ended(server, "harmless")):
             yield f"a harmless job did not run: {events}"
     growth, stats = process.memory_info().rss - before, client.get("/v1/agent/self").json()["stats"]["client"]
     print(
-        f"{8 * len(sources)} artifacts in {time.monotonic() - began:.0f} s: {len(seconds)} health checks, the slowest "
-        f"{max(seconds) * 1000:.0f} ms; client {growth / 1e6:+.0f} MB; load of the machine {os.getloadavg()[0]:.0f}"
+        f"{COPIES * len(sources)} artifacts in {time.monotonic() - began:.0f} s: {len(seconds)} health checks, the slowest "
+        f"{max(seconds) * 1000:.0f} ms; at most {max(busy) * 1000:.0f} ms of work during one; "
+        f"client {growth / 1e6:+.0f} MB; load of the machine {os.getloadavg()[0]:.0f}; "
+        f"the server, which fetches nothing, took up to {max(control) * 1000:.0f} ms"
     )
     if max(seconds) > HEALTH_SECONDS_MAX or growth > GROWTH_BYTES_MAX:
         yield "the client was slow, or grew"

@@ -155,6 +155,7 @@ def test_an_archive_is_unpacked_within_its_limits(files, served, name):
     assert message in refusal(
         files, served / name, served, decompression_size_limit=100, decompression_file_count_limit=4
     )
+    assert placed(files) in ([], ["l"])
 
 
 def test_an_archive_brings_no_privilege_and_no_way_out(files, served):
@@ -275,9 +276,10 @@ async def test_a_download_ends_with_its_task_and_with_the_agent(files, server):
     assert [] == list(allocs.glob(".artifact-*"))
 
 
-async def test_one_job_cannot_take_all_downloads():
+@pytest.mark.parametrize(("cpus", "slots"), [(1, (2, 8)), (64, (8, 32))])
+async def test_one_job_cannot_take_all_downloads(cpus, slots):
     """Its downloads wait behind each other, and those of all jobs together are bounded."""
-    downloads, running = Downloads(), collections.Counter()
+    downloads, running = Downloads(cpus), collections.Counter()
 
     async def download(job):
         async with downloads.slot("default", job):
@@ -287,6 +289,6 @@ async def test_one_job_cannot_take_all_downloads():
     tasks = [asyncio.create_task(download(job)) for job in ["greedy"] * 100 + [*map(str, range(100))]]
     await asyncio.sleep(0)
 
-    assert (8, 32) == (running["greedy"], running.total())
+    assert slots == (running["greedy"], running.total())
     for task in tasks:
         task.cancel()
