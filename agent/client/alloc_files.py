@@ -7,6 +7,7 @@ inside. Source: Nomad, client/fs_endpoint.go and client/allocdir.
 import itertools
 import os
 import stat
+import weakref
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass
@@ -23,6 +24,9 @@ from telemetry.recorder import Recorder, timed
 PART_BYTES = 64 * 1024
 ENTRIES_MAX = 100_000
 STREAMS = ("stdout", "stderr")
+
+_MISSING_NUMBERS_MAX = 3
+"""A rotation leaves one number free for a moment, and a slow reader can meet several rotations."""
 
 
 class AllocFiles:
@@ -71,6 +75,13 @@ class AllocFiles:
                 raise RequestRefused(f"{path} is no file", 400)
             return os.pread(descriptor, limit, offset)
 
+    def hold(self, path: str) -> "HeldFile":
+        """Return a file that stays readable when it is renamed or removed."""
+        with self._opened(path) as descriptor:
+            if not stat.S_ISREG(os.fstat(descriptor).st_mode):
+                raise RequestRefused(f"{path} is no file", 400)
+            return HeldFile(os.dup(descriptor))
+
     def logs(self, task: str, stream: str) -> "TaskOutput":
         """Return the output of the task *task* on *stream*, stdout or stderr."""
         if stream not in STREAMS:
@@ -112,64 +123,99 @@ class AllocFiles:
             raise RequestRefused(f"Reading secret file prohibited: {path}", 403)
 
 
+class HeldFile:
+    """An open file, closed with the last reference to it: a follower can leave at any moment."""
+
+    def __init__(self, descriptor: int) -> None:
+        self.descriptor = descriptor
+        weakref.finalize(self, os.close, descriptor)
+
+    @property
+    def size(self) -> int:
+        """The bytes in the file now."""
+        return os.fstat(self.descriptor).st_size
+
+
 @dataclass(slots=True)
 class TaskOutput:
-    """One stream of a task over its rotated files: 0 is being written, the highest number is the oldest."""
+    """One stream of a task over its rotated files: 0 is being written, the highest number is the oldest.
+
+    A rotation renames the files, so the reader holds its file open and then looks for the next newer one.
+    """
 
     files: AllocFiles
     path: str
     number: int = 0
     offset: int = 0
+    _held: HeldFile | None = None
 
     def begin(self, offset: int, *, from_end: bool) -> None:
         """Start *offset* bytes after the beginning of the kept log, or before its end."""
-        sizes = self._sizes()
-        skip = max(sum(sizes) - offset, 0) if from_end else offset
-        for number in range(len(sizes) - 1, -1, -1):
-            self.number, self.offset = number, skip
-            if skip < sizes[number]:
-                return
-            skip -= sizes[number]
-        self.offset = sizes[0] if sizes else 0
+        self._held, self.offset = None, 0
+        if from_end:
+            for number, file in self._kept():
+                self.number, self._held, size = number, file, file.size
+                self.offset, offset = max(0, size - offset), offset - size
+                if offset <= 0:
+                    return
+        else:
+            while offset and (newer := self._newer()):
+                self.number, self._held = newer
+                self.offset = min(offset, self._held.size)
+                offset -= self.offset
 
     def read(self) -> bytes:
         """Return the next bytes; nothing if no more has been written."""
-        while True:
-            data = self._read(self.number, self.offset)
-            if data:
-                self.offset += len(data)
-                return data
-            if self.number > 0:
-                self.number, self.offset = self.number - 1, 0
-            elif self.offset <= (self._sizes() or [0])[0]:
+        while not (data := self._peek()):
+            if self._held is not None and self.number == 0 and self.offset > self._held.size:
+                self._continue_in_copy()
+            elif (newer := self._newer()) is None:
                 return b""
-            else:
-                # The file was rotated to .1. The rest of it is there.
-                self.number = 1
+            elif not self._peek():  # the file may have grown before it was rotated
+                (self.number, self._held), self.offset = newer, 0
+        self.offset += len(data)
+        return data
 
     @property
     def file(self) -> str:
-        """The name of the file that is being read, as in Nomad."""
+        """The name that the file had when the reader reached it."""
         return f"{self.path}.{self.number}".lstrip("/")
 
-    def _read(self, number: int, offset: int) -> bytes:
+    def _peek(self) -> bytes:
+        return b"" if self._held is None else os.pread(self._held.descriptor, PART_BYTES, self.offset)
+
+    def _continue_in_copy(self) -> None:
+        """The file was emptied in place. If `task_logs` did that, the rest of it is in ".1"."""
+        if (copy := self._file(1)) is None:
+            self.offset = 0
+        else:
+            self.number, self._held = 1, copy
+
+    def _newer(self) -> tuple[int, HeldFile] | None:
+        """Return the file after the held one; the oldest if that is not kept."""
+        newer = None
+        for number, file in self._kept():
+            if self._held is not None and os.path.sameopenfile(file.descriptor, self._held.descriptor):
+                break
+            newer = number, file
+        return newer
+
+    def _kept(self) -> Iterator[tuple[int, HeldFile]]:
+        """Yield the files, the newest first. They move only to higher numbers, so one may repeat but none is missed."""
+        number = found = 0
+        while number - found <= _MISSING_NUMBERS_MAX:
+            if (file := self._file(number)) is not None:
+                found = number
+                yield number, file
+            number += 1
+
+    def _file(self, number: int) -> HeldFile | None:
         try:
-            return self.files.read(f"{self.path}.{number}", offset)
+            return self.files.hold(f"{self.path}.{number}")
         except RequestRefused as error:
             if error.status == 404:
-                return b""
+                return None
             raise
-
-    def _sizes(self) -> list[int]:
-        """Return the bytes in each file, the newest first."""
-        sizes: list[int] = []
-        while True:
-            try:
-                sizes.append(self.files.size(f"{self.path}.{len(sizes)}"))
-            except RequestRefused as error:
-                if error.status == 404:
-                    return sizes
-                raise
 
 
 def _unreadable(path: str, error: Exception) -> RequestRefused:

@@ -24,7 +24,7 @@ from agent.client.template.files import TemplateFiles
 from agent.client.template.sources import CALL_SECONDS, Sources
 from agent.model import blocks
 from agent.model.alloc import Allocation
-from agent.model.job import Resources, Task, TaskGroup
+from agent.model.job import LogConfig, Resources, Task, TaskGroup
 from agent.rpc.acl import SIGN_IDENTITY, SignRequest
 from agent.rpc.caller import WithToken, node_token
 
@@ -158,6 +158,7 @@ class Preparation:
             status_file=self._context.store.status_file(self._alloc.id, task.name, run), stdout=stdout, stderr=stderr,
             cpu_mhz=resources.cpu, cpu_share=resources.cpu / max(1, self._context.node().node_resources.cpu.cpu_shares),
             memory_mb=resources.memory_mb, ports=self._alloc.ports, mounts=mounts,
+            log_limits=None if is_quiet else task.log_config or LogConfig(),
             network=str(bridge.namespace_of(self._alloc.id)) if self.network.is_isolated else "",
         )  # fmt: skip
 

@@ -1,11 +1,13 @@
 """What may be read of an allocation's directory, and what of it may not."""
 
 import os
+import random
 
 import pytest
 
 from agent.client.alloc_dir import AllocDir
 from agent.client.alloc_files import AllocFiles
+from agent.client.drivers.log_writer import RotatedLog
 from agent.client.task_logs import TaskLog, rotate
 from agent.errors import RequestRefused
 from telemetry.clock import ManualClock, SystemClock
@@ -139,3 +141,37 @@ def test_offsets_count_over_all_files(directory, offset, from_end, wanted):
     output.begin(offset, from_end=from_end)
 
     assert wanted == output.read() + output.read()
+
+
+@pytest.mark.parametrize("seed", range(10))
+def test_a_follower_misses_nothing_that_is_kept(directory, monkeypatch, seed):
+    """Writes and rotations happen between any two steps of the reader, which gets every byte once and in order."""
+    rng, files = random.Random(seed), files_of(directory)
+    log, output = RotatedLog(str(directory.log("web", "stdout")), 50, 5), files.logs("web", "stdout")
+    written, seen, hold = bytearray(), bytearray(), files.hold
+
+    def hold_after_a_write(path):
+        if len(written) < min(3000, len(seen) + 120) and rng.random() < 0.5:
+            written.extend(data := rng.randbytes(rng.randint(1, 60)))
+            log.write(data)
+        return hold(path)
+
+    monkeypatch.setattr(files, "hold", hold_after_a_write)
+    output.begin(0, from_end=False)
+    for _ in range(400):
+        seen += output.read()
+
+    assert len(written) >= 3000
+    assert written == seen
+
+
+def test_a_follower_that_was_overtaken_continues_with_the_oldest_file(directory):
+    """It finishes the file that it has open, and skips only what the limit removed."""
+    log = RotatedLog(str(directory.log("web", "stdout")), 2, 2)
+    output = files_of(directory).logs("web", "stdout")
+    log.write(b"a")
+    first = output.read()
+
+    log.write(b"bcdefghi")
+
+    assert [b"a", b"b", b"gh", b"i", b""] == [first, *(output.read() for _ in range(4))]

@@ -11,7 +11,7 @@ import pytest
 
 from agent.client.heartbeat import RENEW_EARLIEST
 from agent.client.proc import stat_of
-from agent.model.job import SECOND_NS
+from agent.model.job import SECOND_NS, LogConfig
 from tests.agent.client.leader import Leader, allocation, client, eventually, serving, settings_for
 
 pytestmark = pytest.mark.integration
@@ -93,6 +93,18 @@ async def test_a_task_runs_with_its_environment_and_completes(tmp_path):
     assert told.task_states["main"].finished_at.endswith("Z")
     logs = tmp_path / "alloc" / told.id / "alloc" / "logs" / "main.stdout.0"
     assert f"main linux-dc1 web\n{tmp_path}/alloc/{told.id}/main\n" == logs.read_text()
+
+
+async def test_a_task_gets_the_log_limits_of_its_job(tmp_path):
+    """Of a burst, the newest files stay."""
+    leader = Leader()
+    async with serving(leader) as address, client(settings_for(tmp_path), address) as agent:
+        limits = LogConfig(max_files=2, max_file_size_mb=1)
+        alloc = allocation(agent.node().id, shell("head -c 5M /dev/zero"), job_type="batch", log_config=limits)
+        await leader.put(alloc)
+        await leader.until_status(alloc.id, "complete")
+
+    assert [1 << 20] * 2 == [file.stat().st_size for file in tmp_path.glob("alloc/*/alloc/logs/main.stdout.*")]
 
 
 IGNORING = "trap '' INT; while :; do sleep 0.05; done"
