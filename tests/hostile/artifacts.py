@@ -47,8 +47,8 @@ client {{
   network_interface = "lo"
   options {{ "driver.denylist" = "exec,docker" }}
   artifact {{
-    http_read_timeout        = "30s"
-    git_timeout              = "30s"
+    http_read_timeout        = "60s"
+    git_timeout              = "60s"
     http_max_size            = "30MB"
     decompression_size_limit = "30MB"
   }}
