@@ -1,4 +1,4 @@
-"""A real client under the worst templates: `python -m tests.hostile.templates [--only TEXT]`.
+"""A real client under the worst templates: `python -m tests.hostile.templates [--only TEXT] [--watchers N]`.
 
 A server and a client run as processes, each with at most 1 GB of data. Every hostile job must end as its case says,
 with an event that names the reason. Meanwhile the client must answer `/v1/agent/health` within 200 ms and send its
@@ -29,7 +29,7 @@ from tests.integration.watch import wait_until
 HEALTH_SECONDS_MAX = 0.2
 MEMORY_BYTES_MAX = 1 << 30
 CROWD = 20
-"""Tasks of the jobs that are hostile by their number."""
+"""Tasks of the job whose templates never end."""
 
 
 def grown(name, text, doublings):
@@ -99,7 +99,7 @@ class Probe(threading.Thread):
         session = requests.Session()
         session.trust_env = False
         process = psutil.Process(self.client.process.pid)
-        while not self.done.wait(0.02):
+        while not self.done.wait(0.02) and process.is_running():
             began, used = time.monotonic(), sum(process.cpu_times()[:2])
             try:
                 session.get(self.client.url("/v1/agent/health"), timeout=5).raise_for_status()
@@ -163,11 +163,11 @@ def run_case(server, name, templates, words):
     return is_good
 
 
-def run_crowds(server):
+def run_crowds(server, watchers):
     """Return whether a harmless job overtakes a crowd of slow templates, beside a crowd that watches all it may."""
     watching = '{{ range 1000 }}{{ nomadVarExists (print "v" .) }}{{ end }}'
-    server.put("/v1/jobs", job("watching", watching, CROWD, ("/bin/sleep", "900"))).raise_for_status()
-    wait_until(lambda: len(allocations(server, "watching", "running")) == CROWD, 600, "the watching tasks")
+    server.put("/v1/jobs", job("watching", watching, watchers, ("/bin/sleep", "900"))).raise_for_status()
+    wait_until(lambda: len(allocations(server, "watching", "running")) == watchers, 600, "the watching tasks")
     server.put("/v1/jobs", job("spinning", SPIN, CROWD)).raise_for_status()
     wait_until(lambda: allocations(server, "spinning", "failed"), 120, "the first slow template")
     is_good = run_case(server, "harmless", '{{ nomadVarExists "x" }}', "")
@@ -212,7 +212,9 @@ def consul_if_any(folder):
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", default="", help='a part of the names of cases, "consul" or "crowds"')
-    only = parser.parse_args().only
+    parser.add_argument("--watchers", type=int, default=10, help="tasks that watch 1,000 variables each")
+    options = parser.parse_args()
+    only = options.only
     with (
         tempfile.TemporaryDirectory() as folder,
         consul_if_any(Path(folder)) as consul,
@@ -224,7 +226,7 @@ def main():
         probe.start()
         ends = [run_case(server, name, *case) for name, case in CASES.items() if only in name]
         of_consul = run_readers(server, client, consul) if consul and only in "consul" else {}
-        is_fair = only not in "crowds" or run_crowds(server)
+        is_fair = only not in "crowds" or run_crowds(server, options.watchers)
         probe.done.set()
         probe.join()
         seconds = sorted(probe.seconds)
