@@ -16,6 +16,7 @@ from typing import Any, Protocol
 
 from agent.acl.replication import Replication
 from agent.config.schema import AgentConfig
+from agent.consensus.codec import COMMAND_BYTES_MAX
 from agent.consensus.engine_parts import Timing
 from agent.consensus.replicator import Fsm, Observer, Peer, Replicator, ReplicatorStatus, Standing
 from agent.endpoints import scheduler, search, services
@@ -52,7 +53,7 @@ from agent.members import STATE_TAG, Member, gossip_body, member_body, regions_o
 from agent.membership import Membership
 from agent.model.acl import ServerSecret
 from agent.model.autopilot import initial_config
-from agent.model.command import AnyCommand, Result, decode_result, encode
+from agent.model.command import AnyCommand, Result, compressed, decode_result, encode
 from agent.model.ids import random_id
 from agent.rpc import methods as m
 from agent.rpc.caller import Dispatcher, Remote, WithToken
@@ -321,7 +322,13 @@ class ServerAgent:
 
     async def propose(self, command: AnyCommand, timeout_seconds: float = PROPOSE_SECONDS) -> Result:
         """Replicate *command*; raises RequestRefused if the state machine refuses it, or as the replicator."""
-        result = decode_result(await self.replicator.propose(encode(command), timeout_seconds))
+        data = encode(command)
+        if len(data) > COMMAND_BYTES_MAX:
+            if not self._all_have(lambda version: version not in {None, "2"}):
+                problem = f"a write of {len(data)} bytes is above {COMMAND_BYTES_MAX}, the limit of older servers"
+                raise RequestRefused(f"{problem}; upgrade all servers, and let gossip reach them", 413)
+            data = compressed(data)
+        result = decode_result(await self.replicator.propose(data, timeout_seconds))
         if result.error:
             raise RequestRefused(result.error, result.status or 500)
         return result
@@ -339,14 +346,15 @@ class ServerAgent:
             recorder=self._recorder,
             logger=self._logger,
             rng=self._rng,
-            all_current=self._all_current,
+            all_current=lambda: self._all_have(bool),
             config=self._config,
         )
 
-    def _all_current(self) -> bool:
+    def _all_have(self, accepts: Callable[[str | None], bool]) -> bool:
+        """Return whether gossip shows every other server with a `STATE_TAG` that *accepts* takes."""
         if self.gossip is None:
             return True
-        current = {view.tags.get("id") for view in self.gossip.members() if STATE_TAG in view.tags}
+        current = {view.tags.get("id") for view in self.gossip.members() if accepts(view.tags.get(STATE_TAG))}
         return all(entry.peer.server_id in current for entry in others(self.status(), self.peer))
 
     def _context(self) -> Context:

@@ -185,7 +185,11 @@ class Worker:
     async def _schedule(self, evaluation: Evaluation, *, last_attempt: bool) -> Outcome:
         state, now_ns = self._around.state(), int(self._around.clock.wall() * 1e9)
         rng = random.Random(self._rng.getrandbits(64))
-        run = functools.partial(process, evaluation, state, now_ns, rng, self._around.new_id, last_attempt=last_attempt)
+        was_purged = state.job(*evaluation.job_key) is None
+        run = functools.partial(
+            process, evaluation, state, now_ns, rng, self._around.new_id, last_attempt=last_attempt,
+            is_wanted=lambda: was_purged or self._around.state().job(*evaluation.job_key) is not None,
+        )  # fmt: skip
         try:
             return await asyncio.get_running_loop().run_in_executor(self._pool, run)
         except Exception as error:  # every exception ends here: a bug in a scheduler must not stop the worker

@@ -10,7 +10,7 @@ import pytest
 from agent import worker as module
 from agent.errors import NoClusterLeader, RequestRefused, UnknownOutcome
 from agent.model.base import EvalID, JobID, NodeID
-from agent.model.command import RegisterJob, RegisterNode
+from agent.model.command import DeregisterJob, RegisterJob, RegisterNode
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job, Task, TaskGroup
 from agent.model.node import DriverInfo, Node, NodeCpu, NodeDisk, NodeMemory, NodeResources
@@ -193,3 +193,20 @@ def test_with_a_backlog_several_are_taken_and_one_that_fails_costs_no_other(monk
     assert {f"e{n}": ("Eval.Ack", True) for n in range(200)} | {"e195": ("Eval.Nack", False)} == finished
     assert ["Update", "Ack", *["Dequeue"] * 8, *["Update"] * 7] == leader.names()[:17]
     assert ["Dequeue", "Update", "Ack"] * 10 == leader.names()[-30:]
+
+
+def test_a_scheduler_stops_when_its_job_is_purged(monkeypatch):
+    """The job is gone once the scheduler has begun, so no plan is submitted."""
+    leader, before, schedule = Leader(), state(), module.process
+    states = [before]
+
+    def purge_first(*arguments, **options):
+        states.append(apply(before, 3, DeregisterJob("3", 0, "default", "web", purge=True)).state)
+        return schedule(*arguments, **options)
+
+    monkeypatch.setattr(module, "process", purge_first)
+    monkeypatch.setitem(globals(), "state", lambda: states[-1])
+
+    run(leader)
+
+    assert ["Create", "Update", "Ack"] == leader.names()
