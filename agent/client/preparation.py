@@ -172,8 +172,7 @@ class Preparation:
         settings, resources = self._context.settings, task.resources or Resources()
         if self.directory.lost_tmpfs(task.name, forget=True):
             self._lost_secrets.add(task.name)
-        # The jail of the exec driver does not take over the mounts below the task's directory.
-        if not settings.secrets_tmpfs or os.geteuid() != 0 or isinstance(self.driver(task), MockDriver | Exec):
+        if not settings.secrets_tmpfs or os.geteuid() != 0 or isinstance(self.driver(task), MockDriver):
             return
         # The scheduler reserves only the task's memory, so that is the limit.
         size_mb = max(1, min(resources.secrets_mb or SECRETS_MB, resources.memory_mb))

@@ -88,13 +88,11 @@ def _mounts(spec: TaskSpec, config: DockerConfig, settings: DockerSettings) -> l
         Mount(f"/{target.lstrip('/')}", "bind", str(source), readonly)
         for source, target, readonly in (*own, *spec.mounts)
     ]
+    # A task can replace `data` with a link, so that name is not resolved.
+    roots = (spec.task_dir.resolve(), spec.shared_dir.resolve() / "data")
     for each in asked:
         path = (spec.task_dir / each.source).resolve()
-        is_own = (
-            each.type == "bind"
-            and any(path.is_relative_to(root.resolve()) for root in (spec.task_dir, spec.shared_dir / "data"))
-            and path != spec.task_dir.resolve()
-        )
+        is_own = each.type == "bind" and any(map(path.is_relative_to, roots)) and path != roots[0]
         if each.type != "tmpfs" and not is_own and not settings.volumes_enabled:
             raise _refusal(
                 f'volumes are not enabled; cannot mount "{each.source}": set volumes {{ enabled = true }} in plugin "docker"'

@@ -50,7 +50,7 @@ def _bind(source: str, target: str, flags: int) -> None:
 def _build(plan: dict[str, Any]) -> None:
     _call("unshare", _NEW_MOUNTS | _NEW_IPC)
     _call("mount", None, "/", None, _RECURSIVE | _PRIVATE, None)
-    _call("mount", plan["root"], plan["root"], None, _BIND, None)
+    _call("mount", plan["root"], plan["root"], None, _BIND | _RECURSIVE, None)  # with the tmpfs of the secrets
     os.chdir(plan["root"])
     for source, target, read_only in plan["mounts"]:
         _bind(source, target, _NO_SUID | _NO_DEVICES | (_READ_ONLY if read_only else 0))

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.client.drivers.base import TaskSpec
+from agent.client.drivers.base import DriverError, TaskSpec
 from agent.client.drivers.docker_config import container
 from agent.config.schema import DockerSettings
 from agent.model import limits
@@ -101,3 +101,14 @@ def test_a_container_gets_its_oom_score_and_mounts():
 
     assert 5 == host["OomScoreAdj"]
     assert "/scratch" in [mount["Target"] for mount in host["Mounts"]]
+
+
+def test_a_link_in_place_of_the_shared_data_opens_no_mount(tmp_path):
+    """A container that runs as root can put it there."""
+    (tmp_path / "a/alloc").mkdir(parents=True)
+    (tmp_path / "a/alloc/data").symlink_to(tmp_path)
+    config = {"image": "x", "volumes": [f"{tmp_path}/theirs:/theirs"]}
+    spec = TaskSpec("a/t/0", "t", config, {}, "", *[tmp_path / "a/t"] * 4)
+
+    with pytest.raises(DriverError, match="volumes are not enabled"):
+        container(spec, read_config(DockerConfig, config), DockerSettings())

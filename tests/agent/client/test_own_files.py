@@ -118,7 +118,7 @@ async def test_secrets_outlive_the_agent_and_return_after_a_reboot(may_mount, tm
 
 
 @pytest.mark.integration
-@pytest.mark.parametrize("secrets_tmpfs", [False])
+@pytest.mark.parametrize("secrets_tmpfs", [True, False])
 async def test_an_exec_task_sees_its_secrets_and_no_other_allocation(may_mount, tmp_path, secrets_tmpfs):
     """The allocations are hidden even below a directory of chroot_env."""
     (tmp_path / "alloc/theirs").mkdir(parents=True)
