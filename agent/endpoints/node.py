@@ -161,7 +161,7 @@ class NodeEndpoint:
         """Update allocations with a client's report; a failed one gets an evaluation of its job."""
         context = self._context
         index = 0
-        for part in parts(request.allocs):
+        for part in parts([replace(each, modify_time=context.now_ns()) for each in request.allocs]):
             evals = _evals_for_updates(context.state, part, context)
             command = UpdateAllocsFromClient(request_id=context.new_id(), at=context.now_ns(), allocs=part, evals=evals)
             index = (await context.propose(command)).index
