@@ -11,6 +11,7 @@ from dataclasses import replace
 
 from alert_rules.budget import Onset
 from alert_rules.owners import CAUSE, REASON, REVERTED, SERVICE, SIDECAR, UNPLACED, UNSEEN
+from alert_rules.recording.evidence import current
 from alert_rules.settings import Severity
 from alert_rules.spec import AlertSpec, Number
 from alert_rules.views import JOB, JOBS, Also
@@ -94,7 +95,7 @@ DOWN = AlertSpec(
       max by (cluster, region, namespace) (last_over_time(outrider_namespace_seen_seconds[$memory]))
     )
     or on ({OF_A_GROUP})
-    max by ({OF_A_GROUP}, together) (outrider_job_down) > 0
+    max by ({OF_A_GROUP}, together) {current("outrider_job_down")} > 0
     """,
     onset=Onset(scrapes=1, seconds=EVENT_SECONDS + DOWN_AFTER_SECONDS),
     hold_why="The exporter waits 30 s, or `outrider_down_after` of the job, so that one restart is no outage.",

@@ -1844,7 +1844,7 @@ groups:
         max by (cluster, region, namespace) (last_over_time(outrider_namespace_seen_seconds{cluster="demo"}[1d]))
       )
       or on (cluster, region, namespace, exported_job, task_group, team, severity, runbook)
-      max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook, together) (outrider_job_down{cluster="demo"}) > 0
+      max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook, together) (outrider_job_down{cluster="demo"} and present_over_time(outrider_job_down{cluster="demo"}[22s])) > 0
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}critical{{ end }}'
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadJobDown'', cluster=%q, region=%q, namespace=%q,

@@ -116,6 +116,23 @@ _PAGES = (
         silent=(405,),
     ),
     _down(
+        "the outage ends while Prometheus restarts, so that nothing marks its last sample stale",
+        _sees((0, 200), (260, _END)),
+        {selector: values.replace("stale", "_") for selector, values in _page(100, 200, 100).items()},
+        _ended(260, 400),
+        open_at=(195,),
+        silent=(265, 495),
+    ),
+    _down(
+        "an older exporter's last sample is not marked stale",
+        {
+            selector: values.replace("stale", "_")
+            for selector, values in _series("outrider_job_down", [(100, 200)], 2, **_GROUP).items()
+        },
+        open_at=(195, 215),
+        silent=(220,),
+    ),
+    _down(
         "the job is stopped, and the exporter dies later",
         _sees((0, 300)),
         _page(100, 200, 100),
