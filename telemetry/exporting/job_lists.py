@@ -23,6 +23,7 @@ from telemetry.exporting.workload import Workload
 from telemetry.nomad_api import ApiError, ApiFailure, NomadApi
 
 PAGE_ITEMS = 500
+CATCH_UP_SECONDS = 2.0
 EXPLAINED_MAX = 200
 """Jobs that cannot be placed whose evaluations are read in one go."""
 ANY_NAMESPACE = "outrider-any-namespace"
@@ -71,6 +72,18 @@ class JobLists:
     def indexes(self) -> tuple[int, ...]:
         """Return the index of each list."""
         return tuple(self._api.get(path, {**_ALL, "per_page": 1}, stale=True).index for path in _LISTS)
+
+    def catch_up(self) -> None:
+        """Return once the server has what its leader had; raises NoLeader if that takes long.
+
+        A restarted server knows its leader at once, but answers with the past until it has applied its log again.
+        """
+        for path in _LISTS:
+            params = {**_ALL, "per_page": 1}
+            wanted = self._api.get(path, params).index
+            answer = self._api.get(path, params, stale=True, index=max(wanted - 1, 0), wait_seconds=CATCH_UP_SECONDS)
+            if answer.index < wanted:
+                raise NoLeader("the server has not caught up with its leader")
 
     def read_into(self, workload: Workload, namespaces: Collection[str], now: float) -> set[str | JobKey]:
         """Bring *workload* up to date with the lists of *namespaces*; return what was news to it."""

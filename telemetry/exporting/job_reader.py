@@ -130,6 +130,7 @@ class JobsReader:
         connection = self._connection = _Connection(lists, probes)
         connection.listed = probes.namespaces()
         self._find_allowed(connection)
+        probes.catch_up()
         index = max(probes.indexes())
         is_partial = not probes.allows(ANY_NAMESPACE) or not connection.listed <= connection.allowed
         connection.stream = None if is_partial else self._open("*", index)
@@ -198,6 +199,7 @@ class JobsReader:
 
     def _read_lists(self, connection: _Connection) -> set[str | JobKey]:
         if connection.stream is None:
+            connection.probes.catch_up()  # Only a stream that breaks tells that the server has restarted.
             connection.indexes = connection.probes.indexes()
         return connection.lists.read_into(self._workload, connection.allowed, self._reading.clock.wall())
 

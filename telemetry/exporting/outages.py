@@ -159,5 +159,5 @@ def _grace_until(history: History, since: float | None) -> float:
         )
         if is_in_time and is_new and member.failed_at >= since:
             deadline = min(deadline, member.failed_at)
-            until = max(until, OPEN if member.is_wanted else member.since)
+            until = max(until, OPEN if member.is_wanted else member.since, *(span.end for span in member.spans))
     return min(until, deadline)

@@ -35,6 +35,9 @@ class Blindness(Enum):
                 return "the exporter's log has the error"
 
 
+_CUT_OFF = frozenset({Blindness.NO_LEADER, Blindness.UNREACHABLE})
+
+
 @dataclass(slots=True)
 class Sight:
     """Written by the reader of jobs, read by scrapes. Times are Unix seconds.
@@ -52,19 +55,23 @@ class Sight:
     is_partial: bool = False
     is_consul_lost: bool = False
     checks_round_seconds: float | None = None
+    _was_cut_off: bool = False
+    """Whether this blindness had a time without a leader. A server that comes back may first deny the token."""
 
     def confirm(self, watched: frozenset[str], now: float) -> None:
         """Take in that the jobs of the *watched* namespaces are known as they are *now*."""
-        if self.blindness(now) in {Blindness.NO_LEADER, Blindness.UNREACHABLE} and now >= self.settled_at:
+        if (self._was_cut_off or self.blindness(now) in _CUT_OFF) and now >= self.settled_at:
             self.settled_at = now + min(SETTLE_SECONDS, now - self.confirmed_at)
         if now >= self.settled_at:
             kept = {name: at for name, at in self.seen_at.items() if name in self.denied}
             self.seen_at = kept | dict.fromkeys(watched, now)
         self.confirmed_at, self.watched, self.lost = now, watched, None
+        self._was_cut_off = False
 
     def lose(self, reason: Blindness) -> None:
         """Take in that the view is no longer current."""
         self.lost, self.settled_at = reason, 0.0
+        self._was_cut_off |= reason in _CUT_OFF
 
     def blindness(self, now: float) -> Blindness | None:
         """Return why no namespace is seen, None while the view is current."""

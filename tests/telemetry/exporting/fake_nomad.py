@@ -54,6 +54,8 @@ class FakeNomad:
         self.last_contact = "0" if leads else "20ms"
         self.healthy = True
         self.index = 83
+        self.behind = 0
+        """How many entries of the log it lacks, which only stale reads show."""
         self.lists = copy.deepcopy(LISTS)
         self.answers = {}
         self.hangs = False
@@ -145,7 +147,8 @@ class FakeNomad:
         start = next((at for at, item in enumerate(items) if item["ID"] == token), len(items)) if token else 0
         end = start + int(query.get("per_page", ["1000000"])[0])
         more = {"X-Nomad-Nexttoken": items[end]["ID"]} if end < len(items) else {}
-        return 200, {"X-Nomad-Index": str(self.index), **more}, json.dumps(items[start:end]).encode()
+        index = self.index - self.behind * ("stale" in query)
+        return 200, {"X-Nomad-Index": str(index), **more}, json.dumps(items[start:end]).encode()
 
     def _self(self):
         body = copy.deepcopy(_SELF)

@@ -7,6 +7,7 @@ import pytest
 from telemetry.catalogue import exporter, workload
 from telemetry.exporting.check_readers import NomadChecksReader
 from telemetry.exporting.job_reader import JobsReader
+from telemetry.exporting.sight import Blindness, Sight
 from telemetry.exporting.workload import Workload
 from tests.integration.watch import wait_until
 from tests.telemetry.exporting.fake_nomad import FakeNomad
@@ -99,6 +100,32 @@ def test_events_change_what_the_lists_said(nomad, world, reader, status):
     nomad.events.append(event(ALLOCATION | {"ID": "a2", "ModifyIndex": 9}))
 
     wait_until(lambda: reader.step() == 0.0 and running(world) == {("default", "a/b", "g"): 2}, 10, "two run")
+
+
+def test_a_server_that_replays_its_log_is_not_believed(nomad, world, reader):
+    """Its lists show a past in which a job ran that is down, or did not exist."""
+    nomad.behind = 10
+    reader.step()
+    assert ({}, False) == (running(world), world.board.sight.sees("default", world.clock.wall()))
+
+    nomad.behind = 0
+    later(world, reader, 1.0)
+
+    assert {("default", "a/b", "g"): 1} == running(world)
+
+
+def test_clients_get_time_to_report_also_if_a_returning_server_first_denies_the_token():
+    """It does until it has applied the token again."""
+    sight, watched = Sight(), frozenset({"default"})
+    sight.confirm(watched, 100.0)
+    sight.lose(Blindness.NO_LEADER)
+    sight.lose(Blindness.DENIED)
+    seen = []
+    for now in (200.0, 208.0, 216.0):
+        sight.confirm(watched, now)
+        seen.append(sight.sees("default", now))
+
+    assert [False, False, True] == seen
 
 
 def test_a_stream_that_breaks_is_begun_anew(nomad, world, reader):
