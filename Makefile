@@ -126,9 +126,9 @@ raft-sim: sim
 raft-sim-planted: $(TESTS) ## Plant bugs in the real code, one after the other, until a seed finds each. Minutes.
 	@$(BIN)/python -m tests.sim.planted $(ARGS)
 
-hostile: $(TESTS) ## Send 100,000 hostile inputs to every port of real agents, which must outlive them. Minutes.
+hostile: $(TESTS) ## Send 100,000 hostile inputs to real agents, which must outlive them, and hostile files to the commands.
 	@$(BIN)/python -m tests.hostile.run $(ARGS)
-	@$(BIN)/python -m tests.hostile.access
+	@for part in access suite_files templates artifacts logs; do $(BIN)/python -m tests.hostile.$$part || exit 1; done
 
 bench: $(TESTS) tools ## Print measurements. One of them: make bench ONLY=failover
 	@$(BIN)/python -m tests.bench.run $(ONLY)
