@@ -157,6 +157,18 @@ async def test_a_client_is_told_of_its_own_work_alone(start_server):
     assert [{alloc.id}, set()] == [answer.allocs.keys() for answer in answers]
 
 
+async def test_a_report_of_a_client_sets_the_modify_time(start_server):
+    """The client sends back the time that it was given."""
+    async with start_server() as server:
+        await call(server, m.NODE_REGISTER, m.NodeRegisterRequest(node=node("1")))
+        await call(server, m.JOB_REGISTER, m.JobRegisterRequest(job=job()))
+        [placed] = await until(lambda: list(server.replicated.state.allocs()))
+        await call(server, m.NODE_UPDATE_ALLOC, m.AllocUpdateRequest(allocs=[_running(placed)]))
+        [reported] = server.replicated.state.allocs()
+
+    assert placed.modify_time < reported.modify_time
+
+
 def _running(alloc):
     return msgspec.structs.replace(alloc, client_status="running", job=None)
 
