@@ -79,7 +79,9 @@ services:
       - -server=server-2=server-2:4646
       - -server=server-3=server-3:4646
       - -listen=0.0.0.0:4650
+      - -state-file=/var/lib/outrider/exporter.json
     ports: ["127.0.0.1:4650:4650"]
+    volumes: ["exporter:/var/lib/outrider"]
     healthcheck:
       test: [CMD, python, -c, "import urllib.request as u; u.urlopen('http://127.0.0.1:4650/healthz', timeout=6)"]
       interval: 10s
@@ -170,6 +172,7 @@ volumes:
   server-3:
   client-1:
   client-2:
+  exporter:
   prometheus:
   alertmanager:
   grafana:

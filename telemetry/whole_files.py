@@ -195,8 +195,11 @@ class _Write:
         model = old or (source.stat() if source else None)
         if model is None:
             return
-        # Only root may give a file away, but any member of a group may choose that group.
-        for owner in ((-1, model.st_gid), (model.st_uid, -1)):
+        # Only root may give a file away, but any member of a group may choose that group. No call is made without
+        # need: the exporter's systemd unit forbids it.
+        own = os.fstat(draft)
+        is_same = (own.st_uid, own.st_gid) == (model.st_uid, model.st_gid)
+        for owner in () if is_same else ((-1, model.st_gid), (model.st_uid, -1)):
             with suppress(OSError):
                 os.fchown(draft, *owner)
         mode = old.st_mode if old else self.file.mode & ~_umask()

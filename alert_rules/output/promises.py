@@ -54,8 +54,8 @@ The promises about jobs need `outrider exporter`. They use these terms:
      of the job, the group counts as never having served. Only warnings fire.
    - Nomad keeps no history of checks. If the exporter is blind or restarts before the page about a failing check is due,
      the outage counts from when it sees again, and a replacement made meanwhile gets the grace. If deployments do not wait
-     for that check (`on_update = "ignore"`, `health_check = "task_states"`), a restarted exporter does not know that it
-     ever passed, and only NomadJobServiceFailing warns.
+     for that check (`on_update = "ignore"`, `health_check = "task_states"`), a restarted exporter needs its `-state-file`
+     to know that the check ever passed. Without the file only NomadJobServiceFailing warns.
 2. **No false "resolved".** The page ends only after the group has served for {RECOVERED_SECONDS:g} s, or was stopped, purged, scaled to
    zero, removed from the job or had its alerts turned off.
    - Allocations that Nomad has stopped do not count towards those {RECOVERED_SECONDS:g} s.

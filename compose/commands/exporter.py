@@ -22,6 +22,7 @@ from compose.settings.topology import load_consuls, load_regions
 from compose.settings.yaml_reader import SettingsError
 from telemetry.exporter import Exporter
 from telemetry.exporting.settings import CHECKS_PER_SECOND, ConsulSettings, ExporterSettings
+from telemetry.exporting.state_file import read_passed
 from telemetry.nomad_api import ApiSettings, from_options
 from telemetry.scrape.description import Region, Target
 from telemetry.tokens import read_token, shown_path
@@ -135,6 +136,11 @@ def _credentials(command: Callable[..., None]) -> Callable[..., None]:
     help="How many allocations to ask each second for the results of Nomad's checks, at most.",
 )
 @click.option(
+    "--state-file",
+    type=click.Path(path_type=Path, dir_okay=False),
+    help="Where to keep which services have passed their checks, so that a restart misses no page about them.",
+)
+@click.option(
     "--tls", is_flag=True, help="Use TLS. Any other TLS option below implies it, and so does https:// in NOMAD_ADDR."
 )
 @_credentials
@@ -160,6 +166,7 @@ def exporter_command(
     *,
     tls: bool,
     checks_per_second: float = CHECKS_PER_SECOND,
+    state_file: Path | None = None,
     **options: Any,
 ) -> None:
     """Export what Nomad's own metrics lack, such as each server's view of the leader.
@@ -187,6 +194,8 @@ def exporter_command(
                 api=api,
                 job_defaults=() if file is None else load_job_defaults(file),
                 consul=choice.consul(),
+                state_file=state_file,
+                passed_before=frozenset() if state_file is None else read_passed(state_file),
             )
         except (SettingsError, ValueError) as error:
             raise click.ClickException(str(error)) from None

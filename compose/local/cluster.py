@@ -256,7 +256,8 @@ class LocalCluster:
             listen = f"{LOOPBACK}:{settings.exporter_port}"
             token = () if settings.exporter_token_file is None else ("-token-file", str(settings.exporter_token_file))
             commands[LocalRole.EXPORTER.value] = (
-                *outrider, "exporter", *servers, "-listen", listen, *token, *credential_flags(settings)
+                *outrider, "exporter", *servers, "-listen", listen, "-state-file", f"{folder}/data/exporter.json",
+                *token, *credential_flags(settings)
             )  # fmt: skip
         resend = settings.resend_delay_seconds
         commands[LocalRole.PROMETHEUS.value] = (

@@ -156,9 +156,14 @@ services:
 
   exporter:
     <<: *outrider
-    command: [exporter, --file=/site/outrider.yaml, --token-file=/secrets/exporter.token, "--listen=0.0.0.0:4650"]
+    command:
+      - exporter
+      - --file=/site/outrider.yaml
+      - --token-file=/secrets/exporter.token
+      - --state-file=/var/lib/outrider/exporter.json
+      - --listen=0.0.0.0:4650
     depends_on: {bootstrap: {condition: service_completed_successfully}}
-    volumes: [".:/site:ro", "secrets-monitoring:/secrets:ro"]
+    volumes: [".:/site:ro", "secrets-monitoring:/secrets:ro", "exporter:/var/lib/outrider"]
 
   prometheus-1:
     <<: *prometheus
@@ -207,6 +212,7 @@ volumes:
   client-a:
   client-b:
   client-c:
+  exporter:
   prometheus-1:
   prometheus-2:
   alertmanager-1:

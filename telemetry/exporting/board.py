@@ -16,7 +16,7 @@ from telemetry.exporting.source import OF_EACH_SERVER, OF_THE_CLUSTER, Source
 from telemetry.exporting.workload import Workload
 from telemetry.registry import Sampled
 
-TASKS = ("server", "autopilot", "lists", "jobs", "checks", "consul")
+TASKS = ("server", "autopilot", "lists", "jobs", "checks", "consul", "state")
 """The kinds of readers; each server has one of the first."""
 
 

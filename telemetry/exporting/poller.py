@@ -14,6 +14,7 @@ from telemetry.exporting.job_reader import JobsReader
 from telemetry.exporting.journal import Journal
 from telemetry.exporting.readers import AutopilotReader, ListsReader, Reading, ServerReader
 from telemetry.exporting.settings import ExporterSettings
+from telemetry.exporting.state_file import StateWriter
 
 log = logging.getLogger(__name__)
 
@@ -58,6 +59,8 @@ class Poller:
         self._board.sight.is_consul_lost = False
         if settings.consul is not None:
             named.append(("consul", ConsulChecksReader(settings.consul, reading)))
+        if settings.state_file is not None:
+            named.append(("state", StateWriter(settings.state_file, reading)))
         self._threads = [
             threading.Thread(target=self._run, args=(reader, self._stop), name=name, daemon=True)
             for name, reader in named

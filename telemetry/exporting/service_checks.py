@@ -48,6 +48,8 @@ class Checks:
 
     services: tuple[Service, ...] = ()
     passed: set[str] = field(default_factory=set)
+    passed_before: set[str] = field(default_factory=set)
+    """Those that an earlier exporter saw pass."""
     inherited: set[str] = field(default_factory=set)
     unread: set[str] = field(default_factory=set)
     """Providers whose results have not been read once, for a group that ran before the exporter saw it."""
@@ -55,6 +57,11 @@ class Checks:
     """When a service last failed on an allocation on which it had passed."""
     _results: dict[tuple[str, str], _Results] = field(default_factory=dict)
     """By allocation and provider."""
+
+    @property
+    def ever_passed(self) -> set[str]:
+        """The services that a later exporter has to know to have passed."""
+        return self.passed | self.passed_before if self.unread else self.passed
 
     def specify(self, services: tuple[Service, ...]) -> None:
         """Take in the services with checks that the job has now."""
@@ -119,6 +126,7 @@ class Checks:
             self.unread.discard(provider)
             self.inherited |= self.failing(members).keys() - self.passed
             self.passed |= {service for service in self.inherited if was_healthy and self._decides_health(service)}
+            self.passed |= self.inherited & self.passed_before
 
     def dark(self, members: Mapping[str, Member]) -> dict[str, list[Span]]:
         """Return, for each service that once passed, when it failed on every allocation that ran."""

@@ -1,6 +1,7 @@
 """What an exporter is told: whom to watch, how often, and as whom."""
 
 from dataclasses import dataclass, field, replace
+from pathlib import Path
 
 from telemetry.exporting.owner import Default
 from telemetry.exporting.source import LIST_SECONDS
@@ -46,6 +47,9 @@ class ExporterSettings:
     checks_per_second: float = CHECKS_PER_SECOND
     consul: ConsulSettings | None = None
     """Without one, the checks of services in Consul are not watched."""
+    state_file: Path | None = None
+    passed_before: frozenset[tuple[str, str, str, str]] = frozenset()
+    """What *state_file* held: namespace, job, group and name of each service whose checks have passed."""
 
     def __post_init__(self) -> None:
         if not self.servers:

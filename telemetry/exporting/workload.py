@@ -27,12 +27,18 @@ GROUPS_MAX = 10_000
 UNWATCHED_MAX = 100
 _SERVICES = frozenset({"service", "system"})
 
+ServiceKey = tuple[str, str, str, str]
+"""Namespace, job, group and service."""
+
 
 class Workload:
     """The jobs of a region. Lists and events may say the same many times, and older things than are known."""
 
-    def __init__(self, defaults: tuple[Default, ...] = ()) -> None:
+    def __init__(self, defaults: tuple[Default, ...] = (), passed_before: Iterable[ServiceKey] = ()) -> None:
         self._defaults = defaults
+        self._passed_before: dict[GroupKey, set[str]] = {}
+        for namespace, job, group, service in passed_before:
+            self._passed_before.setdefault((namespace, job, group), set()).add(service)
         self._providers = {"nomad"}
         self._lock = threading.Lock()
         self._jobs: dict[JobKey, Known] = {}
@@ -204,6 +210,11 @@ class Workload:
                 if not is_same and group.checked("consul", {name: results.get(name) for name in group.members}, now):
                     self._restless.add(key[:2])
 
+    def passed_services(self) -> set[ServiceKey]:
+        """Return the services whose checks are known to have passed."""
+        with self._lock:
+            return {(*key, name) for key, group in self._checked.items() for name in group.checks.ever_passed}
+
     # What scrapes ask.
 
     def text(self, now: float, sight: Sight | None = None) -> str:
@@ -336,6 +347,7 @@ class Workload:
         for name, group in known.groups.items():
             if is_new and not is_followed and job.Namespace not in self._loaded:
                 group.inherit(self._providers)
+                group.checks.passed_before = self._passed_before.pop((*key, name), set())
             # Also a job that is started again: its last page may have ended while no exporter ran.
             if is_new and not group.is_system:
                 self._pages.inherit((*key, name), known.owner)

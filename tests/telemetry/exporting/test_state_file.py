@@ -1,0 +1,68 @@
+"""What an exporter remembers of checks across a restart."""
+
+import logging
+
+import pytest
+from msgspec.structs import replace
+
+from telemetry.catalogue import workload as series
+from telemetry.exporting.state_file import StateWriter, read_passed
+from tests.telemetry.exporting.fake_nomad import FakeNomad
+from tests.telemetry.exporting.test_serving import Stage
+from tests.telemetry.exporting.world import World
+
+
+@pytest.fixture
+def world():
+    """An exporter's board."""
+    nomad = FakeNomad("s1", leads=True)
+    made = World(nomad)
+    yield made
+    made.close()
+    nomad.close()
+
+
+@pytest.mark.parametrize(("has_file", "said"), [(True, series.PAGED), (False, series.SERVICE_FAILING)])
+def test_a_check_that_fails_during_two_restarts_pages_only_with_the_file(world, tmp_path, has_file, said):
+    """Deployments do not wait for it. The first restart ends before the check has been read."""
+    stage, path = Stage(has_check=True), tmp_path / "state.json"
+    nomad, watcher = stage.nomad, stage.watcher
+    [group] = nomad.versions[-1].TaskGroups
+    by_tasks = replace(group, Update=replace(group.Update, HealthCheck="task_states"))
+    nomad.versions[-1] = replace(nomad.versions[-1], TaskGroups=[by_tasks])
+    nomad.check_passes = False
+    for _ in range(2):
+        world.board.workload = watcher.workload
+        StateWriter(path, world.reading).step()
+        watcher.start(read_passed(path) if has_file else ())
+        watcher.compare()
+
+    assert {said} == stage.after(35).keys() & {series.PAGED, series.SERVICE_FAILING}
+
+
+@pytest.mark.parametrize(
+    "content",
+    [b"cluster: production", b'{"version": 2, "passed": []}', b"\xff", b'{"a":' + b"[" * 100_000],
+    ids=range(4),
+)
+def test_another_file_is_refused_so_that_it_is_not_overwritten(tmp_path, content):
+    """The error names it."""
+    (tmp_path / "other").write_bytes(content)
+
+    with pytest.raises(ValueError, match=r"other cannot be read as an exporter's state: .*; remove it"):
+        read_passed(tmp_path / "other")
+
+
+def test_a_file_that_cannot_be_written_is_logged_once_and_tried_again(world, tmp_path, caplog):
+    """Its folder is a file at first."""
+    (tmp_path / "folder").touch()
+    world.board.workload = Stage(has_check=True).watcher.workload
+    writer = StateWriter(tmp_path / "folder/state.json", world.reading)
+    with caplog.at_level(logging.WARNING):
+        writer.step()
+        writer.step()
+    (tmp_path / "folder").unlink()
+    writer.step()
+
+    assert 1 == caplog.text.count("the state is not saved")
+    assert {("default", "web", "g", "web")} == read_passed(tmp_path / "folder/state.json")
