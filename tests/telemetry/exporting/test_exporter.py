@@ -178,7 +178,15 @@ def test_what_nobody_expected_is_counted_and_the_reader_goes_on(run, servers, ca
         for sample in family.samples
         if sample.name == outrider.TASK_FAILURES_TOTAL.name
     }
-    assert {"server": 1.0, "autopilot": 0.0, "lists": 0.0, "jobs": 0.0, "checks": 0.0, "consul": 0.0} == failures
+    assert {
+        "server": 1.0,
+        "autopilot": 0.0,
+        "lists": 0.0,
+        "jobs": 0.0,
+        "checks": 0.0,
+        "consul": 0.0,
+        "state": 0.0,
+    } == failures
     assert "task failed task=server" in caplog.text
 
 
