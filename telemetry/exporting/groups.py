@@ -96,6 +96,9 @@ class Group:
     ooms: list[float] = field(default_factory=list)
     _forgiven_at: float = 0.0
     """Failures before this were the cause of a page, and are no news once that has ended."""
+    _index: int = 0
+    _judged_index: int = 0
+    """The Raft index of the job's version, now and at the last verdict. Only a stop after that verdict ends its page."""
 
     @property
     def is_system(self) -> bool:
@@ -163,7 +166,7 @@ class Group:
         """Take in the group as the job has it at Raft *index*."""
         if not spec.Count or not self.wanted:
             self.begin(index)
-        self.spec, self.wanted = spec, spec.Count
+        self.spec, self.wanted, self._index = spec, spec.Count, index
         self.roles = {name: role for name, role in self.roles.items() if name not in spec.main_tasks} | spec.roles
         self.checks.specify(spec.checked_services)
 
@@ -195,7 +198,8 @@ class Group:
                 was_stable = was_stable or (job.Stable and not is_copied)
         if floor > self.past.floor:
             self.past.floor, self.past.began_at = floor, OPEN
-            self.verdict = Verdict(State.STARTING)
+            if floor > self._judged_index:
+                self.verdict = Verdict(State.STARTING)
         self.past.was_stable, self.past.has_versions = was_stable, True
 
     def allocation(self, allocation: Allocation, now: float) -> None:
@@ -313,13 +317,13 @@ class Group:
             began_at=past.began_at,
             down_after_seconds=self.down_after_seconds,
             broken_at=self.checks.broken_at,
-            wanted_since=wanted[-1].start if wanted else OPEN,
+            wanted_since=wanted[-1].start if wanted and wanted[-1].end > now else OPEN,
             update_deadline_seconds=_deadline(self.spec.Update),
             migrate_deadline_seconds=_deadline(self.spec.Migrate),
         )
         if self.verdict.state.is_paged or any(spans[-1].end == OPEN for spans in dark.values()):
             now = min(now, self.checks.known_until(self.members))  # Old results neither open a page nor end one.
-        self.verdict = advance(self.verdict, history, now)
+        self.verdict, self._judged_index = advance(self.verdict, history, now), self._index
         self._forgiven_at = max(self._forgiven_at, last_recovery(history, now))
         if past.is_inherited:
             if self.checks.inherited & self.checks.failing(self.members).keys():

@@ -354,6 +354,40 @@ def test_the_late_end_of_an_allocation_on_a_dead_client_does_not_end_a_page(is_r
     assert [True, False] == [stage.watcher.fires(stage.after(seconds)) for seconds in (19, 4)]
 
 
+def test_a_stopped_allocation_does_not_finish_the_recovery_that_a_crashed_one_began():
+    """Together they run for more than 30 s."""
+    stage = Stage(count=2, restart_delay=40)
+    nomad = stage.nomad
+    first, second = nomad.live()
+    for each in (first, second):
+        nomad.crash(each, "main")
+    assert "recovering" == stage.state_after(65)[0]
+    nomad.has_room, second.desired = False, "stop"
+    nomad._changed(second)
+    nomad.crash(first, "main")
+
+    assert "recovering" == stage.state_after(8)[0]
+
+
+def test_a_stop_from_before_the_outage_that_is_read_late_does_not_end_a_page():
+    """The versions are read only when a group is in trouble, here while the exporter waits for clients to report."""
+    stage = Stage()
+    nomad, watcher = stage.nomad, stage.watcher
+    nomad.want(0)
+    nomad.want(1)
+    stage.after(60)
+    watcher.start()
+    stage.after(1)
+    watcher.compare_at = NEVER
+    stage.crash()
+    assert watcher.fires(stage.after(35))
+
+    watcher.compare()
+    watcher.blind_until = nomad.now + 15
+
+    assert watcher.fires(stage.after(1))
+
+
 def test_an_allocation_that_is_stopped_on_a_dead_client_does_not_serve_on():
     """Nomad leaves it "running", also when the client is down."""
     life = Life()
