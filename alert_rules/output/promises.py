@@ -34,10 +34,13 @@ The promises about jobs need `outrider exporter`. They use these terms:
   break. A shorter run does not count.
 - NomadJobDown is *due* once an outage has lasted {DOWN_AFTER_SECONDS:g} s (`outrider_down_after`), at a moment when nothing serves.
 
+Outrider knows what Nomad reports. If an overloaded client reports a crash late, the page comes that much later, and an
+open one can end meanwhile and come back. The table below gives the usual time of a page; the promises give its limit.
+
 1. **No missed page.** NomadJobDown is received within {_PAGE_SECONDS:g} s of the start of an outage. For a failing check, the check's
    own interval comes on top.
-   - Time in which Outrider is blind comes on top: without the exporter, its token, Prometheus, Alertmanager or a
-     leader, and up to {SETTLE_SECONDS:g} s after one of them is back. After Alertmanager is back it is up to 65 s, because
+   - Add any time in which Outrider is blind: while the exporter, its token, Prometheus, Alertmanager or a leader is
+     missing, and up to {SETTLE_SECONDS:g} s after one of them is back. After Alertmanager is back it is up to 65 s, because
      Prometheus repeats an alert that it could not deliver after a minute.
    - A healthy group gets a grace when a deployment, a drain or `alloc stop` stops it and Nomad places a replacement.
      The {DOWN_AFTER_SECONDS:g} s then start when a task of the group fails, when a check fails that had passed, or at the
@@ -78,7 +81,7 @@ The promises about jobs need `outrider exporter`. They use these terms:
    target is gone, OutriderJobsUnwatched if it runs and cannot see. OutriderBlind pages after {{paged:g}} minutes in which no
    exporter of the region sees.
    - While a majority of the servers tells the exporter that there is no leader, the alerts about the leader and the
-     quorum report it instead. While no majority answers Prometheus, they or NomadMetricsMissing replace OutriderJobsUnwatched.
+     quorum report it instead. If Prometheus cannot reach most servers, a quorum alert or NomadMetricsMissing fires instead.
    - A target that is gone is reported for {_HOURS:g} hours. A target that Prometheus never had is not reported.
    - If the only Prometheus or Alertmanager is dead, only the dead-man's switch, Watchdog, shows it.
 5. **The notification names what broke.** The job is in the title. Namespace, group and cause are in the text, and the

@@ -45,7 +45,7 @@ Who is told of which alert, in `outrider.yaml`. Each receiver has a name and exa
 Alerts of severity `info` notify nobody. Routes, grouping, inhibitions and texts are generated; the texts are in
 `outrider.tmpl`, which must lie beside `alertmanager.yml`.
 
-**Secrets stand in files** that Alertmanager reads, as Alertmanager sees their paths; one that stands in `outrider.yaml`
+**Put secrets in files** that Alertmanager reads, with their paths as it sees them; a secret in `outrider.yaml`
 is refused. Keep them readable by Alertmanager's user alone, and without a line break at the end (`printf %s … > FILE`):
 before 0.28 some receivers take it for a part of the secret.
 
