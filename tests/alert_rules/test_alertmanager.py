@@ -197,7 +197,7 @@ def test_every_cause_silences_its_consequences_in_its_own_region():
 
 def test_a_later_incident_silences_the_end_of_an_earlier_one():
     """Each of the first three by any later one, never the other way round: two of them would silence each other."""
-    rules = alertmanager_config(NONE)["inhibit_rules"][len(inhibitions()) : -1]
+    rules = alertmanager_config(NONE)["inhibit_rules"][len(inhibitions()) :]
 
     pairs = [(rule["source_matchers"][1], rule["target_matchers"][1]) for rule in rules]
 
