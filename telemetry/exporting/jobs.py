@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from functools import lru_cache
 
 from telemetry import exposition
 from telemetry.catalogue import workload as series
@@ -141,8 +142,13 @@ class Known:
 
 def line_of(metric: Metric, value: float, labels: tuple[str, ...]) -> str:
     """Return a series in Prometheus' text format, without its empty labels."""
-    named = [pair for pair in zip(metric.labels, labels, strict=True) if pair[1]]
-    return exposition.prefix(metric.name, named) + exposition.format_value(value)
+    return _prefix(metric.name, metric.labels, labels) + exposition.format_value(value)
+
+
+@lru_cache(maxsize=2**15)
+def _prefix(name: str, names: tuple[str, ...], labels: tuple[str, ...]) -> str:
+    """After its start the exporter repeats two series for each group, which would be most of a scrape's work."""
+    return exposition.prefix(name, [pair for pair in zip(names, labels, strict=True) if pair[1]])
 
 
 def _order(deployment: Deployment) -> tuple[int, int]:

@@ -31,7 +31,7 @@ CHECKS, LISTS = 0, 1
 
 
 def measure(name: str, process: subprocess.Popen, port: int, counts) -> None:
-    """Let the exporter read everything, and look at its process for one cycle."""
+    """Let the exporter read everything, and look at its process for two cycles: the first has the work of a start."""
     began = time.monotonic()
     while "outrider_job_running{" not in _scraped(port)[0]:
         assert time.monotonic() - began < WAIT_SECONDS_MAX, "the exporter does not read the jobs"
@@ -41,10 +41,11 @@ def measure(name: str, process: subprocess.Popen, port: int, counts) -> None:
     process.send_signal(signal.SIGHUP)
     _until_compared(port, counts)
     watched = psutil.Process(process.pid)
-    used, since, checks = sum(watched.cpu_times()[:2]), time.monotonic(), counts[CHECKS]
-    body, scrapes = _until_compared(port, counts)
-    seconds = time.monotonic() - since
-    print(figure(f"{name}.cpu", 100 * (sum(watched.cpu_times()[:2]) - used) / seconds, "%", AIM_PERCENT))
+    for cycle in ("cpu_after_start", "cpu"):
+        used, since, checks = sum(watched.cpu_times()[:2]), time.monotonic(), counts[CHECKS]
+        body, scrapes = _until_compared(port, counts)
+        seconds = time.monotonic() - since
+        print(figure(f"{name}.{cycle}", 100 * (sum(watched.cpu_times()[:2]) - used) / seconds, "%", AIM_PERCENT))
     print(figure(f"{name}.cycle", seconds, "s"))
     print(figure(f"{name}.checks_read", (counts[CHECKS] - checks) / seconds, "/s"))
     for found in _values(body, "outrider_checks_round_seconds"):
@@ -97,6 +98,7 @@ def run(provider: str, folder: Path) -> None:
         lines = ["cluster: bench", f'servers: [{{name: s1, address: "{nomad}"}}]']
         file.write_text("\n".join(lines + [f'consul_checks: {{server: "{consul}"}}'] * (provider == "consul")))
         options = ["-f", str(file), "-listen", f"127.0.0.1:{port}", "-log-level", "WARNING"]
+        options += ["-state-file", str(folder / "state.json")]
         process = stack.enter_context(subprocess.Popen([*default_agent_command(), "exporter", *options]))
         stack.callback(process.terminate)
         measure("workload" if provider == "nomad" else "workload.consul", process, port, counts)
