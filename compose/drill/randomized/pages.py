@@ -96,7 +96,7 @@ class Reader:
         return [key for key in self._firing if key[1] == job.key]
 
     def _read_list(self, jobs: list[Job], message: Message, *, is_firing: bool) -> None:
-        """A job that the list no longer names is back."""
+        """A job that is missing from the list is back."""
         named = {job.key for job in jobs}
         self._set([key for key in self._in_list if key[1] not in named], message, is_firing=False)
         for job in jobs:

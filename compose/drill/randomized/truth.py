@@ -229,7 +229,7 @@ class GroupTruth:
         for start in self._starts(stopped - limit):
             if start < end:
                 end = max(end, start + limit)
-        # The process of a lost allocation may live on and crash, but it no longer belongs to the group.
+        # The process of a lost allocation may live on and crash, but it is not part of the group.
         crashes = (life for life in self._crashes(stopped, end) if life.end < self._marked(life.alloc))
         return min([end, *(life.end for life in crashes if life.task != SIDECAR)])
 

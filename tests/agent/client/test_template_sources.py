@@ -114,7 +114,7 @@ async def test_changes_arrive_with_more_keys_than_connections():
 
 
 async def test_a_new_task_does_not_start_with_an_old_answer():
-    """It asks anew, although a watch has an answer."""
+    """It asks again, although a watch has an answer."""
     async with fake_consul() as consul:
         api = consul.api("ours")
         consul.task(api, ["k"])

@@ -119,7 +119,7 @@ def test_one_rendering_finds_the_questions_of_all_actions():
 
 
 def test_references_and_quotes_take_linear_time_and_limited_space():
-    """Unclosed ones take minutes if each is tried anew."""
+    """Unclosed ones take minutes if the search restarts at each."""
     words = Words({"BIG": "x" * 1_000_000}, Node(id="n"), "global")
 
     assert "${" * 500_000 == words.fill("${" * 500_000)
