@@ -21,6 +21,7 @@ from alert_rules.settings import NOTIFYING
 from alert_rules.versions import parse_version
 from compose.alertmanager.foreign_inhibitions import OurAlert, findings
 from compose.alertmanager.merge import merge, replaced
+from compose.builder.nomad_templates import nomad_templates
 from compose.builder.own_checks import faults_in
 from compose.builder.provisioning import provisioning_files
 from compose.builder.scrape_labels import relabelled, unmet
@@ -60,6 +61,7 @@ def artefacts(settings: Settings) -> dict[str, str]:
         files["alertmanager.yml"] = to_yaml(alertmanager_config(settings.rules), _pair_comment(settings))
     for name, content in rule_files(settings.rules).items():
         files[name] = to_yaml(content)
+    files |= nomad_templates(files)
     # For a Prometheus that its Operator runs, and for one whose configuration is somebody else's.
     files["kubernetes/prometheusrule.yml"] = to_yaml(prometheus_rule(settings.rules, settings.manifest))
     scrapes = relabelled(fragment_scrape_configs(settings.description), settings.description, settings.rules.dialect)
