@@ -1,0 +1,169 @@
+"""What the proofs of the README share: a Nomad with ACLs and TLS, an operator's shell, and the three final checks."""
+
+import json
+import os
+import re
+import shutil
+import signal
+import subprocess
+import sys
+import uuid
+from contextlib import contextmanager, suppress
+from pathlib import Path
+
+from compose.drill import jobs
+from compose.drill.observe import RecordTail
+from compose.local.cluster import LocalCluster
+from compose.local.settings import LocalSettings
+from compose.local.tls import api_of
+from telemetry.nomad_api import NomadApi
+from tests.compose.free_ports import free_base
+from tests.integration.test_check import OF_THE_MACHINE
+from tests.integration.watch import wait_until
+
+ROOT = Path(__file__).parents[2]
+COMMAND_SECONDS = 600
+PAGE_SECONDS = 240
+
+
+def readme_commands(heading):
+    """Return the commands of the first `sh` block below *heading* in the README, without comments."""
+    text = (ROOT / "README.md").read_text(encoding="utf-8")
+    block = re.search(rf"^#+ {re.escape(heading)}\n.*?```sh\n(.*?)```", text, re.DOTALL | re.MULTILINE)[1]
+    lines = (re.sub(r"(^|\s+)# .*", "", line) for line in re.sub(r"\\\n\s*", "", block).splitlines())
+    return [line for line in lines if line]
+
+
+@contextmanager
+def secured_cluster(folder, nomad, **chosen):
+    """Run three servers and a client with ACLs and mutual TLS, a Prometheus, an Alertmanager and a receiver.
+
+    *nomad* is the program, or None for our agent; *chosen* are further `LocalSettings`.
+    """
+    base = free_base()
+    ports = {"port_base": base, "prometheus_port": base + 90, "alertmanager_port": base + 93}
+    usual = {
+        "clients": 1,
+        "tls": True,
+        "acl_token": str(uuid.uuid4()),
+        "raft_multiplier": 3,
+        "receiver_port": base + 95,
+    }
+    tools = ROOT / ".outrider/tools"
+    cluster = LocalCluster(LocalSettings(directory=folder, tools=tools, nomad=nomad, **ports | usual | chosen))
+    try:
+        cluster.start()
+        cluster.wait_ready(300)
+        yield cluster
+    finally:
+        cluster.stop()
+
+
+class Operator:
+    """A shell in an empty folder, with Nomad's variables and a management token. It knows nothing of the checkout.
+
+    *examples* maps the README's example addresses and paths to those of this run. Nothing else in a command changes.
+    """
+
+    def __init__(self, folder, cluster, examples):
+        self.folder, self.examples = folder / "work", examples
+        self.folder.mkdir(parents=True)
+        self._home, self._background = folder, []
+        api = api_of(cluster.settings, cluster.settings.server_agents[0], 30.0)
+        path = [each for each in os.environ["PATH"].split(":") if not shutil.which("outrider", path=each)]
+        self.env = {name: text for name, text in os.environ.items() if not name.startswith(("PYTHON", "NOMAD_"))} | {
+            "PATH": ":".join([str(folder / "bin"), *path]),
+            "PIPX_HOME": str(folder / "pipx"),
+            "PIPX_BIN_DIR": str(folder / "bin"),
+            "STATE_DIRECTORY": str(folder / "state"),
+            "NOMAD_ADDR": api.address,
+            "NOMAD_TOKEN": api.token,
+            "NOMAD_CACERT": api.ca_cert,
+            "NOMAD_CLIENT_CERT": api.client_cert,
+            "NOMAD_CLIENT_KEY": api.client_key,
+        }
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        for process in self._background:
+            with suppress(ProcessLookupError):
+                os.killpg(process.pid, signal.SIGKILL)
+            process.wait()
+
+    def install(self, command):
+        """Run *command* in a copy of the checkout, and delete the copy."""
+        clone = self._home / "clone"
+        listed = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
+        for name in subprocess.check_output(listed, cwd=ROOT, text=True).split("\0"):
+            if (ROOT / name).is_file():
+                (clone / name).parent.mkdir(parents=True, exist_ok=True)
+                shutil.copy(ROOT / name, clone / name)
+        if not shutil.which("pipx", path=self.env["PATH"]):
+            venv = self._home / "pipx-itself"
+            subprocess.run([sys.executable, "-m", "venv", venv], check=True)
+            subprocess.run([venv / "bin/pip", "install", "--quiet", "pipx"], check=True)
+            (self._home / "bin").mkdir(exist_ok=True)
+            (self._home / "bin/pipx").symlink_to(venv / "bin/pipx")
+        self.run(command, cwd=clone)
+        shutil.rmtree(clone)
+
+    def run(self, command, *, cwd=None, answer="", must_succeed=True):
+        """Type *command*, and *answer* if it asks; one that ends with `&` runs until the operator leaves."""
+        for example, real in self.examples.items():
+            command = command.replace(example, str(real))
+        print(f"$ {command}", flush=True)
+        place = {"shell": True, "cwd": cwd or self.folder, "env": self.env}
+        if command.endswith("&"):
+            self._background.append(subprocess.Popen(command.removesuffix("&"), start_new_session=True, **place))
+            return None
+        done = subprocess.run(
+            command, input=answer, capture_output=True, text=True, timeout=COMMAND_SECONDS, check=False, **place
+        )
+        print(done.stdout + done.stderr, flush=True)
+        assert done.returncode == 0 or not must_succeed, f"`{command}` ended with {done.returncode}"
+        return done
+
+
+def prove_clean(operator, command="outrider check"):
+    """Wait until `check` finds nothing but the latencies of this machine, and has no note about missing rights."""
+
+    def is_clean():
+        said = json.loads(operator.run(f"{command} --json", must_succeed=False).stdout)
+        return not said["unasked"] and all(each["check"] in OF_THE_MACHINE for each in said["findings"])
+
+    wait_until(is_clean, 120, "`check` finds nothing")
+
+
+def prove_dead_job_pages(cluster):
+    """Run a job, let its task fail for good, and wait for the page."""
+    broken = cluster.settings.directory / "broken"
+    script = f"while [ ! -e {broken} ]; do sleep 1; done; exit 1"
+    body = jobs.with_job(jobs.job("shop", command=("/bin/sh", "-c", script)), Datacenters=["*"])
+    with NomadApi(api_of(cluster.settings, cluster.settings.server_agents[0], 30.0)) as api:
+        api.put("/v1/jobs", body)
+
+        def is_deployed():
+            return (api.get("/v1/job/shop/deployment").value or {}).get("Status") == "successful"
+
+        wait_until(is_deployed, PAGE_SECONDS, "the job is deployed")
+    _pages(cluster, "NomadJobDown", broken.touch)
+
+
+def prove_lost_quorum_pages(cluster):
+    """Kill two of the three servers, and wait for the page."""
+    _pages(cluster, "NomadQuorumLost", lambda: [cluster.kill(name) for name in ("server-1", "server-2")])
+
+
+def _pages(cluster, name, fault):
+    records = RecordTail(cluster.record)
+
+    def is_paged():
+        alerts = (alert for record in records() for alert in record.notification.alerts)
+        return any((each.labels["alertname"], each.labels.get("severity")) == (name, "critical") for each in alerts)
+
+    assert not is_paged(), f"{name} paged before the fault"
+    fault()
+    wait_until(is_paged, PAGE_SECONDS, f"{name} pages")
+    print(f"{name} paged", flush=True)
