@@ -18,6 +18,8 @@ from telemetry.catalogue.metric import Metric, Unit
 from telemetry.scrape.duration import format_duration
 
 _LABEL_IN_TEMPLATE = re.compile(r"\$labels\.([a-zA-Z_][a-zA-Z0-9_]*)")
+_IN_LINKS = ("cluster", "region", "instance", "namespace", "exported_job", "task_group", "plugin", "node_id")
+"""The labels that a link to a runbook carries, where the alert has them."""
 OURS = Dialect()
 
 
@@ -52,6 +54,8 @@ class AlertRule:
     panel: str = ""
     is_owned: bool = False
     """Whether the owner of a job may choose severity, team and runbook."""
+    is_about_serve: bool = False
+    """Whether it fires while `outrider serve` is down, so that a link to the runbooks there would be dead."""
 
     def __post_init__(self) -> None:
         query = _resolved(self.alert, self.condition or self.expr)
@@ -95,7 +99,7 @@ class AlertRule:
         if is_numbered(self.severity, self.hold_seconds):
             document["labels"][INCIDENT] = incident_label(self.alert, self.surely_labelled, dialect)
         document["labels"] |= self.labels
-        runbook = f"{links.runbook_base_url}/{self.alert}.md"
+        runbook = self._runbook(links, dialect)
         if self.is_owned:
             document["labels"], runbook = chosen_labels(document["labels"]), chosen_runbook(runbook)
         dashboard = links.dashboard_url and dashboard_link(
@@ -110,6 +114,21 @@ class AlertRule:
             **panel_annotations(self.dashboard, links.dashboard_url, self.panel),
         }
         return document
+
+    def _runbook(self, links: Links, dialect: Dialect) -> str:
+        """Return the template of the runbook's address."""
+        if not links.runbook_takes_labels:
+            return f"{links.runbook_base_url}/{self.alert}.md"
+        if self.is_about_serve:
+            return f"{Links().runbook_base_url}/{self.alert}.md"
+        # Only the expression's labels: those of the rule are not there when Prometheus fills in the template.
+        labels = resolve(self.condition or self.expr).shape.labels
+        # Prometheus could give any series an `exported_job`. That of a Nomad job comes with a namespace.
+        names = [name for name in _IN_LINKS if name in labels and (name != "exported_job" or "namespace" in labels)]
+        query = "&".join(
+            f"{name}={{{{ $labels.{dialect.label(name)} | urlquery }}}}" for name in names if dialect.label(name)
+        )
+        return f"{links.runbook_base_url}/{self.alert}.md?{query}".removesuffix("?")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -96,6 +96,8 @@ class Links:
 
     Empty where nobody said: notifications then lead to the alerts of the Prometheus that they come from.
     """
+    runbook_takes_labels: bool = False
+    """Whether the runbooks are those of `outrider serve`, which fills in the labels that a link carries."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -91,6 +91,7 @@ class AlertSpec:
     *works_with_exporter* says that with `outrider exporter` it fires on every version.
     *is_owned* says that it is about a job, whose owner may choose severity, team and runbook. The rules keep such an
     alert open while no exporter sees, with a clause that reads `ALERTS`; *is_portable* leaves that clause out.
+    *is_about_serve* says that it fires while `outrider serve` is down, so it does not link to the runbooks there.
 
     A notification leads to the first of *panels* on *dashboard*. The runbook names them all, in the order in which they
     are looked at; a title alone is on *dashboard*. Then it names those of *see_also*.
@@ -121,6 +122,7 @@ class AlertSpec:
     works_with_exporter: bool = False
     is_owned: bool = False
     is_portable: bool = False
+    is_about_serve: bool = False
     dashboard: View = CLUSTER
     panels: tuple[str | On, ...] = ()
     see_also: tuple[Also, ...] = ()
@@ -188,6 +190,7 @@ class AlertSpec:
             dashboard=self.dashboard,
             panel=self.own_panels[0].title if self.panels else "",
             is_owned=self.is_owned,
+            is_about_serve=self.is_about_serve,
         )
 
 

@@ -1,4 +1,4 @@
-# A watched cluster in containers: three servers, two clients with two small jobs, the exporter, Prometheus,
+# A watched cluster in containers: three servers, two clients with two small jobs, `outrider serve`, Prometheus,
 # Alertmanager, a receiver, Grafana.
 # Everything is published on 127.0.0.1 alone. No service restarts by itself: what is killed stays dead until
 # `docker compose up -d`, so that its alert can be read.
@@ -73,15 +73,9 @@ services:
 
   exporter:
     <<: *built
-    command:
-      - exporter
-      - -server=server-1=server-1:4646
-      - -server=server-2=server-2:4646
-      - -server=server-3=server-3:4646
-      - -listen=0.0.0.0:4650
-      - -state-file=/var/lib/outrider/exporter.json
+    command: [serve, -f, /etc/outrider/outrider.yaml, -state-dir, /var/lib/outrider]
     ports: ["127.0.0.1:4650:4650"]
-    volumes: ["exporter:/var/lib/outrider"]
+    volumes: ["./outrider.yaml:/etc/outrider/outrider.yaml:ro", "exporter:/var/lib/outrider"]
     healthcheck:
       test: [CMD, python, -c, "import urllib.request as u; u.urlopen('http://127.0.0.1:4650/healthz', timeout=6)"]
       interval: 10s

@@ -10,12 +10,10 @@ servers:
 clients:
   - {name: client-1, address: "client-1:4646"}
   - {name: client-2, address: "client-2:4646"}
-exporters:
-  - {name: exporter, address: "exporter:4650"}
+serve: {name: exporter, address: "exporter:4650", url: "http://127.0.0.1:4650"}
 prometheus: "prometheus:9090"
 alertmanager: "alertmanager:9093"
 links:
-  runbooks: "http://127.0.0.1:9095/runbooks"
   dashboard: "http://127.0.0.1:3000/d/outrider-cluster"
 receivers:
   - name: screen

@@ -18,6 +18,8 @@ from telemetry.timed_reader import TimedReader
 REQUEST_SECONDS = 10.0
 """Within which a request has to be there, whole."""
 
+PLAIN = "text/plain; charset=utf-8"
+
 ROOM_SECONDS = 0.5
 """How long to wait for a connection to end that is closed to make room."""
 
@@ -105,9 +107,11 @@ class BoundedHandler(BaseHTTPRequestHandler):
         cast("BoundedServer", self.server).header_came(self.connection)
         return is_one
 
-    def answer(self, status: HTTPStatus, body: bytes, content_type: str = "text/plain; charset=utf-8") -> None:
-        """Send *body*, and forbid browsers to guess another type."""
+    def answer(self, status: HTTPStatus, body: bytes, content_type: str = PLAIN, *, policy: str = "") -> None:
+        """Send *body*, and forbid browsers to guess another type. *policy* is a Content-Security-Policy."""
         self.send_response(status)
+        if policy:
+            self.send_header("Content-Security-Policy", policy)
         self.send_header("Content-Type", content_type)
         self.send_header("Content-Length", str(len(body)))
         self.send_header("X-Content-Type-Options", "nosniff")

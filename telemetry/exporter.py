@@ -6,7 +6,7 @@ exception: their last verdicts stay, beside a series that says that the exporter
 """
 
 import threading
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from http import HTTPStatus
 from typing import Any, cast
 
@@ -22,6 +22,7 @@ from telemetry.exporting.board import Board
 from telemetry.exporting.poller import Poller
 from telemetry.exporting.settings import ExporterSettings
 from telemetry.exporting.sight import Blindness
+from telemetry.exporting.state_file import StateWriter
 from telemetry.exporting.workload import Workload
 from telemetry.process import Process
 from telemetry.registry import Sampled
@@ -35,6 +36,56 @@ _END = b"# EOF\n"
 _PAGE = "Outrider exporter: the series are at /metrics.\n"
 
 
+class RegionExporter:
+    """Reads the servers of one region, and gives their series. It has no port of its own."""
+
+    def __init__(self, settings: ExporterSettings, clock: Clock, version: str = "") -> None:
+        self._clock = clock
+        self._board = Board(settings, clock.monotonic())
+        self._poller = Poller(self._board, clock)
+        self._registry = CollectorRegistry()
+        self._registry.register(_Collector(self._board, clock, version))
+        self._changing = threading.Lock()
+
+    def watch(self, settings: ExporterSettings) -> None:
+        """Read the servers of *settings* from now on; from any thread."""
+        with self._changing:
+            self._poller.watch(settings)
+
+    def stop(self) -> None:
+        """Stop reading."""
+        self._poller.stop()
+
+    @property
+    def is_alive(self) -> bool:
+        """Whether every reader runs."""
+        with self._changing:
+            return self._poller.is_alive
+
+    def count_unsaved_state(self) -> None:
+        """Count a state file that could not be written; `outrider check` reads the count."""
+        self._board.task_failed(StateWriter.task)
+
+    def metrics(self, accept: str, more: bytes = b"") -> tuple[bytes, str]:
+        """Return the series in the format that the header *accept* asks for, and its type. *more* is appended."""
+        encode, content_type = choose_encoder(accept)
+        body = encode(self._registry)
+        # As text: there are up to 30,000 series of jobs, and prometheus_client needs 10 µs for each.
+        jobs = (self._board.workload or Workload()).text(self._clock.wall(), self._board.sight).encode()
+        # OpenMetrics has a last line of its own. Before it, gauges look the same in both formats.
+        end = _END if body.endswith(_END) else b""
+        return body.removesuffix(end) + jobs + more + end, content_type
+
+    def problems(self) -> list[str]:
+        """Return what it should see and cannot, with the remedy. A cluster without a leader is no fault of the exporter."""
+        reasons = (self._board.workload or Workload()).blindness(self._clock.wall(), self._board.sight)
+        return [
+            f"jobs are not watched: {reason.value}; {reason.remedy}"
+            for reason in reasons
+            if reason is not Blindness.NO_LEADER
+        ]
+
+
 class Exporter:
     """Watches the servers of *settings*, and serves metrics on *address*, host and port. Port 0 chooses a free one.
 
@@ -44,13 +95,8 @@ class Exporter:
     def __init__(
         self, settings: ExporterSettings, address: tuple[str, int], *, version: str = "", clock: Clock | None = None
     ) -> None:
-        self._clock = clock = clock or SystemClock()
-        self._board = Board(settings, clock.monotonic())
-        self._poller = Poller(self._board, clock)
-        registry = CollectorRegistry()
-        registry.register(_Collector(self._board, clock, version))
-        self._server = _Server(address, registry, self._poller, self._jobs, self._blindness)
-        self._changing = threading.Lock()
+        self._region = RegionExporter(settings, clock or SystemClock(), version)
+        self._server = _Server(address, self._region)
         self._settings = settings
 
     @property
@@ -65,22 +111,12 @@ class Exporter:
         try:
             self._server.serve_forever(poll_interval=0.1)
         finally:
-            self._poller.stop()
+            self._region.stop()
             self._server.server_close()
 
     def watch(self, settings: ExporterSettings) -> None:
         """Watch other servers from now on; from any thread."""
-        with self._changing:
-            self._poller.watch(settings)
-
-    def _jobs(self) -> bytes:
-        """Return the series of jobs as text. There are up to 30,000, and prometheus_client needs 10 µs for each."""
-        return (self._board.workload or Workload()).text(self._clock.wall(), self._board.sight).encode()
-
-    def _blindness(self) -> list[Blindness]:
-        """Return what the exporter should see and cannot. A cluster without a leader is no fault of the exporter."""
-        reasons = (self._board.workload or Workload()).blindness(self._clock.wall(), self._board.sight)
-        return [reason for reason in reasons if reason is not Blindness.NO_LEADER]
+        self._region.watch(settings)
 
     def stop(self) -> None:
         """End `run`; from any thread, also from a signal handler."""
@@ -126,18 +162,8 @@ def _family(metric: catalogue.Metric) -> _Family:
 class _Server(BoundedServer):
     """The HTTP server, with at most `CONNECTIONS_MAX` connections at a time."""
 
-    def __init__(
-        self,
-        address: tuple[str, int],
-        registry: CollectorRegistry,
-        poller: Poller,
-        jobs: Callable[[], bytes],
-        blindness: Callable[[], list[Blindness]],
-    ) -> None:
-        self.blindness = blindness
-        self.jobs = jobs
-        self.registry = registry
-        self.poller = poller
+    def __init__(self, address: tuple[str, int], region: RegionExporter) -> None:
+        self.region = region
         super().__init__(address, _Handler, connections_max=CONNECTIONS_MAX)
 
     def handle_error(self, request: Any, client_address: Any) -> None:
@@ -148,19 +174,14 @@ class _Handler(BoundedHandler):
     timeout = REQUEST_TIMEOUT_SECONDS
 
     def do_GET(self) -> None:
-        server = cast("_Server", self.server)
+        region = cast("_Server", self.server).region
         match self.path.partition("?")[0]:
             case "/metrics":
-                encode, content_type = choose_encoder(self.headers.get("Accept", ""))
-                body = encode(server.registry)
-                # OpenMetrics has a last line of its own. Before it, gauges look the same in both formats.
-                end = _END if body.endswith(_END) else b""
-                self.answer(HTTPStatus.OK, body.removesuffix(end) + server.jobs() + end, content_type)
-            case "/healthz" | "/livez" if not server.poller.is_alive:
+                self.answer(HTTPStatus.OK, *region.metrics(self.headers.get("Accept", "")))
+            case "/healthz" | "/livez" if not region.is_alive:
                 self.answer(HTTPStatus.SERVICE_UNAVAILABLE, b"a reader has ended\n")
-            case "/healthz" if reasons := server.blindness():
-                text = "".join(f"jobs are not watched: {reason.value}; {reason.remedy}\n" for reason in reasons)
-                self.answer(HTTPStatus.SERVICE_UNAVAILABLE, text.encode())
+            case "/healthz" if problems := region.problems():
+                self.answer(HTTPStatus.SERVICE_UNAVAILABLE, "".join(f"{each}\n" for each in problems).encode())
             case "/healthz" | "/livez":
                 self.answer(HTTPStatus.OK, b"ok\n")
             case "/":

@@ -52,6 +52,7 @@ EXPORTER_DOWN = AlertSpec(
     """,
     dashboard=TELEMETRY,
     panels=("Target availability", _SIGHT, "Servers reached by the exporter"),
+    is_about_serve=True,
     fault="exporter-dead",
 )
 
@@ -113,6 +114,7 @@ BLIND = AlertSpec(
     """,
     dashboard=TELEMETRY,
     panels=(_SIGHT, "Reasons for blindness", "Target availability"),
+    is_about_serve=True,
     fault="exporter-dead-for-long",
 )
 

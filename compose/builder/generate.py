@@ -25,6 +25,7 @@ from compose.builder.nomad_templates import nomad_templates
 from compose.builder.own_checks import faults_in
 from compose.builder.provisioning import provisioning_files
 from compose.builder.scrape_labels import relabelled, unmet
+from compose.serve.files import serve_files
 from compose.settings.file import Settings
 from compose.settings.topology import read_text
 from compose.tools import Tool, ToolError, find_tool
@@ -70,7 +71,7 @@ def artefacts(settings: Settings) -> dict[str, str]:
     )
     for name, page in runbook_pages(settings.rules).items():
         files[f"runbooks/{name}.md"] = page
-    files |= dashboard_files(settings.rules) | provisioning_files(settings.description)
+    files |= dashboard_files(settings.rules) | provisioning_files(settings.description) | serve_files(settings)
     for name, targets in target_files(settings.description).items():
         files[name] = json.dumps(targets, indent=2) + "\n"
     return dict(sorted(files.items()))

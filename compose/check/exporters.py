@@ -11,6 +11,7 @@ from telemetry.catalogue import exporter, outrider, workload
 from telemetry.catalogue.catalogue import metrics_of
 from telemetry.catalogue.metric import Metric
 from telemetry.exporting.source import Source
+from telemetry.exporting.state_file import StateWriter
 from telemetry.finding import Weight
 from telemetry.prometheus_api import Result
 
@@ -26,8 +27,12 @@ _OF_ITS_VIEW = (
     workload.SERVICE_UNWATCHED,
     workload.CHECKS_ROUND_SECONDS,
 )
-VIEW_QUERY = f'{{__name__=~"{"|".join(metric.name for metric in (*_OF_ITS_VIEW, exporter.SOURCE_DENIED))}"}}'
-"""Selects what exporters say about their own view."""
+_UNSAVED = f'{outrider.TASK_FAILURES_TOTAL.name}{{task="{StateWriter.task}"}}'
+VIEW_QUERY = (
+    f'{{__name__=~"{"|".join(metric.name for metric in (*_OF_ITS_VIEW, exporter.SOURCE_DENIED))}"}}'
+    f" or ({_UNSAVED} unless {_UNSAVED} == {_UNSAVED} offset 1m)"
+)
+"""Selects what exporters say about their own view, and their failures to save the state if there are new ones."""
 
 _OF_JOBS = tuple(metric for metric in metrics_of("workload").values() if metric not in _OF_ITS_VIEW)
 _OF_CHECKS = (workload.DOWN, workload.PAGED, workload.OUTAGE_SEEN, workload.SERVICE_FAILING)
@@ -58,7 +63,7 @@ _READ_FROM: dict[Source, tuple[Metric, ...]] = {
 
 _LOG = "read the exporter's log"
 _CONSUL = "correct the address and token under `consul_checks` in outrider.yaml, then send the exporter SIGHUP"
-_TOKEN = "give the exporter a valid token with compose/exporter/policy.hcl, then send it SIGHUP"  # noqa: S105
+_TOKEN = "give the exporter a valid token with generated/policy.hcl, then send it SIGHUP"  # noqa: S105
 _BLIND_REMEDIES = {
     "starting": f"check again in a minute; if nothing changes, {_LOG}",
     "denied": _TOKEN,
@@ -105,7 +110,7 @@ class Watched:
 
     def gaps(self) -> list[Gap]:
         """Return everything that it does not see."""
-        return [*_blindness(self), *_namespaces(self), *_services(self), *_round(self)]
+        return [*_blindness(self), *_namespaces(self), *_services(self), *_round(self), *_state(self)]
 
 
 def exporters_of(prometheus: PrometheusFacts, facts: Facts, region: str = "") -> list[Watched]:
@@ -198,6 +203,17 @@ def _round(watched: Watched) -> Iterator[Gap]:
             )
 
 
+def _state(watched: Watched) -> Iterator[Gap]:
+    if watched.of(outrider.TASK_FAILURES_TOTAL):
+        yield Gap(
+            Weight.WARNING,
+            "cannot save its state",
+            "its log names the file and the reason; make the folder writable, or name another with -state-dir",
+            (),
+            why="After a restart, the page about a failing check can become a warning, and dead clients can be missed.",
+        )
+
+
 def _runs(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     for region in facts.regions_with_exporter:
         if not exporters_of(prometheus, facts, region):
@@ -228,7 +244,7 @@ EXPORTER_CHECKS = (
         name="exporter",
         what="Each exporter runs and is scraped.",
         why="Without it, no alert about jobs fires.",
-        remedy="Start `outrider exporter`, or correct its address under `exporters` in outrider.yaml.",
+        remedy="Start `outrider serve`, or correct its address under `serve` or `exporters` in outrider.yaml.",
         subjects=answering,
         look=_runs,
     ),

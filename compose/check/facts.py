@@ -152,7 +152,7 @@ def go_seconds(text: object) -> float | None:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RegionFacts:
-    """What the servers of a region know together: members, autopilot's view, and the Raft configuration.
+    """What the servers of a region know together: members, autopilot's view, and the nodes.
 
     Each is as the API gives it, empty when it could not be asked; *errors* say why.
     """
@@ -161,6 +161,7 @@ class RegionFacts:
     members: tuple[Mapping[str, Any], ...] = ()
     autopilot: Mapping[str, Any] = field(default_factory=dict)
     voters: tuple[Mapping[str, Any], ...] = ()
+    """Not asked for, because only a management token may read the Raft configuration."""
     nodes: tuple[Mapping[str, Any], ...] = ()
     leader: str = ""
     errors: tuple[str, ...] = ()

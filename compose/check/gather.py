@@ -101,7 +101,6 @@ def ask_region(name: str, address: str, api: ApiSettings) -> RegionFacts:
             members=_members_of_region(ask("/v1/agent/members", {}, "node:read")),
             # The leader's alone; an unhealthy cluster is answered with 429.
             autopilot=ask("/v1/operator/autopilot/health", {}, "operator:read", accept=(429,)) if leader else {},
-            voters=tuple(ask("/v1/operator/raft/configuration", {}, "the type management").get("Servers") or ()),
             nodes=tuple(ask("/v1/nodes", [], "node:read")),
             leader=leader,
             errors=tuple(errors),

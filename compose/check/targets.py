@@ -177,7 +177,9 @@ def _remedy(role: str, of_agents: Sequence[ScrapeTarget], facts: Facts) -> str:
             "add the jobs of generated/fragments/scrape_configs.yml to the configuration of Prometheus, and reload it"
         )
     if role == CLIENT_ROLE and facts.has_http_discovery:
-        return "start `outrider discovery serve -f outrider.yaml`: Prometheus asks it for the clients"
+        return (
+            "start `outrider serve`, or what else `http.url` in outrider.yaml names: Prometheus asks it for the clients"
+        )
     jobs = sorted({target.labels.get("job", "") for target in of_agents} - {""})
     if role not in _ROLES or len(jobs) != 1:
         return f"write under selectors in outrider.yaml how these targets are labelled, or add them to Prometheus, {_RELOAD}"

@@ -15,6 +15,7 @@ from alert_rules.settings import Links
 from compose.builder import generate
 from compose.commands.shared import DEFAULT_OUT, errors_as_sentences, settings_file
 from compose.local.links import LOOPBACK
+from compose.serve.files import build_warnings
 from compose.settings.file import Settings, load_settings
 from compose.settings.receiver_warnings import receiver_warnings
 from compose.settings.telling_apart import are_known_by_instance
@@ -82,7 +83,7 @@ def _build(
         click.echo(
             "note: alertmanager.yml was not written, because the settings use receivers of your own Alertmanager: add --merge-alertmanager YOURS.yml"
         )
-    for warning in (*warnings, *receiver_warnings(settings.rules)):
+    for warning in (*warnings, *receiver_warnings(settings.rules), *build_warnings(settings)):
         click.echo(f"WARNING: {warning}")
     for note in notes(settings):
         click.echo(f"note: {note}")

@@ -2,9 +2,10 @@
 
 import gc
 import logging
+import os
 import signal
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from importlib.metadata import version
 from pathlib import Path
@@ -95,7 +96,7 @@ class _Choice:
         )
 
 
-def _credentials(command: Callable[..., None]) -> Callable[..., None]:
+def with_credentials(command: Callable[..., None]) -> Callable[..., None]:
     """Add the options for the token and for TLS to *command*."""
     for option in reversed(CREDENTIALS):
         command = option(command)
@@ -143,7 +144,7 @@ def _credentials(command: Callable[..., None]) -> Callable[..., None]:
 @click.option(
     "--tls", is_flag=True, help="Use TLS. Any other TLS option below implies it, and so does https:// in NOMAD_ADDR."
 )
-@_credentials
+@with_credentials
 @click.option(
     "--token-file",
     type=click.Path(path_type=Path),
@@ -181,7 +182,7 @@ def exporter_command(
         raise click.UsageError("-token and -token-file both name a token; give one of them")
 
     def read() -> ExporterSettings:
-        servers, api, is_https = choice.watched(_api(token_file, credentials))
+        servers, api, is_https = choice.watched(given_api(token_file, credentials))
         is_https = is_https or tls or api.chooses_tls or api.address.startswith("https://")
         try:
             return ExporterSettings(
@@ -207,7 +208,7 @@ def _serve(read: Callable[[], ExporterSettings], listen: str) -> None:
     """Run an exporter until a signal stops it. *read* returns its settings, at the start and on each SIGHUP."""
     settings = read()
     try:
-        exporter = Exporter(settings, _host_and_port(listen), version=version("outrider"))
+        exporter = Exporter(settings, host_and_port(listen), version=version("outrider"))
     except OSError as error:
         raise click.ClickException(
             f"cannot listen on {listen}: {error.strerror}; choose another with -listen"
@@ -241,10 +242,12 @@ def _on(number: signal.Signals, act: Callable[[], None]) -> None:
     signal.signal(number, handle)
 
 
-def _api(token_file: Path | None, credentials: dict[str, Any]) -> ApiSettings:
+def given_api(
+    token_file: Path | None, credentials: dict[str, Any], environment: Mapping[str, str] = os.environ
+) -> ApiSettings:
     """Return token and TLS. Options override the environment. Raises ClickException."""
     try:
-        api = from_options({**credentials, "token": read_token(token_file)} if token_file else credentials)
+        api = from_options({**credentials, "token": read_token(token_file)} if token_file else credentials, environment)
     except OSError as error:
         raise click.ClickException(
             f"{shown_path(token_file or '')}: the token cannot be read: {error.strerror}; name its file with -token-file"
@@ -267,7 +270,8 @@ def _target(word: str) -> Target:
         raise click.UsageError(f"-server {word!r}: {error}; write NAME=HOST:PORT, such as s1=10.0.0.11:4646") from None
 
 
-def _host_and_port(listen: str) -> tuple[str, int]:
+def host_and_port(listen: str) -> tuple[str, int]:
+    """Return the two parts of the option -listen. Raises UsageError."""
     host, _, port = listen.rpartition(":")
     if not host or not port.isdecimal() or int(port) > 65_535:
         raise click.UsageError(f"-listen {listen!r}: write HOST:PORT, such as {DEFAULT_LISTEN}")

@@ -56,7 +56,7 @@ def _interval(name: str, seconds: float, text: str) -> Callable[[_F], _F]:
 @click.option(
     "--exporter-port",
     type=int,
-    help="Port of the exporter, which watches the jobs; 0 runs none.  [default: 4 above --port-base]",
+    help="Port of `outrider serve`, which watches the jobs; 0 runs none.  [default: 4 above --port-base]",
 )
 @click.option(
     "--tls", is_flag=True, help="Use mutual TLS between agents. The certificates are created for this cluster."

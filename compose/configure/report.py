@@ -74,7 +74,6 @@ def next_steps(found: Found, file: Path) -> Iterator[str]:
     merge = " --merge-alertmanager YOUR_alertmanager.yml" if has_own else ""
     yield "next:"
     yield f"  outrider build -f {file} -o generated{merge}"
-    if found.prometheus is None or found.prometheus.scraping is None:
-        yield f"  outrider discovery serve -f {file}     # beside Prometheus, for as long as it runs"
+    yield f"  outrider serve -f {file}     # beside Prometheus, for as long as it runs"
     yield '  load what was generated, as the README says under "On a real Nomad"'
     yield f"  outrider check -f {file}"

@@ -12,13 +12,16 @@ from alert_rules.receivers import Existing
 from alert_rules.settings import NOBODY, NOTIFYING
 from alert_rules.versions import OLDEST, parse_version
 from compose.configure.found import Found, FoundAlertmanager, FoundCluster, FoundRegion, Scraping
+from compose.settings.serve import DEFAULT_ADDRESS, DEFAULT_PORT
 from compose.settings.topology import DEFAULT_REGION
 from telemetry.scrape.access import Access
+from telemetry.scrape.address import join_host_port
 from telemetry.scrape.duration import format_duration
 
 LONGEST_INTERVAL_SECONDS = 15.0
 """The longest scrape interval that outrider.yaml takes."""
 DEFAULT_CLUSTER = "nomad"
+TOKEN_FILE = "/etc/outrider/nomad-token"  # noqa: S105, a path
 _WIDTH = 110
 _PORTS = {"http": 80, "https": 443}
 _LINES_KEPT = 10_000
@@ -49,6 +52,7 @@ def blocks(found: Found) -> Iterator[Block]:
     scraping = found.prometheus.scraping if found.prometheus else None
     yield Block("cluster", cluster_name(found), _about_cluster(scraping))
     yield from _topology(found.cluster, scraping)
+    yield _serve(found)
     yield _discovery(scraping)
     if found.cluster.access.is_https:
         yield _access(found.cluster.access)
@@ -61,7 +65,7 @@ def blocks(found: Found) -> Iterator[Block]:
     yield _receivers(found.alertmanager)
     if found.grafana:
         link = {"dashboard": f"{found.grafana}/d/outrider-cluster"}
-        yield Block("links", link, "In notifications. Add `runbooks`: where you publish generated/runbooks.")
+        yield Block("links", link, "In notifications. Links to runbooks lead to `outrider serve`.")
 
 
 def cluster_name(found: Found) -> str:
@@ -80,8 +84,7 @@ def _about_cluster(scraping: Scraping | None) -> str:
 
 def _topology(cluster: FoundCluster, scraping: Scraping | None) -> Iterator[Block]:
     token = (
-        " ACLs are on: `outrider check` and `outrider discovery` need a token in NOMAD_TOKEN with agent:read, node:read "
-        "and operator:read; Prometheus needs none."
+        " ACLs are on: `outrider check` and `outrider serve` need a token with generated/policy.hcl; Prometheus needs none."
         if cluster.has_acl
         else ""
     )
@@ -108,6 +111,20 @@ def _agents(region: FoundRegion, scraping: Scraping | None) -> dict[str, Any]:
     return {"servers": listed, **({"clients": [dict(entry) for entry in both]} if both else {})}
 
 
+def _serve(found: Found) -> Block:
+    """Return the block for a process beside Prometheus. A URL with https or a path is that of a proxy."""
+    parts = urlsplit(found.prometheus.url if found.prometheus else "")
+    is_direct = parts.scheme == "http" and parts.port and parts.path in {"", "/"}
+    address = join_host_port(parts.hostname or "", DEFAULT_PORT) if is_direct else DEFAULT_ADDRESS
+    token = {"token_file": TOKEN_FILE} if found.cluster.has_acl else {}
+    return Block(
+        "serve",
+        {"address": address, **token},
+        "Where Prometheus reaches `outrider serve`, which watches the jobs and serves the runbooks. Add `url` if people "
+        "reach it at another address.",
+    )
+
+
 def _discovery(scraping: Scraping | None) -> Block:
     if scraping is not None:
         jobs = ", ".join(scraping.jobs)
@@ -120,9 +137,8 @@ def _discovery(scraping: Scraping | None) -> Block:
     return Block(
         "discovery",
         "http",
-        "Clients come and go, so none is listed: Prometheus asks `outrider discovery serve -f outrider.yaml`, which runs "
-        "beside it and asks the servers. This way works with every Prometheus and needs no Consul; "
-        "telemetry/scrape/SCRAPING.md has the others.",
+        "Clients come and go, so none is listed: Prometheus asks `outrider serve` for them. This works with every "
+        "Prometheus and needs no Consul; telemetry/scrape/SCRAPING.md has the other ways.",
     )
 
 

@@ -1,10 +1,13 @@
 """What makes the exporter blind while the cluster is healthy; as in `actions`."""
 
+from dataclasses import replace
+
 from compose.drill.actions import EXPORTER
 from compose.drill.fault import Action, Stage
 from compose.drill.local_stage import local
-from compose.local.settings import LOOPBACK
+from compose.local.config import outrider_yaml
 
+_MISDIRECTED = "misdirected.yaml"
 _UNUSED_PORT = 8
 """Of the ten ports of an agent, one on which nothing listens."""
 
@@ -26,16 +29,16 @@ class MisdirectExporter(Action):
 
     def inject(self, stage: Stage) -> None:
         """Restart it with wrong addresses."""
-        local(stage).cluster.restart_with(EXPORTER, _misdirections(stage))
+        cluster = local(stage).cluster
+        settings = cluster.settings
+        unused = {server.name: server.http + _UNUSED_PORT for server in settings.server_agents}
+        wrong = settings.directory / _MISDIRECTED
+        wrong.write_text(outrider_yaml(replace(settings, scrape_routes=unused)), "utf-8")
+        cluster.restart_with(EXPORTER, {str(settings.serve_file): str(wrong)})
 
     def heal(self, stage: Stage) -> None:
         """Restart it with the right ones."""
-        local(stage).cluster.restart_with(EXPORTER, {wrong: right for right, wrong in _misdirections(stage).items()})
-
-
-def _misdirections(stage: Stage) -> dict[str, str]:
-    """Return a wrong value for each `-server` of the exporter."""
-    return {
-        f"{server.name}={LOOPBACK}:{server.http}": f"{server.name}={LOOPBACK}:{server.http + _UNUSED_PORT}"
-        for server in local(stage).cluster.settings.server_agents
-    }
+        cluster = local(stage).cluster
+        cluster.restart_with(
+            EXPORTER, {str(cluster.settings.directory / _MISDIRECTED): str(cluster.settings.serve_file)}
+        )

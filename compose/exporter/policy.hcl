@@ -1,6 +1,6 @@
-# What the exporter's token needs; nothing here can change anything.
-#   nomad acl policy apply -description "Outrider exporter" outrider-exporter policy.hcl
-#   nomad acl token create -name outrider-exporter -policy outrider-exporter
+# The rights that `outrider serve`, `configure`, `check` and `top` need. None of them can change anything.
+#   nomad acl policy apply outrider policy.hcl
+#   nomad acl token create -name outrider -policy outrider -global > nomad-token
 agent {
   policy = "read"
 }

@@ -79,6 +79,8 @@ scrape_configs:
       region: global
       role: exporter
       instance: exporter
+      __param_cluster: demo
+      __param_region: global
 - job_name: prometheus
   static_configs:
   - targets:

@@ -53,7 +53,7 @@ class LocalProcess:
 class LocalCluster:
     """The processes of one folder; one command at a time changes it, which a lock ensures.
 
-    Names are `server-1`, `client-1`, `prometheus`, `alertmanager` and `receiver`.
+    Names are `server-1`, `client-1`, `prometheus`, `alertmanager`, `receiver`, and `exporter` for `outrider serve`.
     """
 
     def __init__(self, settings: LocalSettings, clock: Clock | None = None, sleep: Sleep | None = None) -> None:
@@ -251,12 +251,9 @@ class LocalCluster:
             launcher = settings.launchers.get(agent.name, ())
             commands[agent.name] = (*launcher, *program, "agent", "-config", f"{folder}/agents/{agent.name}.hcl")
         if settings.exporter_port is not None:
-            named = (f"{server.name}={LOOPBACK}:{server.http}" for server in settings.server_agents)
-            servers = (word for name in named for word in ("-server", name))
-            listen = f"{LOOPBACK}:{settings.exporter_port}"
             token = () if settings.exporter_token_file is None else ("-token-file", str(settings.exporter_token_file))
             commands[LocalRole.EXPORTER.value] = (
-                *outrider, "exporter", *servers, "-listen", listen, "-state-file", f"{folder}/data/exporter.json",
+                *outrider, "serve", "-f", str(settings.serve_file), "-state-dir", f"{folder}/data/serve",
                 *token, *credential_flags(settings)
             )  # fmt: skip
         resend = settings.resend_delay_seconds

@@ -3,7 +3,7 @@
 Also remembers, in cluster.json, the options a cluster was started with, for the commands that come later.
 """
 
-from dataclasses import fields
+from dataclasses import fields, replace
 from pathlib import Path
 from typing import Any
 
@@ -73,6 +73,8 @@ def write_configuration(settings: LocalSettings) -> list[Path]:
     description, text = folder / "outrider.yaml", outrider_yaml(settings)
     built = artefacts(parse_settings(text, str(description)))
     files += [File(description, text), *(File(folder / "config" / name, each) for name, each in built.items())]
+    if settings.serve_file != description:
+        files.append(File(settings.serve_file, outrider_yaml(replace(settings, scrape_routes={}))))
     write_files(files)
     return [file.path for file in files]
 
@@ -83,15 +85,20 @@ def outrider_yaml(settings: LocalSettings) -> str:
         "cluster": settings.cluster,
         **_regions(settings),
         **_scrape(settings),
+        **_serve(settings),
         "prometheus": f"{LOOPBACK}:{settings.prometheus_port}",
         "alertmanager": f"{LOOPBACK}:{settings.alertmanager_port}",
         "scrape_interval": format_duration(settings.scrape_interval_seconds),
         "evaluation_interval": format_duration(settings.evaluation_interval_seconds),
         "group_wait": format_duration(settings.group_wait_seconds),
         "group_interval": format_duration(settings.group_interval_seconds),
-        # No Grafana runs here: the link of an alert leads to Prometheus' own page. The receiver serves the runbooks.
+        # No Grafana runs here: the link of an alert leads to Prometheus' own page.
         "links": {
-            "runbooks": f"http://{LOOPBACK}:{settings.receiver_port}{RUNBOOKS_PATH}",
+            **(
+                {}
+                if settings.exporter_port
+                else {"runbooks": f"http://{LOOPBACK}:{settings.receiver_port}{RUNBOOKS_PATH}"}
+            ),
             # Where its pages are depends on who packaged it; the first one leads to all others.
             "dashboard": f"http://{LOOPBACK}:{settings.prometheus_port}/",
         },
@@ -111,8 +118,6 @@ def _regions(settings: LocalSettings) -> dict[str, Any]:
         "clients": [_target(settings, agent) for agent in settings.client_agents],
         "expected_servers": settings.servers,
     }
-    if settings.exporter_port is not None:
-        near["exporters"] = [{"name": "exporter", "address": f"{LOOPBACK}:{settings.exporter_port}"}]
     if not settings.far_servers:
         return {"region": settings.region, **near}
     far = {
@@ -120,6 +125,13 @@ def _regions(settings: LocalSettings) -> dict[str, Any]:
         "expected_servers": settings.far_servers,
     }
     return {"regions": [{"name": settings.region, **near}, {"name": settings.far_region, **far}]}
+
+
+def _serve(settings: LocalSettings) -> dict[str, Any]:
+    """Return where `outrider serve` runs, under the name of its process; nothing if it does not."""
+    if settings.exporter_port is None:
+        return {}
+    return {"serve": {"name": LocalRole.EXPORTER.value, "address": f"{LOOPBACK}:{settings.exporter_port}"}}
 
 
 def _scrape(settings: LocalSettings) -> dict[str, Any]:

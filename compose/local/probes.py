@@ -127,7 +127,7 @@ class Probes:
             LocalRole.PROMETHEUS: f"{self.settings.prometheus_port}/-/ready",
             LocalRole.ALERTMANAGER: f"{self.settings.alertmanager_port}/-/ready",
             LocalRole.RECEIVER: f"{self.settings.receiver_port}/healthz",
-            LocalRole.EXPORTER: f"{self.settings.exporter_port}/metrics",
+            LocalRole.EXPORTER: f"{self.settings.exporter_port}/livez",
         }
         try:
             return self.session.get(f"http://{LOOPBACK}:{paths[role]}", timeout=ASK_TIMEOUT_SECONDS).ok

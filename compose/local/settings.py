@@ -143,7 +143,7 @@ class LocalSettings:
     alertmanager_port: int = 9093
     receiver_port: int = 9095
     exporter_port: int | None = None
-    """Where `outrider exporter` watches the servers and their jobs; None for none."""
+    """Where `outrider serve` watches the servers and their jobs; None for none."""
     exporter_token_file: Path | None = None
     receivers: tuple[Mapping[str, object], ...] = ()
     """Entries for `receivers` in outrider.yaml, beside the local receiver."""
@@ -229,6 +229,11 @@ class LocalSettings:
     def tls_files(self) -> TlsFiles | None:
         """Where its certificates lie; None for a cluster without TLS."""
         return TlsFiles(self.directory.absolute() / "tls", self.region) if self.tls else None
+
+    @property
+    def serve_file(self) -> Path:
+        """The settings of `outrider serve`. It reaches the servers directly, also where Prometheus has relays."""
+        return self.directory / ("serve.yaml" if self.scrape_routes else "outrider.yaml")
 
     def url(self, agent: LocalAgent) -> str:
         """Return the address of the HTTP API of *agent*."""

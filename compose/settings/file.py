@@ -4,7 +4,7 @@ One region can stand at the top level; several stand under `regions`. Secrets ar
 files that hold them, as the program that uses them (Alertmanager) sees those paths.
 """
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 
 from alert_rules.dialect import INSTANCE
@@ -16,6 +16,7 @@ from compose.settings.jobs import read_job_defaults
 from compose.settings.receivers import read_mute_times, read_receivers, read_version
 from compose.settings.rules import label_names, label_values, manifest_of, rule_choices, selectors, windows_of
 from compose.settings.scrape import read_lookups, read_scrape
+from compose.settings.serve import ServeSettings, read_serve, served
 from compose.settings.telling_apart import refuse_same_labels, selectors_apart
 from compose.settings.topology import read_clusters, read_text
 from compose.settings.yaml_reader import Section, read_sections
@@ -30,6 +31,7 @@ class Settings:
     description: ClusterDescription
     rules: RuleSettings
     manifest: Manifest = field(default_factory=Manifest)
+    serve: ServeSettings | None = None
 
     @property
     def cluster(self) -> str:
@@ -46,10 +48,12 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
     """Return the settings in *text*; *file* names it in errors."""
     top = read_sections(text, file)
     times = _times(top)
-    lookups = read_lookups(top, None)
+    serve = read_serve(top)
+    lookups = read_lookups(top, None, serve.endpoints if serve else ())
     scrape = read_scrape(top, times.scrape_interval_seconds)
     cluster, regions = read_clusters(top, lookups)
-    links = _links(top.section("links"))
+    regions = served(top, regions, serve)
+    links = _links(top.section("links") or top.empty("links"), serve)
     mute_times = read_mute_times(top)
     version = read_version(top)
     receivers = read_receivers(top, version, mute_times)
@@ -100,7 +104,7 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
         rule_set(rules)
     except RuleError as error:
         raise top.error("rules", f"cannot be: {error}") from None
-    return Settings(description=description, rules=rules, manifest=manifest)
+    return Settings(description=description, rules=rules, manifest=manifest, serve=serve)
 
 
 def _times(top: Section) -> Times:
@@ -157,14 +161,11 @@ def _replica_label(top: Section, external_labels: dict[str, str]) -> str:
     return name
 
 
-def _links(section: Section | None) -> Links:
+def _links(section: Section, serve: ServeSettings | None) -> Links:
     # No address that nobody gave: a link that leads nowhere costs time when something is broken.
-    shipped = Links(dashboard_url="")
-    if section is None:
-        return shipped
-    links = Links(
-        runbook_base_url=(section.optional_text("runbooks") or shipped.runbook_base_url).rstrip("/"),
-        dashboard_url=section.optional_text("dashboard") or shipped.dashboard_url,
-    )
+    links = Links(dashboard_url=section.optional_text("dashboard") or "")
+    runbooks = section.optional_text("runbooks")
     section.finish()
-    return links
+    if runbooks:
+        return replace(links, runbook_base_url=runbooks.rstrip("/"))
+    return replace(links, runbook_base_url=serve.runbooks, runbook_takes_labels=True) if serve else links

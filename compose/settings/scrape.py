@@ -46,6 +46,8 @@ class Lookups:
     lookup: Lookup | None
     checks: ConsulSettings | Literal[False] | None = None
     """The nearest section `consul_checks`: False if it is not enabled, None if there is none."""
+    endpoints: tuple[str, ...] = ()
+    """The lists of `outrider serve`, which `discovery: http` asks unless it has a `url`."""
 
     @property
     def consul(self) -> ConsulSettings | None:
@@ -71,9 +73,10 @@ class ScrapeSettings:
     sample_limits: Mapping[AgentRole, int] = field(default_factory=dict)
 
 
-def read_lookups(section: Section, outer: Lookups | None) -> Lookups:
+def read_lookups(section: Section, outer: Lookups | None, endpoints: tuple[str, ...] = ()) -> Lookups:
     """Return what finds the targets of the whole file, or with *outer* given, of one cluster or region of it."""
-    found = _finding(section, outer)
+    endpoints = outer.endpoints if outer else endpoints
+    found = replace(_finding(section, outer, endpoints), endpoints=endpoints)
     own = section.section("consul_checks")
     if own is None:
         return replace(found, checks=outer.checks if outer else None)
@@ -91,7 +94,7 @@ def _consul_checks(section: Section) -> ConsulSettings | Literal[False]:
     return found if is_enabled else False
 
 
-def _finding(section: Section, outer: Lookups | None) -> Lookups:
+def _finding(section: Section, outer: Lookups | None, endpoints: tuple[str, ...]) -> Lookups:
     discovery = outer.discovery if outer else section.choice("discovery", _DISCOVERIES, Discovery.STATIC)
     for name in _SECTIONS:
         if name != discovery.value and section.has(name):
@@ -106,7 +109,7 @@ def _finding(section: Section, outer: Lookups | None) -> Lookups:
     if own is None and discovery is Discovery.DNS:
         # It may stand in each region instead, which is asked for when a region has none.
         return Lookups(discovery=discovery, lookup=None)
-    lookup = _lookup(discovery, own if own is not None else section.empty(discovery.value))
+    lookup = _lookup(discovery, own if own is not None else section.empty(discovery.value), endpoints)
     return Lookups(discovery=discovery, lookup=lookup)
 
 
@@ -158,14 +161,16 @@ def _prometheus_version(top: Section) -> tuple[int, int]:
     return version
 
 
-def _lookup(discovery: Discovery, section: Section) -> Lookup:
+def _lookup(discovery: Discovery, section: Section, endpoints: tuple[str, ...]) -> Lookup:
     lookup: Lookup
     try:
         match discovery:
             case Discovery.HTTP:
-                url = section.optional_text("url") or DEFAULT_ENDPOINT
+                given = section.optional_text("url")
+                url, *others = (given,) if given else endpoints or (DEFAULT_ENDPOINT,)
                 lookup = HttpLookup(
                     url=url,
+                    other_urls=tuple(others),
                     access=_access(section, is_https=url.startswith("https:")),
                     refresh_seconds=section.seconds("refresh", 15.0),
                 )

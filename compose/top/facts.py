@@ -7,7 +7,7 @@ of Raft. Source: bodies of a Nomad 2.0.5, healthy and without a leader.
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 _PART_SECONDS = {"h": 3_600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "µs": 1e-6, "us": 1e-6, "ns": 1e-9}
@@ -15,6 +15,7 @@ _PARTS = re.compile(r"(\d+(?:\.\d+)?)(h|ms|µs|us|ns|m|s)")
 
 ALIVE = "alive"
 """Gossip's word for a member that answers."""
+UNKNOWN = "unknown"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -85,8 +86,10 @@ class Facts:
     notes: tuple[str, ...] = ()
 
     @property
-    def alive(self) -> int:
-        """How many voters gossip calls alive; of all servers, where no configuration is known."""
+    def alive(self) -> int | None:
+        """How many voters gossip calls alive; of all servers, where no configuration is known. None without gossip."""
+        if all(server.status == UNKNOWN for server in self.servers):
+            return None
         voters = [server for server in self.servers if server.is_voter] or list(self.servers)
         return sum(server.status == ALIVE for server in voters)
 
@@ -101,6 +104,8 @@ class Bodies:
     nodes: Sequence[Mapping[str, Any]] | None = None
     evaluations: Sequence[Mapping[str, Any]] | None = None
     notes: list[str] = field(default_factory=list)
+    peers: Sequence[str] | None = None
+    """The addresses in the Raft configuration, if the token may not read *raft*. They do not say who votes."""
 
 
 def servers_of(bodies: Bodies, region: str, leader_address: str) -> tuple[Server, ...]:
@@ -117,8 +122,11 @@ def servers_of(bodies: Bodies, region: str, leader_address: str) -> tuple[Server
             found[own] = _server(own, member["Name"], address, member["Status"], health, voters, leader_address, last)
     for own, each in (voters | health).items():
         if own not in found:
-            name, status = each.get("Node") or each.get("Name") or own, each.get("SerfStatus") or "unknown"
+            name, status = each.get("Node") or each.get("Name") or own, each.get("SerfStatus") or UNKNOWN
             found[own] = _server(own, name, each["Address"], status, health, voters, leader_address, last)
+    if not health:
+        peers = bodies.peers or ()
+        found = {own: replace(each, is_voter=each.is_voter or each.address in peers) for own, each in found.items()}
     return tuple(sorted(found.values(), key=lambda server: server.name))
 
 
@@ -152,6 +160,7 @@ def needed_of(bodies: Bodies) -> int | None:
     """Return how many servers are a majority of the voters, None when the voters are not known."""
     servers = (bodies.raft or {}).get("Servers") or ()
     voters = sum(bool(each.get("Voter")) for each in servers) or len((bodies.autopilot or {}).get("Voters") or ())
+    voters = voters or len(bodies.peers or ())
     return voters // 2 + 1 if voters else None
 
 

@@ -7,6 +7,7 @@ first a server is asked for the leader that it knows itself, which is answered a
 from collections.abc import Callable, Mapping, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import replace
+from http import HTTPStatus
 from typing import Any
 
 from alert_rules.matchers import quoted
@@ -106,7 +107,11 @@ def _facts(settings: ApiSettings, leader: str, at: float) -> Facts:
         # Only a leader answers; without one the request hangs.
         autopilot = threads.submit(ask, "/v1/operator/autopilot/health", stale=False) if leader else None
         bodies.members = _said("members", members, bodies)
-        bodies.raft = _said("voters", raft, bodies)
+        if _is_denied(raft):
+            # Only a management token may read the configuration. Anybody may read its addresses.
+            bodies.peers = _said("voters", threads.submit(ask, "/v1/status/peers"), bodies)
+        else:
+            bodies.raft = _said("voters", raft, bodies)
         bodies.nodes = _said("nodes", nodes, bodies)
         found = [_said("evaluations", each, bodies) for each in states]
         bodies.evaluations = None if None in found else [each for part in found for each in part or ()]
@@ -127,6 +132,11 @@ def _facts(settings: ApiSettings, leader: str, at: float) -> Facts:
         blocked=count_of(bodies, _BLOCKED),
         notes=tuple(bodies.notes),
     )
+
+
+def _is_denied(answer: "Future[Any]") -> bool:
+    error = answer.exception()
+    return isinstance(error, ApiError) and error.status == HTTPStatus.FORBIDDEN
 
 
 def _said(what: str, answer: "Future[Any]", bodies: Bodies) -> Any:

@@ -107,9 +107,9 @@ def _leader(facts: Facts) -> Text:
 
 def _quorum(facts: Facts) -> Text:
     text = Text()
-    spare = None if facts.needed is None else facts.alive - facts.needed
+    spare = None if facts.needed is None or facts.alive is None else facts.alive - facts.needed
     style = "default" if spare is None else _BAD if spare < 0 else _CAUTION if spare == 0 else _GOOD
-    text.append(f"{facts.alive} alive", style=style)
+    text.append(_unknown() if facts.alive is None else Text(f"{facts.alive} alive", style=style))
     if facts.needed is not None:
         text.append(f", {facts.needed} needed")
     if facts.expected is not None:

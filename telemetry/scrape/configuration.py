@@ -132,6 +132,8 @@ def target_group(
     labels = {"cluster": cluster, "region": region, "role": label, "instance": target.name}
     if target.datacenter:
         labels["datacenter"] = target.datacenter
+    if target.has_all_regions:
+        labels |= {"__param_cluster": cluster, "__param_region": region}
     return {"targets": [target.address], "labels": labels}
 
 

@@ -53,6 +53,8 @@ class Target:
     address: str
     datacenter: str = ""
     """Empty for a target without the label `datacenter`."""
+    has_all_regions: bool = False
+    """Whether it has the series of every region, as `outrider serve` does. A scrape then names the region."""
 
     def __post_init__(self) -> None:
         if not self.name:

@@ -49,7 +49,7 @@ class State:
 
 
 class Discovery:
-    """Knows the agents of every region of *description*.
+    """Knows the agents of every region of *description*, or *only* of that one.
 
     *connect* opens a session, given a region and the address of an agent of it. Without *asks_found* only the listed
     servers are asked: a token in clear text goes to nobody whom gossip alone vouches for.
@@ -64,15 +64,17 @@ class Discovery:
         earlier: Mapping[Place, Known] | None = None,
         absent_answers: int = ABSENT_ANSWERS,
         asks_found: bool = True,
+        only: Region | None = None,
     ) -> None:
         self._description = description
+        self._followed = description.regions if only is None else (only,)
         self._connect = connect
         self._clock = clock
         self._absent_answers = absent_answers
         self._asks_found = asks_found
         self._regions = {
             Place(region.cluster or description.cluster, region.name, role): region
-            for region in description.regions
+            for region in self._followed
             for role in FOLLOWED
         }
         self._states = {place: State((earlier or {}).get(place, Known())) for place in self._regions}
@@ -83,7 +85,7 @@ class Discovery:
     def round(self) -> bool:
         """Ask every region once, and tell whether all answered in full; never raises for what a cluster does."""
         states = dict(self._states)
-        for region in self._description.regions:
+        for region in self._followed:
             cluster = region.cluster or self._description.cluster
             servers, clients = (Place(cluster, region.name, role) for role in FOLLOWED)
             self._ask_region(region, servers, clients, states)
@@ -95,6 +97,11 @@ class Discovery:
         """Tell whether the cluster ever answered, in this run or an earlier one."""
         state = self._states[place]
         return state.answered_at is not None or bool(state.known.targets)
+
+    @property
+    def states(self) -> Mapping[Place, State]:
+        """What is known of each place."""
+        return self._states
 
     def places(self, **wanted: str) -> list[Place]:
         """Return the places that *wanted* (cluster, region, role) leaves."""
@@ -129,8 +136,8 @@ class Discovery:
             return None
         return [group for place in places for group in self.found(place)]
 
-    def metrics(self) -> bytes:
-        """Return what this process says of itself, in Prometheus' text format."""
+    def metrics(self, **wanted: str) -> bytes:
+        """Return the series of the places that *wanted* leaves, in Prometheus' text format."""
         now = self._clock.monotonic()
         rows: dict[Metric, Callable[[Place, State], float]] = {
             catalogue.TARGETS: lambda place, _: len(self.groups(place)),
@@ -139,7 +146,7 @@ class Discovery:
             ),
             catalogue.ROUNDS_FAILED_TOTAL: lambda _, state: state.rounds_failed,
         }
-        states = self._states
+        states = {place: self._states[place] for place in self.places(**wanted)}
         return encode(
             Family(
                 header(metric, metric.name),

@@ -12,13 +12,13 @@ Source: Prometheus, "Writing HTTP service discovery", and file_sd_config: files 
 import contextlib
 import json
 import logging
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from http import HTTPStatus
 from pathlib import Path
 from typing import Any, cast
-from urllib.parse import parse_qs, urlsplit
+from urllib.parse import parse_qsl, urlsplit
 
-from telemetry.bounded_http import BoundedHandler, BoundedServer
+from telemetry.bounded_http import PLAIN, BoundedHandler, BoundedServer
 from telemetry.scrape.configuration import jobs
 from telemetry.scrape.description import SERVER_AND_CLIENT, AgentRole, ClusterDescription, Target
 from telemetry.scrape.discovery import FOLLOWED, Discovery, Place
@@ -51,26 +51,37 @@ class _Handler(BoundedHandler):
     def do_GET(self) -> None:
         discovery = cast("DiscoveryServer", self.server).discovery
         parts = urlsplit(self.path)
+        query = query_of(parts.query)
         match parts.path:
             case "/targets":
-                self._targets(discovery, {name: values[-1] for name, values in parse_qs(parts.query).items()})
+                self.answer(*targets_answer([discovery], query))
             case "/metrics":
-                self.answer(HTTPStatus.OK, discovery.metrics(), _METRICS_TYPE)
+                self.answer(HTTPStatus.OK, discovery.metrics(**_wanted(query)), _METRICS_TYPE)
             case "/healthz":
                 self.answer(HTTPStatus.OK, b"ok\n")
             case _:
                 self.answer(HTTPStatus.NOT_FOUND, b"see /targets and /metrics\n")
 
-    def _targets(self, discovery: Discovery, query: Mapping[str, str]) -> None:
-        places = discovery.places(**{name: query[name] for name in _QUERY if name in query})
-        if not places:
-            # Not an empty list: for a misspelt name, Prometheus would remove every target.
-            self.answer(HTTPStatus.NOT_FOUND, b"outrider.yaml has no such cluster, region or role\n")
-        elif not all(discovery.is_known(place) for place in places):
-            self.answer(HTTPStatus.SERVICE_UNAVAILABLE, b"the cluster has not answered yet\n")
-        else:
-            groups = [group for place in places for group in discovery.groups(place)]
-            self.answer(HTTPStatus.OK, _json(groups).encode(), "application/json")
+
+def query_of(text: str) -> dict[str, str]:
+    """Return the last value of each parameter in the query of a URL."""
+    return dict(parse_qsl(text))
+
+
+def targets_answer(discoveries: Iterable[Discovery], query: Mapping[str, str]) -> tuple[HTTPStatus, bytes, str]:
+    """Return status, body and type of the answer to a request for the targets that *query* names."""
+    places = [(discovery, place) for discovery in discoveries for place in discovery.places(**_wanted(query))]
+    if not places:
+        # Not an empty list: for a misspelt name, Prometheus would remove every target.
+        return HTTPStatus.NOT_FOUND, b"outrider.yaml has no such cluster, region or role\n", PLAIN
+    if not all(discovery.is_known(place) for discovery, place in places):
+        return HTTPStatus.SERVICE_UNAVAILABLE, b"the cluster has not answered yet\n", PLAIN
+    groups = [group for discovery, place in places for group in discovery.groups(place)]
+    return HTTPStatus.OK, _json(groups).encode(), "application/json"
+
+
+def _wanted(query: Mapping[str, str]) -> dict[str, str]:
+    return {name: query[name] for name in _QUERY if name in query}
 
 
 def read_found(description: ClusterDescription, folder: Path) -> dict[Place, Known]:

@@ -37,6 +37,8 @@ class HttpLookup:
     url: str
     access: Access = field(default_factory=Access)
     refresh_seconds: float = 15.0
+    other_urls: tuple[str, ...] = ()
+    """Further endpoints with the same list. Prometheus scrapes a target once, however many list it."""
 
     def __post_init__(self) -> None:
         _check_url(self.url)
@@ -47,11 +49,10 @@ class HttpLookup:
 
     def discovery(self, role: str, cluster: str, region: str) -> dict[str, Any]:
         """Return what stands in the scrape configuration; role, cluster and region are asked for in the query."""
-        separator = "&" if "?" in self.url else "?"
         query = urlencode({"cluster": cluster, "region": region, "role": role})
-        url = f"{self.url}{separator}{query}"
-        config = {"url": url, "refresh_interval": format_duration(self.refresh_seconds), **self.access.client()}
-        return {"http_sd_configs": [config]}
+        urls = (f"{url}{'&' if '?' in url else '?'}{query}" for url in (self.url, *self.other_urls))
+        refresh = format_duration(self.refresh_seconds)
+        return {"http_sd_configs": [{"url": url, "refresh_interval": refresh, **self.access.client()} for url in urls]}
 
     def relabelling(self, role: str) -> Rules:
         """Return nothing: the endpoint says `instance` and `datacenter` itself."""

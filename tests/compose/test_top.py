@@ -352,3 +352,30 @@ def test_a_gap_begins_the_time_of_a_leader_anew():
     """Points further apart than a step and a half are two terms."""
     assert 300.0 == leads_since([(0.0, 1.0), (60.0, 1.0), (300.0, 1.0), (360.0, 1.0)], 60.0)
     assert leads_since([], 60.0) is None
+
+
+DENIED = Answer("Permission denied", status=403)
+
+
+@pytest.mark.parametrize("paths", [healthy_paths, lambda: leaderless_paths(threading.Event(), [])])
+def test_a_token_that_only_reads_sees_the_same_quorum(serve, paths):
+    """Only a management token may read the Raft configuration. The peers replace it, without a note."""
+    raft = "/v1/operator/raft/configuration"
+    peers = [each["Address"] for each in json.loads(paths()[raft].body)["Servers"]]
+    reading = paths() | {raft: DENIED, "/v1/status/peers": Answer(json.dumps(peers))}
+
+    whole, read = (json.loads(top("--json", "--address", serve(each)).stdout) for each in (paths(), reading))
+
+    assert [whole[name] for name in ("servers", "alive", "needed", "notes")] == [
+        read[name] for name in ("servers", "alive", "needed", "notes")
+    ]
+
+
+def test_servers_that_may_not_be_read_are_unknown_and_not_dead(serve):
+    """Without a token Nomad names only its leader and its peers."""
+    paths = healthy_paths()
+    leader = "/v1/status/leader"
+
+    done = top("--address", serve(dict.fromkeys(paths, DENIED) | {leader: paths[leader]}))
+
+    assert "servers unknown" in [" ".join(line.split()) for line in done.output.splitlines()]

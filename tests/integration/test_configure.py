@@ -31,6 +31,7 @@ def cluster(tmp_path, prometheus_tools):
             prometheus_port=base + 90,
             alertmanager_port=base + 93,
             receiver_port=base + 95,
+            exporter_port=base + 97,
         )
     )
     try:

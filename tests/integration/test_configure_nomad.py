@@ -13,6 +13,8 @@ from compose.drill.observe import RecordTail
 from compose.local.cluster import LocalCluster
 from compose.local.settings import LocalRole, LocalSettings, default_agent_command
 from compose.local.tls import api_of, credential_flags
+from compose.serve.files import policy_text
+from compose.settings.serve import DEFAULT_ADDRESS
 from telemetry.nomad_api import NomadApi
 from tests.compose.free_ports import free_base
 from tests.integration.test_check import OF_THE_MACHINE
@@ -20,9 +22,6 @@ from tests.integration.test_real_nomad import newest_nomad
 from tests.integration.watch import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
-
-POLICY = "\n".join(f'{what} {{ policy = "read" }}' for what in ("agent", "node", "operator"))
-"""What the README asks for."""
 
 
 @pytest.fixture(params=["open", "secured"])
@@ -67,12 +66,12 @@ def restart_watchers(cluster):
 
 
 def reading_token(settings):
-    """Bootstrap the ACLs, and return a token with `POLICY`."""
+    """Bootstrap the ACLs, and return a token with the shipped policy."""
     server = api_of(settings, settings.server_agents[0], 30.0)
     with NomadApi(server) as api:
         management = api.put("/v1/acl/bootstrap", {}).value["SecretID"]
     with NomadApi(replace(server, token=management)) as api:
-        api.put("/v1/acl/policy/read", {"Name": "read", "Rules": POLICY})
+        api.put("/v1/acl/policy/read", {"Name": "read", "Rules": policy_text()})
         return api.put("/v1/acl/token", {"Type": "client", "Policies": ["read"]}).value["SecretID"]
 
 
@@ -85,9 +84,10 @@ def test_a_running_nomad_gets_working_alerts_without_an_edit(cluster, tmp_path):
         return subprocess.run([*default_agent_command(), *words], capture_output=True, text=True, check=False, **place)
 
     def is_clean():
-        found = json.loads(outrider("check", "--json").stdout)["findings"]
-        print(found)
-        return all(each["check"] in OF_THE_MACHINE for each in found)
+        said = outrider("check", "--json").stdout
+        print(said)
+        assert "Permission denied" not in said
+        return all(each["check"] in OF_THE_MACHINE for each in json.loads(said)["findings"])
 
     configured = outrider(
         "configure",
@@ -96,18 +96,21 @@ def test_a_running_nomad_gets_working_alerts_without_an_edit(cluster, tmp_path):
         f"--alertmanager=http://127.0.0.1:{settings.alertmanager_port}",
         *(f"-{flag}" for flag in credential_flags(settings)),
     )
+    # Tests run beside each other, so `serve` cannot have its usual port.
+    file = tmp_path / "outrider.yaml"
+    file.write_text(file.read_text().replace(DEFAULT_ADDRESS, f"127.0.0.1:{settings.port_base + 96}"))
     built = outrider("build", "--merge-alertmanager", str(config / "alertmanager.yml"))
     assert (0, 0) == (configured.returncode, built.returncode), configured.stderr + built.stderr
 
     for folder in ("generated", "generated/merged"):
         shutil.copytree(tmp_path / folder, config, dirs_exist_ok=True)
-    # Tests run beside each other, so the discovery cannot have its usual port.
-    listen, scraping = f"127.0.0.1:{settings.port_base + 96}", config / "prometheus.yml"
-    scraping.write_text(scraping.read_text().replace("127.0.0.1:4651", listen))
-    with subprocess.Popen([*default_agent_command(), "discovery", "serve", "--listen", listen], **place) as discovery:
+    with subprocess.Popen([*default_agent_command(), "serve", "--state-dir", "state"], **place) as serve:
         try:
             restart_watchers(cluster)
             wait_until(is_clean, 120, "nothing is found of a healthy cluster")
+            server = f"--address={settings.url(settings.server_agents[0])}"
+            top = outrider("top", "--json", server, *(f"-{flag}" for flag in credential_flags(settings)))
+            assert [] == json.loads(top.stdout)["notes"]
             records = RecordTail(cluster.record)
             cluster.kill("server-1")
             cluster.kill("server-2")
@@ -118,4 +121,4 @@ def test_a_running_nomad_gets_working_alerts_without_an_edit(cluster, tmp_path):
 
             wait_until(is_paged, 180, "the lost quorum pages")
         finally:
-            discovery.kill()
+            serve.kill()

@@ -467,7 +467,8 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} has lost its quorum in region {{ $labels.region }}.
       description: 'Servers that answer: {{ $value }}. That is no majority, and none of them has a leader. Running tasks keep
         running. Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadQuorumLost.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-cluster
@@ -520,7 +521,8 @@ groups:
       description: '{{ $value }} servers report a leader, for longer than any fail-over takes. Running tasks keep running.
         Until there is a leader, Nomad cannot schedule work or accept changes. Check the servers'' disks and the network between
         them.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadNoLeader.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadNoLeader.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-cluster
@@ -537,7 +539,8 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.
       description: '{{ $value }} servers act as the leader, for longer than any fail-over takes. Both accept changes, and
         one side will lose its own. Either two clusters were bootstrapped instead of one, or an old leader does not step down.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadTwoLeaders.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadTwoLeaders.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=62430
       __dashboardUid__: outrider-raft
@@ -551,7 +554,8 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} has more servers than expected in region {{ $labels.region }}.
       description: '{{ $value }} servers have answered for longer than 10m, more than outrider.yaml expects. Alerts about
         the quorum rely on the expected number and would fire too late. Raise expected_servers and run `outrider build`.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadExpectedServersOutdated.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadExpectedServersOutdated.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
       __dashboardUid__: outrider-fleet
       __panelId__: '846591'
@@ -566,7 +570,8 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} expects an even number of servers, or too many.
       description: '{{ $value }} servers are expected in region {{ $labels.region }}. An even number tolerates no more failures
         than one server fewer. With more than 7, each write waits for more answers. Use three or five.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadServerCountUnwise.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadServerCountUnwise.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
       __dashboardUid__: outrider-fleet
       __panelId__: '846591'
@@ -583,7 +588,8 @@ groups:
       description: It was busy for {{ $value | humanizePercentage }} of the last 1m (limit 80 %) in region {{ $labels.region
         }}. Commits are slow, and heartbeats and elections will be next. Give the server a faster disk or more CPU, or write
         less.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadRaftSaturated.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadRaftSaturated.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=473465
       __dashboardUid__: outrider-raft
@@ -616,7 +622,8 @@ groups:
       summary: The leader of Nomad cluster {{ $labels.cluster }} keeps losing its lease in region {{ $labels.region }}.
       description: '{{ $value }} times within 10m, a leader did not reach a majority in time and stepped down. Either its
         host pauses, or the network between the servers does not work reliably.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadLeaseLost.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadLeaseLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-review?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=12275
       __dashboardUid__: outrider-review
@@ -649,7 +656,8 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} keeps changing its leader in region {{ $labels.region }}.
       description: '{{ $value }} elections within 10m, more than restarting every server causes. Each one stops writes and
         scheduling for seconds. Look for slow disks, a busy host or packet loss between the servers.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadLeaderFlapping.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadLeaderFlapping.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-review?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=813787
       __dashboardUid__: outrider-review
@@ -679,7 +687,8 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} commits slowly in region {{ $labels.region }}.
       description: 'On average, a write takes {{ $value | printf "%.0f" }} ms until a majority of servers has stored it (limit
         100 ms). Every change waits that long. The usual cause is a slow disk: the leader''s, or those of most followers.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadCommitSlow.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadCommitSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=403519
       __dashboardUid__: outrider-raft
@@ -711,7 +720,8 @@ groups:
       description: The log has grown by {{ $value | printf "%.0f" }} entries without a snapshot, in region {{ $labels.region
         }}. It fills the disk, and a restart has to read all of it. Check the server's log for snapshot errors, and the free
         space on its disk.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadRaftLogGrowing.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadRaftLogGrowing.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=822565
       __dashboardUid__: outrider-raft
@@ -733,7 +743,8 @@ groups:
       description: '{{ $value }} clients missed their heartbeat within 5m, and Prometheus did not see them fail. Nomad starts
         their work on other clients while it may still run on these. Check the network between clients and servers, and the
         load on the clients.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadHeartbeatsMissed.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsMissed.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=893715
       __dashboardUid__: outrider-scheduler
@@ -748,7 +759,8 @@ groups:
         }}.
       description: At 50 heartbeats a second for all, each client sends one only every {{ $value | printf "%.0f" }} s (limit
         1m), for longer than 10m. Nomad notices lost clients that much later. Raise max_heartbeats_per_second.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadHeartbeatsStretched.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsStretched.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=214276
       __dashboardUid__: outrider-scheduler
@@ -762,7 +774,8 @@ groups:
       summary: A drain in Nomad cluster {{ $labels.cluster }} does not finish in region {{ $labels.region }}.
       description: '{{ $value }} clients have been draining for longer than 1h. Their last allocations have no place to go,
         or the job''s migrate block moves too few at a time.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadDrainStuck.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadDrainStuck.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=642719
       __dashboardUid__: outrider-clients
@@ -792,7 +805,8 @@ groups:
       summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} has accepted no new work for a long time.
       description: It has been ineligible or draining for longer than 1h, in region {{ $labels.region }}, and still runs {{
         $value }} allocations. The cluster lacks its capacity. Make it eligible again, or remove it.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadClientIneligible.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadClientIneligible.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=642719
       __dashboardUid__: outrider-clients
@@ -823,7 +837,8 @@ groups:
         }}.
       description: One run takes {{ $value | printf "%.0f" }} ms on average (limit 2000 ms). New and lost work waits to be
         placed. Look for very large jobs, spreads over many clients, servers short of CPU, and slow commits.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadSchedulingSlow.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadSchedulingSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=563244
       __dashboardUid__: outrider-scheduler
@@ -842,7 +857,8 @@ groups:
       summary: Evaluations of Nomad cluster {{ $labels.cluster }} do not finish in region {{ $labels.region }}.
       description: 'Workers hold {{ $value }} evaluations and have finished none for 2m. Nothing new is placed. The workers
         hang in the plan queue, in a write to the log or in the scheduler: check the servers'' logs.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadEvaluationsStuck.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsStuck.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=108733
       __dashboardUid__: outrider-scheduler
@@ -872,7 +888,8 @@ groups:
       summary: Plans pile up on the leader of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
       description: '{{ $value }} plans wait to be applied (limit 10). The leader applies them one after the other and writes
         each to the log. Its CPU or the disks are too slow for this load.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadPlanQueueBacklog.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanQueueBacklog.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=74418
       __dashboardUid__: outrider-scheduler
@@ -902,7 +919,8 @@ groups:
       summary: Evaluations pile up in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
       description: '{{ $value }} evaluations wait for a worker (limit 100). New, stopped and lost work waits with them. Look
         for a flood of registrations, jobs that crash in a loop, and slow schedulers.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadEvaluationBacklog.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationBacklog.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=710482
       __dashboardUid__: outrider-scheduler
@@ -916,7 +934,8 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} has no room for some jobs in region {{ $labels.region }}.
       description: '{{ $value }} evaluations have been blocked for longer than 15m: no client has enough free resources or
         meets the constraints. `nomad eval list -status blocked` lists the jobs, and `nomad job status` shows what is missing.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadEvaluationsBlocked.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsBlocked.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-jobs
@@ -941,7 +960,8 @@ groups:
       description: '{{ $value | printf "%.0f" }} plans for client {{ $labels.node_id | reReplaceAll "[`\\pC]" "?" }} in region
         {{ $labels.region }} were rejected within 10m (limit 15). The servers'' view of this client differs from its real
         state. Drain it, and see whether the rejections stop.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadPlanRejections.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanRejections.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=303348
       __dashboardUid__: outrider-scheduler
@@ -967,7 +987,8 @@ groups:
       summary: Evaluations of Nomad cluster {{ $labels.cluster }} fail in region {{ $labels.region }}.
       description: '{{ $value | printf "%.0f" }} evaluations failed within 10m, each after several attempts. Their jobs are
         not placed until one succeeds. Check the servers'' logs for scheduler errors.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadEvaluationsFailing.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=703281
       __dashboardUid__: outrider-scheduler
@@ -991,7 +1012,8 @@ groups:
       summary: Zone {{ $labels.datacenter }} of Nomad cluster {{ $labels.cluster }} is down in region {{ $labels.region }}.
       description: None of its {{ $value }} servers and clients answers. Nomad restarts their work in the other zones, as
         far as there is room. The cluster may not survive the loss of another server.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadZoneDown.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadZoneDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-cluster
@@ -1042,7 +1064,8 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.
       description: '{{ $value }} servers answer. If one more fails there is no majority: no leader, no scheduling, no changes.
         Bring a server back, or lower expected_servers if one was removed on purpose.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadQuorumAtRisk.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumAtRisk.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-cluster
@@ -1075,7 +1098,8 @@ groups:
       description: Autopilot removed servers that were dead. {{ $value }} servers are now a majority, fewer than at the expected
         size, so the cluster tolerates fewer failures. Bring the servers back, or lower expected_servers if they were removed
         on purpose.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadClusterShrunk.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadClusterShrunk.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-cluster
@@ -1107,7 +1131,8 @@ groups:
       summary: Many clients of Nomad cluster {{ $labels.cluster }} are down in region {{ $labels.region }}.
       description: '{{ $value }} clients, at least 20 % of all, failed at the same time. Look for what they share: a rack,
         a network, an update. Nomad restarts their work on other clients as far as there is room.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadManyClientsDown.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadManyClientsDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=491490
       __dashboardUid__: outrider-clients
@@ -1139,7 +1164,8 @@ groups:
       summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
       description: Prometheus cannot scrape this client in region {{ $labels.region }} (up is {{ $value }}). Nomad reschedules
         its work after the missed heartbeat. If only the agent died, the tasks on it still run.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadClientDown.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=491490
       __dashboardUid__: outrider-clients
@@ -1184,7 +1210,8 @@ groups:
       summary: Servers of Nomad cluster {{ $labels.cluster }} keep failing and coming back in region {{ $labels.region }}.
       description: '{{ $value | printf "%.0f" }} times within 10m, gossip declared a server failed that was back soon after
         and answered scrapes all the time. Either its host pauses, or UDP packets between the servers are lost.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadMemberFlapping.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadMemberFlapping.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=191202
       __dashboardUid__: outrider-raft
@@ -1225,7 +1252,8 @@ groups:
       description: Its gossip has {{ $value }} live members, all its own, although another region works. Each region still
         runs and accepts jobs. Requests between them fail, and ACL changes are not replicated. Check ports 4647 and 4648 between
         them.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadRegionCutOff.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadRegionCutOff.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=574770
       __dashboardUid__: outrider-raft
@@ -1248,7 +1276,8 @@ groups:
       summary: Region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} gets no ACL changes.
       description: Its leader last reached the authoritative region {{ $value | humanizeDuration }} ago. Tokens that were
         revoked there still work here. Check acl.replication_token and port 4647; the leader's log has the reason.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadAclReplicationStalled.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadAclReplicationStalled.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
       __dashboardUid__: outrider-fleet
       __panelId__: '846591'
@@ -1266,7 +1295,8 @@ groups:
       description: '{{ $value }} agents keep failing to register or remove services. Tasks keep running, but Consul may list
         the wrong ones, and deployments wait for their checks. Check the Consul agent on those machines, and Nomad''s token
         for it.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadConsulSyncFailing.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadConsulSyncFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=256574
       __dashboardUid__: outrider-telemetry
       __panelId__: '256574'
@@ -1298,7 +1328,8 @@ groups:
       summary: Metrics of Nomad cluster {{ $labels.cluster }} are missing in region {{ $labels.region }}.
       description: '{{ $value }} servers deliver the metrics that show a leader. Prometheus does not scrape the others, or
         a filter drops these metrics. The cluster may be healthy, but an outage would be noticed late or not at all.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadMetricsMissing.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadMetricsMissing.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=256574
       __dashboardUid__: outrider-telemetry
       __panelId__: '256574'
@@ -1329,7 +1360,8 @@ groups:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
       description: Prometheus cannot scrape this server in region {{ $labels.region }} (up is {{ $value }}). The other servers
         still have a majority. Bring it back before another one fails.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadServerDown.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadServerDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-cluster
@@ -1360,7 +1392,8 @@ groups:
         }}.
       description: On average, a follower answered {{ $value | printf "%.0f" }} ms ago (limit 250 ms). At 500 ms the leader
         steps down. Check the network between the servers and the load on their hosts.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadFollowersSlow.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadFollowersSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=230874
       __dashboardUid__: outrider-raft
@@ -1399,7 +1432,8 @@ groups:
       summary: A server of Nomad cluster {{ $labels.cluster }} is unhealthy or has no vote in region {{ $labels.region }}.
       description: The region tolerates the failure of {{ $value }} servers, fewer than it should. One server answers too
         slowly, lags behind or does not vote. `nomad operator autopilot health` shows which one.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadServerUnhealthy.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadServerUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=350998
       __dashboardUid__: outrider-raft
@@ -1430,7 +1464,8 @@ groups:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} lags behind the Raft log.
       description: It is {{ $value | printf "%.0f" }} entries behind in region {{ $labels.region }} (limit 1000) and does
         not catch up. Its schedulers work with old state, and it would be a slow leader.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadFollowerLagging.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadFollowerLagging.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=570953
       __dashboardUid__: outrider-raft
@@ -1489,7 +1524,8 @@ groups:
         }}.
       description: '{{ $value | printf "%.0f" }} failures within 10m, while Prometheus reaches every server. Gossip between
         the servers is blocked, and autopilot will remove the one that is called failed. Check port 4648, TCP and UDP.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadMemberFailed.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadMemberFailed.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=191202
       __dashboardUid__: outrider-raft
@@ -1519,7 +1555,8 @@ groups:
       summary: Servers of Nomad cluster {{ $labels.cluster }} disagree on who is alive in region {{ $labels.region }}.
       description: For longer than 10m, one server has counted {{ $value }} more live members than another. Compare `nomad
         server members` on each server, and check port 4648 between those that differ.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadMembersDisagree.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadMembersDisagree.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=574770
       __dashboardUid__: outrider-raft
@@ -1543,7 +1580,8 @@ groups:
       description: They take {{ $value | printf "%.1f" }} s, more than 50 % of the interval, in region {{ $labels.region }}.
         An agent whose scrape takes the whole interval looks dead. Drop series with prefix_filter, as a leader exports ten
         for each job, or scrape less often.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadScrapeSlow.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadScrapeSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=409389
       __dashboardUid__: outrider-telemetry
@@ -1584,7 +1622,8 @@ groups:
       summary: Metrics of Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} do not change.
       description: The server answers in region {{ $labels.region }} (up is {{ $value }}), but always with the same values.
         Alerts about it cannot fire. Restart the agent, or look for a proxy or cache in front of it.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadMetricsFrozen.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadMetricsFrozen.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=970548
       __dashboardUid__: outrider-telemetry
@@ -1618,7 +1657,8 @@ groups:
       summary: A certificate of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is about to expire.
       description: It expires in {{ $value | humanizeDuration }}, in region {{ $labels.region }}. A negative time means that
         it has expired. Servers with expired certificates lose each other, and with them the quorum. Renew it now.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadCertificateAlmostExpired.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadCertificateAlmostExpired.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=307734
       __dashboardUid__: outrider-telemetry
@@ -1664,7 +1704,8 @@ groups:
       summary: A certificate of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} expires soon.
       description: It expires in {{ $value | humanizeDuration }}, in region {{ $labels.region }}. After that nobody can connect
         to this agent. Renew its certificate, or the authority's, and reload the agent.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadCertificateExpiring.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadCertificateExpiring.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=307734
       __dashboardUid__: outrider-telemetry
@@ -1685,7 +1726,8 @@ groups:
       summary: Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is running out of file descriptors.
       description: It uses {{ $value | humanizePercentage }} of them (limit 80 %) in region {{ $labels.region }}. When none
         is left it accepts no more connections. Raise LimitNOFILE, and look for clients that leave connections open.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadFileDescriptorsLow.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadFileDescriptorsLow.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=581939
       __dashboardUid__: outrider-telemetry
@@ -1705,7 +1747,8 @@ groups:
       summary: Servers of Nomad cluster {{ $labels.cluster }} run different versions in region {{ $labels.region }}.
       description: '{{ $value }} versions have run for longer than 1h. An upgrade may have stopped half-way. Older servers
         may not understand what newer ones write: bring all to the same version.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadVersionSkew.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadVersionSkew.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
       __dashboardUid__: outrider-fleet
       __panelId__: '242714'
@@ -1725,7 +1768,7 @@ groups:
       description: 'Prometheus cannot scrape it, or has lost its target (up is {{ $value }}). Unless a second exporter runs,
         the jobs of region {{ $labels.region }} are not watched: a job that goes down now pages nobody. Open alerts about
         jobs stay open. Start the exporter.'
-      runbook_url: http://127.0.0.1:9095/runbooks/OutriderExporterDown.md
+      runbook_url: runbooks/OutriderExporterDown.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=256574
       __dashboardUid__: outrider-telemetry
@@ -1759,7 +1802,8 @@ groups:
         and that the servers reach the clients. {{ end }}{{ if eq .Labels.reason "consul" }}It cannot read the checks in Consul.
         Check Consul''s address and token in outrider.yaml. {{ end }}{{ else }}It is restarting.{{ end }} A job that goes
         down now may page nobody. Open alerts about jobs stay open.'
-      runbook_url: http://127.0.0.1:9095/runbooks/OutriderJobsUnwatched.md
+      runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=628172
       __dashboardUid__: outrider-telemetry
@@ -1790,7 +1834,7 @@ groups:
         }}It cannot read the checks in Consul. Check Consul''s address and token in outrider.yaml. {{ end }}{{ else }}The
         exporter is down, missing from the targets of Prometheus, or cannot reach Nomad.{{ end }} Jobs may be down without
         a page. Open alerts about jobs stay open.'
-      runbook_url: http://127.0.0.1:9095/runbooks/OutriderBlind.md
+      runbook_url: runbooks/OutriderBlind.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=628172
       __dashboardUid__: outrider-telemetry
       __panelId__: '628172'
@@ -1807,7 +1851,8 @@ groups:
       description: Its token allows {{ $value }} of them. Jobs in other namespaces of region {{ $labels.region }} page nobody.
         Give it a token with the exporter's policy.hcl. If this is intended, set `rules.OutriderNamespacesUnwatched.enabled`
         to `false` in outrider.yaml.
-      runbook_url: http://127.0.0.1:9095/runbooks/OutriderNamespacesUnwatched.md
+      runbook_url: http://127.0.0.1:4650/runbooks/OutriderNamespacesUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=628172
       __dashboardUid__: outrider-telemetry
@@ -1828,7 +1873,8 @@ groups:
       description: 'Nomad refuses {{ $value }} of the sources that it reads. {{ range query (printf "outrider_exporter_source_denied{cluster=%q,
         region=%q, instance=%q} == 1" $labels.cluster $labels.region $labels.instance) }}Denied: {{ .Labels.source | reReplaceAll
         "[`\\pC]" "?" }}. {{ end }} Alerts that need them are late or cannot fire. Give it a token with the exporter''s policy.hcl.'
-      runbook_url: http://127.0.0.1:9095/runbooks/OutriderExporterDenied.md
+      runbook_url: http://127.0.0.1:4650/runbooks/OutriderExporterDenied.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=994930
       __dashboardUid__: outrider-telemetry
@@ -1869,7 +1915,9 @@ groups:
         "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` its allocations.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
         }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobDown.md{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobDown.md?cluster={{ $labels.cluster
+        | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -1910,8 +1958,9 @@ groups:
         "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` its allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".."
         "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobCrashLooping.md{{ end
-        }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobCrashLooping.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -1947,8 +1996,9 @@ groups:
         "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` its allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".."
         "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobOutOfMemory.md{{ end
-        }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobOutOfMemory.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -1990,8 +2040,9 @@ groups:
         }}-- {{ end }}{{ template "word" $labels.exported_job }}` its allocations.{{ end }}{{ define "word" }}{{ if match
         "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0"
         . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadDeploymentFailed.md{{ end
-        }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadDeploymentFailed.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2034,8 +2085,9 @@ groups:
         {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` its allocations.{{
         end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else
         }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadDeploymentStuck.md{{ end
-        }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadDeploymentStuck.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2070,8 +2122,9 @@ groups:
         }}-- {{ end }}{{ template "word" $labels.exported_job }}` names the allocation, and `nomad alloc status ID` says what
         it waits for.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
         }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadAllocationNotStarting.md{{
-        end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadAllocationNotStarting.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2121,8 +2174,9 @@ groups:
         }}-- {{ end }}{{ template "word" $labels.exported_job }}` its allocations.{{ end }}{{ define "word" }}{{ if match
         "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0"
         . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobAllocationsMissing.md{{
-        end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAllocationsMissing.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2164,8 +2218,9 @@ groups:
         job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{
         template "word" $labels.exported_job }}` its allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
         printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadSystemJobMissing.md{{ end
-        }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadSystemJobMissing.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2195,8 +2250,9 @@ groups:
         }}-- {{ end }}{{ template "word" $labels.exported_job }} TASK` shows the logs of a task.{{ define "word" }}{{ if match
         "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0"
         . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobSidecarDown.md{{ end
-        }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobSidecarDown.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2224,8 +2280,9 @@ groups:
         "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` its allocations.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
         }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobServiceFailing.md{{
-        end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobServiceFailing.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2249,8 +2306,9 @@ groups:
         }}-- {{ end }}{{ template "word" $labels.exported_job }}` names their clients.{{ define "word" }}{{ if match "[`\\pC\\pZ]"
         . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
         end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobAllocationsUnknown.md{{
-        end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAllocationsUnknown.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2281,8 +2339,9 @@ groups:
         -stderr -namespace {{ template "word" .Labels.namespace }} -job {{ if match "^-" .Labels.run }}-- {{ end }}{{ template
         "word" .Labels.run }}` shows its logs.{{ end }}{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf
         "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadBatchJobFailed.md{{ end
-        }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobFailed.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2316,8 +2375,9 @@ groups:
         }}` lists its runs, and `nomad alloc logs -namespace {{ template "word" $labels.namespace }} -job RUN` shows the logs
         of one.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{
         else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadPeriodicJobMissed.md{{
-        end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadPeriodicJobMissed.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2349,7 +2409,9 @@ groups:
         lists its runs, and `nomad alloc logs -namespace {{ template "word" $labels.namespace }} -job RUN` shows the logs
         of one.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{
         else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadBatchJobSlow.md{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobSlow.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2373,8 +2435,9 @@ groups:
         .Labels.namespace }} {{ if match "^-" .Labels.run }}-- {{ end }}{{ template "word" .Labels.run }}` shows the details.{{
         end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else
         }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadBatchJobNotStarting.md{{
-        end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobNotStarting.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2398,8 +2461,9 @@ groups:
         -namespace {{ template "word" $labels.namespace }} -job RUN` shows the logs of one.{{ define "word" }}{{ if match
         "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" .
         }}{{ end }}{{ end }}
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadPeriodicJobBlocked.md{{
-        end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadPeriodicJobBlocked.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2415,7 +2479,8 @@ groups:
       description: 'For longer than 15m the other clients{{ with $labels.node_pool }} of node pool {{ . | reReplaceAll "[`\\pC]"
         "?" }}{{ end }} have had too little free memory or CPU for its work: it has {{ $value | printf "%.1f" }} times what
         is free on all clients. If it dies, some jobs stay down. Add a client, or reserve less.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadNoRoomForLostClient.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadNoRoomForLostClient.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=667112
       __dashboardUid__: outrider-clients
@@ -2433,7 +2498,8 @@ groups:
         hours, in region {{ $labels.region }}.
       description: 'It is {{ $value | printf "%.0f" }} % full and grows as in the last half hour. Allocations on it fail when
         it is full: look for logs, old allocations and images.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadClientDiskFilling.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDiskFilling.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=230639
       __dashboardUid__: outrider-clients
@@ -2451,7 +2517,8 @@ groups:
         }}.
       description: '{{ $value | printf "%.0f" }} % are used (limit 95 %). The kernel kills tasks when memory runs out, and
         no file can be made without inodes.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadClientExhausted.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadClientExhausted.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=210323
       __dashboardUid__: outrider-clients
@@ -2472,7 +2539,9 @@ groups:
         }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows its allocations,
         and `nomad alloc status -stats ID` what each of them uses.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf
         "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadTaskMemoryFilling.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadTaskMemoryFilling.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
+        }}&task_group={{ $labels.task_group | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=990092
       __dashboardUid__: outrider-clients
@@ -2490,7 +2559,9 @@ groups:
         job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{
         template "word" $labels.exported_job }}` shows its allocations.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
         printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadTaskThrottled.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadTaskThrottled.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
+        }}&task_group={{ $labels.task_group | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=206879
       __dashboardUid__: outrider-clients
@@ -2521,7 +2592,9 @@ groups:
         }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` the logs.{{
         end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else
         }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobAtMaximum.md{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAtMaximum.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2544,7 +2617,8 @@ groups:
         not start. `nomad plugin status {{ if match "^-" $labels.plugin }}-- {{ end }}{{ template "word" $labels.plugin }}`
         shows its allocations: read their logs.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
         ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadCsiUnhealthy.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadCsiUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&plugin={{ $labels.plugin | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-jobs
@@ -2560,7 +2634,8 @@ groups:
     annotations:
       summary: Prometheus {{ $labels.instance }} is down.
       description: The other Prometheus of the pair cannot scrape it (up is {{ $value }}) and watches alone.
-      runbook_url: http://127.0.0.1:9095/runbooks/OutriderPrometheusDown.md
+      runbook_url: http://127.0.0.1:4650/runbooks/OutriderPrometheusDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=256574
       __dashboardUid__: outrider-telemetry
@@ -2580,7 +2655,8 @@ groups:
       summary: 'An Alertmanager is down, or missing from Prometheus: {{ $labels.instance }}.'
       description: It does not answer, or Prometheus finds fewer of them than there should be (the value is {{ $value }}).
         Without any Alertmanager no notification is sent, and only the dead-man's switch tells.
-      runbook_url: http://127.0.0.1:9095/runbooks/OutriderAlertmanagerDown.md
+      runbook_url: http://127.0.0.1:4650/runbooks/OutriderAlertmanagerDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=594582
       __dashboardUid__: outrider-telemetry
@@ -2600,7 +2676,8 @@ groups:
       summary: '{{ $labels.instance }} rejected its new configuration and runs with the old one.'
       description: Its last reload failed (successful is {{ $value }}). Recent changes have no effect, and a restart would
         fail. Its log has the reason. So do `promtool check config` and `amtool check-config`.
-      runbook_url: http://127.0.0.1:9095/runbooks/OutriderConfigRejected.md
+      runbook_url: http://127.0.0.1:4650/runbooks/OutriderConfigRejected.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=768210
       __dashboardUid__: outrider-telemetry
@@ -2625,7 +2702,7 @@ groups:
       summary: Prometheus {{ $labels.instance }} does not evaluate all of its rules.
       description: '{{ $value | printf "%.0f" }} evaluations failed or were skipped within 5m. Alerts that rest on these rules
         are late or silent. The page "Rules" of Prometheus names the rules and the errors.'
-      runbook_url: http://127.0.0.1:9095/runbooks/OutriderRulesFailing.md
+      runbook_url: http://127.0.0.1:4650/runbooks/OutriderRulesFailing.md?instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-instance={{ $labels.instance | urlquery }}&viewPanel=189485
       __dashboardUid__: outrider-telemetry
       __panelId__: '189485'
@@ -2648,7 +2725,8 @@ groups:
       summary: '{{ $labels.instance }} cannot deliver notifications.'
       description: '{{ $value | printf "%.0f" }} notifications failed within 5m, from Prometheus to Alertmanager or from there
         to a receiver. Alerts may reach nobody. Its log names the receiver, and `outrider alert test` tests the whole chain.'
-      runbook_url: http://127.0.0.1:9095/runbooks/OutriderNotificationsFailing.md
+      runbook_url: http://127.0.0.1:4650/runbooks/OutriderNotificationsFailing.md?instance={{ $labels.instance | urlquery
+        }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-instance={{ $labels.instance | urlquery }}&viewPanel=977050
       __dashboardUid__: outrider-telemetry
       __panelId__: '977050'
@@ -2660,7 +2738,7 @@ groups:
       summary: Alerting for Nomad cluster {{ $labels.cluster }} works.
       description: This alert always fires (the value is {{ $value }}). When it stops arriving, Prometheus, Alertmanager or
         the way to the receiver is broken, and no other alert would arrive either.
-      runbook_url: http://127.0.0.1:9095/runbooks/Watchdog.md
+      runbook_url: http://127.0.0.1:4650/runbooks/Watchdog.md?cluster={{ $labels.cluster | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=594582
       __dashboardUid__: outrider-telemetry
       __panelId__: '594582'

@@ -9,6 +9,7 @@ from compose.check.check import looked_at
 from compose.check.checks import CHECKS
 from telemetry.catalogue import workload
 from telemetry.catalogue.exporter import SOURCE_DENIED
+from telemetry.catalogue.outrider import TASK_FAILURES_TOTAL
 from telemetry.finding import Weight
 from telemetry.prometheus_api import Result
 from tests.compose.check.world import healthy, target, with_prometheus
@@ -55,6 +56,15 @@ def test_an_exporter_that_sees_everything():
 
     assert [] == looked_at(CHECKS, facts)[0]
     assert {"works"} == {text for alert, text in said(facts).items() if alert.startswith("NomadJob")}
+
+
+def test_state_that_is_not_saved_is_a_warning():
+    """Every alert still works until the exporter restarts."""
+    facts = world(SEEN, series(TASK_FAILURES_TOTAL, 3, task="state"))
+
+    [finding] = looked_at(CHECKS, facts)[0]
+
+    assert (Weight.WARNING, "it cannot save its state") == (finding.weight, finding.seen)
 
 
 @pytest.mark.parametrize("case", GAPS)

@@ -75,7 +75,9 @@ def test_clients_that_nobody_looks_up_are_found_by_starting_what_does(facts):
 
     remedies = [each.remedy for each in looked_at(CHECKS, lost)[0] if each.check == "selectors"]
 
-    assert ["start `outrider discovery serve -f outrider.yaml`: Prometheus asks it for the clients"] == remedies
+    assert [
+        "start `outrider serve`, or what else `http.url` in outrider.yaml names: Prometheus asks it for the clients"
+    ] == remedies
 
 
 def test_selectors_that_match_the_same_targets_are_an_error(facts):

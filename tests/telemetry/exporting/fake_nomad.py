@@ -71,6 +71,7 @@ class FakeNomad:
         self.seen = []
         self.requests = []
         """Method, headers and body of each."""
+        self._tokens = []
         self.asked = threading.Event()
         self._release = threading.Event()
         self.connections = []
@@ -92,6 +93,10 @@ class FakeNomad:
     def paths(self):
         """Return what was asked for, without options."""
         return [urlsplit(path).path for path in self.seen]
+
+    def asked_with(self, token):
+        """Return the paths that were asked for with *token*."""
+        return {path for path, sent in list(self._tokens) if sent == token}
 
     def close(self):
         """End it; from then on its port refuses."""
@@ -186,6 +191,7 @@ class _Handler(BaseHTTPRequestHandler):
         body = self.rfile.read(int(self.headers.get("Content-Length") or 0))
         fake.requests.append((self.command, dict(self.headers), body))
         fake.seen.append(self.path)
+        fake._tokens.append((urlsplit(self.path).path, self.headers.get("X-Nomad-Token")))
         fake.asked.set()
         if fake.hangs:
             fake.wait_released()

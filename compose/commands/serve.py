@@ -1,0 +1,140 @@
+"""`outrider serve`: the exporter, the discovery and the runbook pages for all regions, on one port."""
+
+import gc
+import logging
+import os
+import queue
+import signal
+import threading
+from collections.abc import Callable
+from dataclasses import replace
+from importlib.metadata import version
+from pathlib import Path
+from typing import Any
+
+import click
+
+from agent.cli.dashes import DashedCommand
+from agent.cli.session import taken_credentials
+from compose.commands.exporter import GC_OBJECTS, given_api, host_and_port, with_credentials
+from compose.commands.shared import settings_file
+from compose.serve.plan import Options, Plan, read_plan
+from compose.serve.server import Server
+from compose.serve.service import Service
+from compose.serve.state import default_folder
+from compose.settings.serve import DEFAULT_ADDRESS
+from compose.settings.yaml_reader import SettingsError
+from telemetry.clock import SystemClock
+from telemetry.exporting.settings import CHECKS_PER_SECOND
+from telemetry.scrape.address import join_host_port
+
+TOKEN_SECONDS = 5.0
+"""How often the token's file is read."""
+
+log = logging.getLogger("outrider.serve")
+
+
+@click.command("serve", cls=DashedCommand)
+@settings_file
+@click.option(
+    "--listen",
+    metavar="HOST:PORT",
+    help="Address to listen on.  [default: serve.address if that is loopback, else its port on all interfaces]",
+)
+@click.option(
+    "--state-dir",
+    type=click.Path(path_type=Path, file_okay=False),
+    help="Where to keep the agents and the services that passed their checks, so that a restart loses no alert.  "
+    "[default: the folder that systemd or Nomad provides, else ~/.local/state/outrider/PORT]",
+)
+@click.option(
+    "--token-file",
+    type=click.Path(path_type=Path),
+    help="File with the token, instead of --token. A new token in it is used within seconds.",
+)
+@with_credentials
+@click.option(
+    "--checks-per-second",
+    type=click.FloatRange(1, 500),
+    default=CHECKS_PER_SECOND,
+    show_default=True,
+    help="How many allocations of a region to ask each second for the results of Nomad's checks, at most.",
+)
+@click.option(
+    "--log-level", type=click.Choice(["DEBUG", "INFO", "WARNING", "ERROR"]), default="INFO", show_default=True
+)
+def serve_command(
+    file: Path,
+    listen: str | None,
+    state_dir: Path | None,
+    token_file: Path | None,
+    checks_per_second: float,
+    log_level: str,
+    **options: Any,
+) -> None:
+    """Run the exporter, the discovery and the runbook pages for all regions of outrider.yaml.
+
+    Serves /metrics, /targets and /runbooks on one port. It only reads from Nomad; with ACLs it needs a token with
+    generated/policy.hcl. SIGHUP reloads the settings file.
+    """
+    logging.basicConfig(level=log_level, format="%(asctime)s [%(levelname)s] %(name)s: %(message)s")
+    credentials = taken_credentials(options)
+    if token_file is not None and credentials["token"]:
+        raise click.UsageError("-token and -token-file both name a token; give one of them")
+
+    def read() -> Plan:
+        # The servers and their regions are in the file.
+        environment = {name: text for name, text in os.environ.items() if name != "NOMAD_ADDR"}
+        api = replace(given_api(token_file, credentials, environment), region="", namespace="")
+        try:
+            return read_plan(Options(file=file, api=api, token_file=token_file, checks_per_second=checks_per_second))
+        except SettingsError as error:
+            raise click.ClickException(str(error)) from None
+
+    signals: queue.SimpleQueue[int] = queue.SimpleQueue()
+    plan = read()
+    serve = plan.settings.serve
+    with _listening(listen or (serve.listen if serve else DEFAULT_ADDRESS)) as server:
+        for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
+            signal.signal(number, lambda received, _: signals.put(received))
+        if serve is None:
+            log.warning("%s has no section `serve`; add it and run `outrider build`, so that Prometheus uses it", file)
+        host, port = server.server_address[:2]
+        folder = state_dir or default_folder(os.environ, port)
+        gc.set_threshold(GC_OBJECTS)
+        server.service = Service(plan, folder, SystemClock(), version("outrider"))
+        threading.Thread(target=server.serve_forever, args=(0.1,), name="http", daemon=True).start()
+        log.info("watching regions=%s state=%s at http://%s/", _names(plan), folder, join_host_port(str(host), port))
+        try:
+            _until_stopped(server.service, read, signals)
+        finally:
+            server.shutdown()
+            server.service.stop()
+    log.info("ended")
+
+
+def _listening(listen: str) -> Server:
+    try:
+        return Server(host_and_port(listen))
+    except OSError as error:
+        raise click.ClickException(
+            f"cannot listen on {listen}: {error.strerror}; choose another with -listen"
+        ) from None
+
+
+def _until_stopped(service: Service, read: Callable[[], Plan], signals: queue.SimpleQueue[int]) -> None:
+    """Renew the token, and reload on SIGHUP, until another signal comes."""
+    while True:
+        try:
+            if signals.get(timeout=TOKEN_SECONDS) != signal.SIGHUP:
+                return
+            service.follow(read())
+            log.info("reloaded regions=%s", _names(service.plan))
+        except queue.Empty:
+            service.renew_token()
+        except click.ClickException as error:
+            log.warning("not reloaded, nothing changed error=%r", error.message)
+
+
+def _names(plan: Plan) -> str:
+    return ",".join(f"{cluster}/{region}" for cluster, region in plan.regions)

@@ -1,0 +1,1 @@
+"""`outrider serve`: the exporter, the discovery and the runbook pages in one process."""

@@ -1,0 +1,135 @@
+"""What `outrider build` writes for `outrider serve`: the ACL policy and the systemd unit."""
+
+import os
+import stat
+from collections.abc import Iterator
+from importlib.resources import files
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from alert_rules.receivers import Webhook
+from compose.api_access import prometheus_token_files
+from compose.settings.file import Settings
+from compose.settings.serve import ServeSettings, is_loopback
+from telemetry.scrape.access import Access
+
+POLICY_NAME = "outrider"
+POLICY_FILE = "policy.hcl"
+UNIT_FILE = "outrider-serve.service"
+
+_UNIT = """\
+# Runs `outrider serve`. Written by `outrider build`; change it with `systemctl edit outrider-serve`. As root:
+#   install -D -m 0644 outrider.yaml /etc/outrider/outrider.yaml
+#   install -m 0644 generated/outrider-serve.service /etc/systemd/system/
+#   systemctl enable --now outrider-serve
+# The program must be outside /home and /root: `pipx install --global`, or a venv in /opt/outrider.
+[Unit]
+Description=Outrider: exporter, discovery and runbooks for Nomad
+Wants=network-online.target
+After=network-online.target
+StartLimitIntervalSec=0
+
+[Service]
+Environment=PATH=/opt/outrider/bin:/usr/local/bin:/usr/bin:/bin
+{credentials}ExecStart=/usr/bin/env outrider serve -f /etc/outrider/outrider.yaml{options}
+ExecReload=/bin/kill -HUP $MAINPID
+Restart=always
+RestartSec=2s
+
+DynamicUser=yes
+StateDirectory=outrider-serve
+CapabilityBoundingSet=
+NoNewPrivileges=yes
+ProtectSystem=strict
+ProtectHome=yes
+PrivateDevices=yes
+ProtectClock=yes
+ProtectControlGroups=yes
+ProtectHostname=yes
+ProtectKernelLogs=yes
+ProtectKernelModules=yes
+ProtectKernelTunables=yes
+ProtectProc=invisible
+LockPersonality=yes
+MemoryDenyWriteExecute=yes
+RestrictAddressFamilies=AF_INET AF_INET6 AF_UNIX
+RestrictNamespaces=yes
+RestrictRealtime=yes
+SystemCallArchitectures=native
+SystemCallFilter=@system-service
+UMask=0077
+
+[Install]
+WantedBy=multi-user.target
+"""
+_CREDENTIALS = "# systemd reads these files as root, at the start. Restart the service after one has changed.\n"
+
+
+def policy_text() -> str:
+    """Return the ACL policy that all commands need."""
+    return files("compose.exporter").joinpath(POLICY_FILE).read_text(encoding="utf-8")
+
+
+def serve_files(settings: Settings) -> dict[str, str]:
+    """Return the files by name: the policy, and the unit if the settings have `serve`."""
+    unit = {UNIT_FILE: _unit(settings.serve, settings.description.access)} if settings.serve else {}
+    return {POLICY_FILE: policy_text(), **unit}
+
+
+def _unit(serve: ServeSettings, access: Access) -> str:
+    """Return the unit. Secrets are credentials, because its user may read no private file."""
+    paths = {
+        "token-file": serve.token_file or access.token_file,
+        "ca-cert": access.ca_file,
+        "client-cert": access.cert_file,
+        "client-key": access.key_file,
+    }
+    given = {option: path for option, path in paths.items() if path}
+    lines = "".join(f"LoadCredential={option}:{_unit_path(path)}\n" for option, path in given.items())
+    options = "".join(f" --{option} ${{CREDENTIALS_DIRECTORY}}/{option}" for option in given)
+    return _UNIT.format(credentials=_CREDENTIALS + lines if lines else "", options=options)
+
+
+def _unit_path(path: str) -> str:
+    """Return *path* as a unit takes it: absolute, on one line, and without specifiers."""
+    text = "".join(letter if letter.isprintable() and letter != "\\" else "?" for letter in path)
+    return str(Path("/etc/outrider", text)).replace("%", "%%")
+
+
+def build_warnings(settings: Settings) -> Iterator[str]:
+    """Yield a sentence for each token file that Prometheus probably cannot use, and for links that nobody can open."""
+    for path, problem in prometheus_token_files(settings.description).items():
+        if problem:
+            yield f"Prometheus cannot use {path}: {problem}; save only the token in it, as UTF-8 without a byte order mark"
+        elif closed := _closed_to_prometheus(Path(path)):
+            yield (
+                f"Prometheus probably cannot read {path}: {closed}; give Prometheus's user or group access. Nomad serves "
+                "its metrics without a token, and the token of `outrider serve` belongs in serve.token_file"
+            )
+    links = settings.rules.links
+    if links.runbook_takes_labels and is_loopback(urlsplit(links.runbook_base_url).hostname or ""):
+        channels = (receiver.channel for receiver in settings.rules.receivers)
+        if not all(isinstance(each, Webhook) for each in channels):
+            yield (
+                f"links to runbooks lead to {links.runbook_base_url}, which opens only on this machine; set serve.address "
+                "or serve.url to an address that people can reach"
+            )
+
+
+def _closed_to_prometheus(path: Path) -> str:
+    """Return why a service with its own user cannot read *path*; empty if it probably can.
+
+    An owner or group other than ours and root's is taken for that of Prometheus.
+    """
+    real = path.resolve()
+    for each in (real, *real.parents):
+        found = each.stat()
+        of_group, of_others = (stat.S_IRGRP, stat.S_IROTH) if each == real else (stat.S_IXGRP, stat.S_IXOTH)
+        is_open = (
+            found.st_mode & of_others
+            or found.st_uid not in {0, os.getuid()}
+            or (found.st_mode & of_group and found.st_gid not in {0, os.getgid()})
+        )
+        if not is_open:
+            return f"{'it' if each == real else each} has mode {stat.S_IMODE(found.st_mode):04o}"
+    return ""

@@ -1,0 +1,105 @@
+"""From outrider.yaml and the command line to what `outrider serve` does in each region."""
+
+from dataclasses import dataclass, replace
+from pathlib import Path
+
+from compose.api_access import named, with_access
+from compose.serve.state import RegionState
+from compose.settings.file import Settings, load_settings
+from compose.settings.jobs import load_job_defaults
+from compose.settings.topology import load_consuls
+from compose.settings.yaml_reader import SettingsError
+from telemetry.exporting.settings import CHECKS_PER_SECOND, ExporterSettings
+from telemetry.nomad_api import ApiSettings
+from telemetry.scrape.description import Region
+from telemetry.tokens import TokenError, read_token, shown_path
+
+Key = tuple[str, str]
+"""The names of a cluster and of one of its regions."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Options:
+    """What the command line and the environment say. *api* has their token and TLS files."""
+
+    file: Path
+    api: ApiSettings
+    token_file: Path | None = None
+    checks_per_second: float = CHECKS_PER_SECOND
+
+
+@dataclass(frozen=True, slots=True)
+class RegionPlan:
+    """One region, and how its servers are read."""
+
+    region: Region
+    exporter: ExporterSettings
+
+    def with_state(self, state: RegionState) -> ExporterSettings:
+        """Return the exporter's settings with the file of *state* and what that holds."""
+        return replace(self.exporter, state_file=state.checks_file, passed_before=state.passed())
+
+
+@dataclass(frozen=True, slots=True)
+class Plan:
+    """All regions. *token* came from *token_file* if there is one."""
+
+    settings: Settings
+    regions: dict[Key, RegionPlan]
+    token: str
+    token_file: Path | None
+
+    def with_token(self, token: str) -> "Plan":
+        """Return the same plan with another token."""
+        regions = {
+            key: replace(each, exporter=replace(each.exporter, api=replace(each.exporter.api, token=token)))
+            for key, each in self.regions.items()
+        }
+        return replace(self, regions=regions, token=token)
+
+
+def read_plan(options: Options) -> Plan:
+    """Read outrider.yaml, the token and the TLS files. Raises SettingsError."""
+    file = options.file
+    settings = load_settings(file)
+    access = settings.description.access
+    token_file = _token_file(options, settings)
+    api = with_access(replace(options.api, token=token_from(token_file)) if token_file else options.api, access, file)
+    consuls, job_defaults = load_consuls(file), load_job_defaults(file)
+    regions = {}
+    for region in settings.description.regions:
+        key = region.cluster or settings.cluster, region.name
+        try:
+            exporter = ExporterSettings(
+                servers=region.servers,
+                checks_per_second=options.checks_per_second,
+                scheme="https" if access.is_https or options.api.chooses_tls else "http",
+                api=named(api, access.server_name_of("server", region.name)),
+                job_defaults=job_defaults,
+                consul=consuls.get(key),
+            )
+        except ValueError as error:
+            raise SettingsError(f"{file}: region {region.name}: {error}") from None
+        regions[key] = RegionPlan(region, exporter)
+    return Plan(settings, regions, api.token, token_file)
+
+
+def token_from(path: Path) -> str:
+    """Return the token in the file. Raises SettingsError."""
+    try:
+        return read_token(path)
+    except TokenError as error:
+        raise SettingsError(str(error)) from None
+    except OSError as error:
+        raise SettingsError(
+            f"{shown_path(path)}: the token cannot be read: {error.strerror}; save it there, name another file with "
+            "--token-file, or set NOMAD_TOKEN"
+        ) from None
+
+
+def _token_file(options: Options, settings: Settings) -> Path | None:
+    """Return the file of the token; None if the token is given as text, or there is none."""
+    if options.token_file is not None or options.api.token:
+        return options.token_file
+    path = (settings.serve.token_file if settings.serve else "") or settings.description.access.token_file
+    return Path(path) if path else None

@@ -1,0 +1,107 @@
+"""The HTTP server of `outrider serve`. EXPORTER.md lists its paths."""
+
+import logging
+import sys
+from collections.abc import Mapping
+from http import HTTPStatus
+from typing import Any, cast
+from urllib.parse import urlencode
+
+from compose.serve import runbooks
+from compose.serve.service import Service
+from compose.settings.serve import RUNBOOKS_PATH
+from telemetry.bounded_http import BoundedHandler, BoundedServer
+from telemetry.scrape.endpoint import query_of, targets_answer
+
+CONNECTIONS_MAX = 64
+"""Each Prometheus has up to three requests for each region at a time."""
+
+_HTML = "text/html; charset=utf-8"
+_PATHS = f"Outrider: see /metrics, /targets, {RUNBOOKS_PATH}, /healthz and /livez.\n"
+
+log = logging.getLogger("outrider.serve")
+
+
+class Server(BoundedServer):
+    """Listens at once, so that a port that is taken stops the start. Set `service` before it serves."""
+
+    service: Service
+    request_queue_size = CONNECTIONS_MAX
+
+    def __init__(self, address: tuple[str, int]) -> None:
+        super().__init__(address, _Handler, connections_max=CONNECTIONS_MAX)
+
+    def handle_error(self, request: Any, client_address: Any) -> None:  # noqa: ARG002, the base class calls it so
+        """Log an error, except a broken connection: its client knows."""
+        if not isinstance(sys.exception(), OSError):
+            log.error("a request failed peer=%s", client_address[0], exc_info=sys.exception())
+
+
+class _Handler(BoundedHandler):
+    @property
+    def _service(self) -> Service:
+        return cast("Server", self.server).service
+
+    def do_GET(self) -> None:
+        path, _, text = self.path.partition("?")
+        query = query_of(text)
+        match path:
+            case "/metrics":
+                self._metrics(query)
+            case "/targets":
+                self._targets(query)
+            case "/healthz" | "/livez":
+                self._health(is_about_sight=path == "/healthz")
+            case "/":
+                self.answer(HTTPStatus.OK, _PATHS.encode())
+            case _ if path == RUNBOOKS_PATH:
+                self.send_response(HTTPStatus.FOUND)
+                self.send_header("Location", f".{RUNBOOKS_PATH}/")
+                self.end_headers()
+            case _ if path.startswith(f"{RUNBOOKS_PATH}/"):
+                self._runbook(path.removeprefix(f"{RUNBOOKS_PATH}/").removesuffix(".md"), query)
+            case _:
+                self.answer(HTTPStatus.NOT_FOUND, _PATHS.encode())
+
+    def _metrics(self, query: Mapping[str, str]) -> None:
+        regions = self._service.regions
+        found = [
+            watched
+            for (cluster, region), watched in regions.items()
+            if query.get("cluster", cluster) == cluster and query.get("region", region) == region
+        ]
+        if len(found) != 1:
+            paths = "".join(f"  /metrics?{urlencode({'cluster': each[0], 'region': each[1]})}\n" for each in regions)
+            status = HTTPStatus.BAD_REQUEST if found else HTTPStatus.NOT_FOUND
+            self.answer(status, f"ask for one of the regions of outrider.yaml:\n{paths}".encode())
+            return
+        discovery = found[0].discovery
+        # Always Prometheus' text format: the discovery writes no OpenMetrics.
+        self.answer(HTTPStatus.OK, *found[0].exporter.metrics("", discovery.metrics() if discovery else b""))
+
+    def _targets(self, query: Mapping[str, str]) -> None:
+        discoveries = [found for watched in self._service.regions.values() if (found := watched.discovery)]
+        if discoveries:
+            self.answer(*targets_answer(discoveries, query))
+        else:
+            self.answer(HTTPStatus.NOT_FOUND, b"no agents are listed; write `discovery: http` in outrider.yaml\n")
+
+    def _health(self, *, is_about_sight: bool) -> None:
+        problems = [
+            f"{cluster}/{region}: {problem}\n"
+            for (cluster, region), watched in self._service.regions.items()
+            for problem in (
+                *(() if watched.exporter.is_alive else ("a reader has ended",)),
+                *(watched.problems() if is_about_sight else ()),
+            )
+        ]
+        status = HTTPStatus.SERVICE_UNAVAILABLE if problems else HTTPStatus.OK
+        self.answer(status, ("".join(problems) or "ok\n").encode())
+
+    def _runbook(self, alert: str, labels: Mapping[str, str]) -> None:
+        settings = self._service.plan.settings
+        found = runbooks.page(settings, alert, labels) if alert else (runbooks.index(settings), _HTML)
+        if found is None:
+            self.answer(HTTPStatus.NOT_FOUND, f"there is no such runbook; see {RUNBOOKS_PATH}\n".encode())
+        else:
+            self.answer(HTTPStatus.OK, found[0].encode(), found[1], policy=runbooks.POLICY)

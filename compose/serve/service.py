@@ -1,0 +1,156 @@
+"""The work of `outrider serve`: an exporter and a discovery for each region, so that no region waits for another."""
+
+import logging
+import threading
+from collections.abc import Callable
+from dataclasses import replace
+from pathlib import Path
+
+from compose.serve.plan import Key, Plan, RegionPlan, token_from
+from compose.serve.state import RegionState
+from compose.settings.yaml_reader import SettingsError
+from telemetry.clock import Clock
+from telemetry.exporter import RegionExporter
+from telemetry.nomad_api import NomadApi
+from telemetry.scrape.description import ClusterDescription
+from telemetry.scrape.discovery import ROUND_SECONDS, TIMEOUT_SECONDS, Discovery, Place
+from telemetry.scrape.lookup import HttpLookup
+from telemetry.scrape.members import Known
+from telemetry.whole_files import NotWritten
+
+log = logging.getLogger("outrider.serve")
+
+
+class Following:
+    """Runs the rounds of one region's discovery in a thread, and saves the agents that it finds."""
+
+    def __init__(self, discovery: Discovery, state: RegionState, unsaved: Callable[[], None]) -> None:
+        self.discovery = discovery
+        self._unsaved = unsaved
+        self._state = state
+        self._stop = threading.Event()
+        threading.Thread(target=self._run, name="discovery", daemon=True).start()
+
+    @property
+    def known(self) -> dict[Place, Known]:
+        """The agents that it knows."""
+        return {place: state.known for place, state in self.discovery.states.items()}
+
+    def stop(self) -> None:
+        """End after the current round."""
+        self._stop.set()
+
+    def _run(self) -> None:
+        pause, has_failed = 0.0, False
+        while not self._stop.wait(pause):
+            pause = ROUND_SECONDS
+            try:
+                self.discovery.round()
+                if not self._stop.is_set():
+                    self._state.save_agents(self.known)
+                has_failed = False
+            except NotWritten as error:
+                if not has_failed:
+                    log.warning("the agents are not saved error=%r", str(error))
+                has_failed = True
+                self._unsaved()
+            except Exception:
+                # The list ages meanwhile, which OutriderDiscoveryStale reports.
+                log.exception("task failed task=discovery")
+
+
+class Watched:
+    """One region: its exporter, and its discovery if Prometheus asks for one."""
+
+    def __init__(self, plan: RegionPlan, state: RegionState, clock: Clock, version: str) -> None:
+        self.exporter = RegionExporter(plan.exporter, clock, version)
+        self._state = state
+        self._clock = clock
+        self._following: Following | None = None
+
+    @property
+    def discovery(self) -> Discovery | None:
+        """None unless outrider.yaml says `discovery: http`."""
+        following = self._following
+        return None if following is None else following.discovery
+
+    def watch(self, plan: RegionPlan, description: ClusterDescription) -> None:
+        """Follow *plan* from now on. What is known about jobs and agents stays."""
+        self.exporter.watch(plan.with_state(self._state))
+        before = self._following
+        if before is not None:
+            before.stop()
+        if not isinstance(plan.region.lookup, HttpLookup):
+            self._following = None
+            return
+        scheme, api = plan.exporter.scheme, replace(plan.exporter.api, timeout_seconds=TIMEOUT_SECONDS)
+        discovery = Discovery(
+            description,
+            lambda _, address: NomadApi(replace(api, address=f"{scheme}://{address}")),
+            self._clock,
+            earlier=self._state.agents() if before is None else before.known,
+            asks_found=scheme == "https" or not api.token,
+            only=plan.region,
+        )
+        self._following = Following(discovery, self._state, self.exporter.count_unsaved_state)
+
+    def stop(self) -> None:
+        """Stop reading."""
+        self.exporter.stop()
+        if self._following is not None:
+            self._following.stop()
+
+    def problems(self) -> list[str]:
+        """Return what it cannot see."""
+        states = self.discovery.states if self.discovery else {}
+        stale = (
+            f"{place.role.value}s are not listed: {each.problem}" for place, each in states.items() if each.problem
+        )
+        return [*self.exporter.problems(), *stale]
+
+
+class Service:
+    """All regions. One thread changes it, and any thread may read `plan` and `regions`, which are replaced whole."""
+
+    def __init__(self, plan: Plan, folder: Path, clock: Clock, version: str = "") -> None:
+        """Start watching. *folder* is for the state."""
+        self.plan = plan
+        self.regions: dict[Key, Watched] = {}
+        self._folder = folder
+        self._clock = clock
+        self._version = version
+        self._token_error = ""
+        self.follow(plan)
+
+    def follow(self, plan: Plan) -> None:
+        """Watch the regions of *plan* from now on, and no others."""
+        regions = {}
+        for key, each in plan.regions.items():
+            state = RegionState(self._folder, *key)
+            regions[key] = self.regions.get(key) or Watched(each, state, self._clock, self._version)
+            regions[key].watch(each, plan.settings.description)
+        gone = [watched for key, watched in self.regions.items() if key not in regions]
+        self.plan, self.regions = plan, regions
+        for watched in gone:
+            watched.stop()
+
+    def renew_token(self) -> None:
+        """Use the token in its file if that has changed. The old token stays while the file cannot be read."""
+        if self.plan.token_file is None:
+            return
+        try:
+            token = token_from(self.plan.token_file)
+        except SettingsError as error:
+            if str(error) != self._token_error:
+                log.warning("keeping the old token error=%r", str(error))
+            self._token_error = str(error)
+            return
+        self._token_error = ""
+        if token != self.plan.token:
+            self.follow(self.plan.with_token(token))
+            log.info("using the new token file=%s", self.plan.token_file)
+
+    def stop(self) -> None:
+        """Stop reading."""
+        for watched in self.regions.values():
+            watched.stop()

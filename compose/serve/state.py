@@ -1,0 +1,73 @@
+"""What `outrider serve` keeps across a restart: for each region, the services that passed their checks, and the agents.
+
+A file that cannot be read or written never stops the process, because that would cost every page about jobs.
+"""
+
+import logging
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from urllib.parse import quote
+
+import msgspec
+
+from telemetry.exporting.state_file import BYTES_MAX, read_passed
+from telemetry.exporting.workload import ServiceKey
+from telemetry.scrape.description import AgentRole, Target
+from telemetry.scrape.discovery import Place
+from telemetry.scrape.members import Known
+from telemetry.whole_files import File, Way, write_files
+
+log = logging.getLogger("outrider.serve")
+
+
+def default_folder(environment: Mapping[str, str], port: int) -> Path:
+    """Return the folder that systemd or Nomad provides, else one below the user's home for each *port*."""
+    if folders := environment.get("STATE_DIRECTORY"):
+        return Path(folders.partition(":")[0])
+    if allocation := environment.get("NOMAD_ALLOC_DIR"):
+        return Path(allocation, "data", "outrider")
+    home = environment.get("XDG_STATE_HOME") or Path(environment.get("HOME") or ".", ".local", "state")
+    return Path(home, "outrider", str(port))
+
+
+@dataclass(frozen=True, slots=True)
+class RegionState:
+    """The files of one region below *folder*."""
+
+    folder: Path
+    cluster: str
+    region: str
+
+    @property
+    def checks_file(self) -> Path:
+        """The file that the exporter writes."""
+        return self._file("checks")
+
+    def passed(self) -> frozenset[ServiceKey]:
+        """Return the services that had passed their checks."""
+        try:
+            return read_passed(self.checks_file)
+        except ValueError:
+            log.warning("the state cannot be read, starting without it file=%s", self.checks_file)
+            return frozenset()
+
+    def agents(self) -> dict[Place, Known]:
+        """Return the agents that were found before the restart."""
+        try:
+            with self._file("agents").open("rb") as file:
+                saved = msgspec.json.decode(file.read(BYTES_MAX), type=dict[AgentRole, list[Target]])
+        except FileNotFoundError:
+            return {}
+        except (OSError, ValueError, msgspec.MsgspecError, RecursionError) as error:
+            log.warning("the state cannot be read, starting without it file=%s error=%r", self._file("agents"), error)
+            return {}
+        return {Place(self.cluster, self.region, role): Known.of(targets) for role, targets in saved.items()}
+
+    def save_agents(self, known: Mapping[Place, Known]) -> None:
+        """Write the agents if they have changed. Raises NotWritten."""
+        content = msgspec.json.encode({place.role: list(each.targets.values()) for place, each in known.items()})
+        write_files([File(self._file("agents"), content, Way.REPLACE, mode=0o600)])
+
+    def _file(self, subject: str) -> Path:
+        return self.folder / f"{subject}@{quote(self.cluster, safe='')}@{quote(self.region, safe='')}.json"

@@ -1,0 +1,122 @@
+"""The section `serve` of outrider.yaml: where `outrider serve` runs."""
+
+import ipaddress
+from dataclasses import dataclass, replace
+
+from compose.settings.yaml_reader import Section
+from telemetry.scrape.address import is_host_port, remedy, watcher
+from telemetry.scrape.description import Region, Target
+
+DEFAULT_PORT = 4650
+DEFAULT_ADDRESS = f"127.0.0.1:{DEFAULT_PORT}"
+RUNBOOKS_PATH = "/runbooks"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class ServeSettings:
+    """*addresses* are as Prometheus reaches each process, and *url* is as people reach one of them."""
+
+    addresses: tuple[str, ...] = (DEFAULT_ADDRESS,)
+    url: str = ""
+    """Empty for the first address."""
+    token_file: str = ""
+    name: str = "serve"
+
+    @property
+    def targets(self) -> tuple[Target, ...]:
+        """The processes as Prometheus scrapes them. Several are numbered."""
+        is_one = len(self.addresses) == 1
+        return tuple(
+            Target(name=self.name if is_one else f"{self.name}-{number}", address=address, has_all_regions=True)
+            for number, address in enumerate(self.addresses, start=1)
+        )
+
+    @property
+    def endpoints(self) -> tuple[str, ...]:
+        """The URLs of the lists of agents."""
+        return tuple(f"http://{address}/targets" for address in self.addresses)
+
+    @property
+    def runbooks(self) -> str:
+        """The URL of the runbook pages."""
+        return f"{self.url or f'http://{self.addresses[0]}'}{RUNBOOKS_PATH}"
+
+    @property
+    def listen(self) -> str:
+        """The default of --listen. Any host but loopback may be a name, or be translated on the way."""
+        host, _, port = self.addresses[0].rpartition(":")
+        if is_loopback(host):
+            return self.addresses[0]
+        return f"[::]:{port}" if host.startswith("[") else f"0.0.0.0:{port}"
+
+
+def is_loopback(host: str) -> bool:
+    """Tell whether only this machine reaches *host*."""
+    try:
+        return ipaddress.ip_address(host.strip("[]")).is_loopback
+    except ValueError:
+        return host.lower() == "localhost"
+
+
+def read_serve(top: Section) -> ServeSettings | None:
+    """Return the section, or None if the file has none. Raises SettingsError."""
+    section = top.section("serve")
+    if section is None:
+        return None
+    shipped = ServeSettings()
+    addresses = section.texts("address", shipped.addresses)
+    for address in addresses:
+        if not is_host_port(address):
+            raise section.error("address", f"is {address!r}; {remedy(address, DEFAULT_ADDRESS)}")
+        if address.rpartition(":")[0] in {"0.0.0.0", "[::]"}:
+            raise section.error("address", f"is {address!r}; write the host at which Prometheus reaches it")
+    if not addresses or len(set(addresses)) != len(addresses):
+        raise section.error("address", f"is {list(addresses)}; name each address once")
+    serve = ServeSettings(
+        addresses=addresses,
+        url=_url(section),
+        token_file=section.optional_text("token_file") or "",
+        name=section.optional_text("name") or shipped.name,
+    )
+    if section.has("token"):
+        raise section.error("token", "does not belong here; put it into a file and name that in token_file")
+    section.finish()
+    return serve
+
+
+def _url(section: Section) -> str:
+    text = section.optional_text("url")
+    if text is None:
+        return ""
+    try:
+        watcher(text)
+    except ValueError:
+        is_url = False
+    else:
+        # It becomes part of a template in the rules.
+        is_url = "://" in text and text.isprintable() and set(text).isdisjoint(" {}")
+    if not is_url:
+        shown = text.rpartition("@")[2]  # without the password that may stand before it
+        raise section.error(
+            "url", f"is {shown!r}; write a URL without a password, such as https://outrider.example.com"
+        )
+    return text.rstrip("/")
+
+
+def served(top: Section, regions: tuple[Region, ...], serve: ServeSettings | None) -> tuple[Region, ...]:
+    """Return *regions* with *serve* among the exporters of each. Raises SettingsError.
+
+    An exporter that is listed with the same address is replaced, because one process would be scraped twice.
+    """
+    if serve is None:
+        return regions
+    found = []
+    for region in regions:
+        if not region.servers:
+            raise top.error("serve", f"needs the servers of region {region.name}; list them under servers")
+        others = tuple(target for target in region.exporters if target.address not in serve.addresses)
+        try:
+            found.append(replace(region, exporters=(*others, *serve.targets)))
+        except ValueError as error:
+            raise top.error("serve", f"cannot be used: {error}; set another serve.name") from None
+    return tuple(found)

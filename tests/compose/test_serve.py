@@ -1,0 +1,290 @@
+"""`outrider serve`: its settings, the files that are built for it, and the process against servers on loopback."""
+
+import json
+import os
+import re
+import shlex
+import shutil
+import signal
+import subprocess
+import threading
+from contextlib import ExitStack
+from pathlib import Path
+
+import pytest
+import requests
+import yaml
+from click.testing import CliRunner
+
+from alert_rules.rule_set import rule_set
+from compose.commands.serve import serve_command
+from compose.local.settings import default_agent_command
+from compose.serve.files import UNIT_FILE, build_warnings, serve_files
+from compose.serve.plan import Options, read_plan
+from compose.serve.server import Server
+from compose.serve.service import Service
+from compose.serve.state import default_folder
+from compose.settings.file import parse_settings
+from compose.settings.yaml_reader import SettingsError
+from telemetry.clock import SystemClock
+from telemetry.nomad_api import ApiSettings
+from telemetry.scrape.configuration import scrape_configs
+from tests.integration.watch import wait_until
+from tests.telemetry.scrape.recorded_nomad import RecordedNomad, member, stub
+
+ONE = 'cluster: c\nservers: [{name: s1, address: "10.0.0.1:4646"}]\n'
+TWO = """
+cluster: c
+discovery: http
+serve: {}
+regions:
+  - {name: east, servers: [{name: e1, address: "EAST"}]}
+  - {name: west, servers: [{name: w1, address: "WEST"}]}
+"""
+
+
+def test_every_region_is_scraped_and_listed_by_each_process():
+    """Two processes are two targets in each region, and two sources of its agents."""
+    text = TWO.replace("EAST", "e:1").replace("WEST", "w:1").replace("{}", '{address: ["a:4650", "b:4650"]}')
+
+    jobs = {job["job_name"]: job for job in scrape_configs(parse_settings(text).description)}
+
+    assert [("serve-1", "a:4650", "west"), ("serve-2", "b:4650", "west")] == [
+        (group["labels"]["instance"], *group["targets"], group["labels"]["__param_region"])
+        for group in jobs["outrider-exporter-c-west"]["static_configs"]
+    ]
+    assert [f"http://{host}:4650/targets?cluster=c&region=east&role=client" for host in "ab"] == [
+        each["url"] for each in jobs["nomad-client-c-east"]["http_sd_configs"]
+    ]
+
+
+def test_settings_for_the_exporter_and_the_discovery_still_count():
+    """An endpoint and an exporter elsewhere stay; an exporter at the address of `serve` is not scraped twice."""
+    exporters = 'exporters: [{name: old, address: "127.0.0.1:4650"}, {name: other, address: "b:4650"}]\n'
+    text = f'{ONE}{exporters}serve: {{}}\ndiscovery: http\nhttp: {{url: "http://127.0.0.1:4651/targets"}}\n'
+
+    [region] = parse_settings(text).description.regions
+
+    assert ["other", "serve"] == [target.name for target in region.exporters]
+    assert "http://127.0.0.1:4651/targets" == region.lookup.url
+
+
+def test_links_open_its_runbooks_with_the_labels_of_the_alert():
+    """The link has our names for the labels. The alert about a dead `serve` does not link to it."""
+    rules = parse_settings(ONE + "serve: {url: 'https://o.example/x/'}\nlabels: {cluster: env, region: ''}\n").rules
+
+    def link(alert):
+        return rule_set(rules).alert(alert).document(rules.links, rules.dialect)["annotations"]["runbook_url"]
+
+    query = "cluster={{ $labels.env | urlquery }}&instance={{ $labels.instance | urlquery }}"
+    assert f"https://o.example/x/runbooks/NomadClientDown.md?{query}" == link("NomadClientDown")
+    assert "runbooks/OutriderExporterDown.md" == link("OutriderExporterDown")
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        ("serve: {address: 'http://a:4650'}", "serve.address is 'http://a:4650'; write host:port, \"a:4650\""),
+        ("serve: {address: '0.0.0.0:4650'}", "write the host at which Prometheus reaches it"),
+        ("serve: {address: ['a:1', 'a:1']}", "name each address once"),
+        ("serve: {address: []}", "name each address once"),
+        ("serve: {url: 'a:4650'}", "serve.url is 'a:4650'; write a URL"),
+        ("serve: {url: 'https://me:secret@a'}", "serve.url is 'a'; write a URL without a password"),
+        ("serve: {url: 'https://a/{{.}}'}", "write a URL"),
+        ("serve: {token: secret}", "put it into a file"),
+        ("serve: {adress: 'a:1'}", "did you mean 'address'"),
+        ("serve: {}\nexporters: [{name: serve, address: 'a:1'}]", "set another serve.name"),
+    ],
+)
+def test_a_wrong_setting_is_one_error(text, said):
+    """It names the line, the value and the remedy."""
+    with pytest.raises(SettingsError, match=rf"outrider\.yaml:3: .*{re.escape(said)}"):
+        parse_settings(ONE + text)
+
+
+@pytest.mark.parametrize(
+    ("environment", "folder"),
+    [
+        ({"STATE_DIRECTORY": "/var/lib/a:/var/lib/b", "HOME": "/h"}, "/var/lib/a"),
+        ({"NOMAD_ALLOC_DIR": "/alloc", "HOME": "/h"}, "/alloc/data/outrider"),
+        ({"XDG_STATE_HOME": "/x", "HOME": "/h"}, "/x/outrider/4650"),
+        ({"HOME": "/h"}, "/h/.local/state/outrider/4650"),
+    ],
+)
+def test_the_state_has_a_place_by_default(environment, folder):
+    """It is that of systemd or Nomad, else one for each port in the user's home."""
+    assert Path(folder) == default_folder(environment, 4650)
+
+
+@pytest.mark.parametrize(("mode", "is_warned"), [(0o600, True), (0o644, False)])
+def test_build_warns_of_a_token_file_that_is_closed_to_prometheus(tmp_path, mode, is_warned):
+    """Prometheus has a user of its own, and fails every scrape if it cannot read the file."""
+    token = tmp_path / "token"
+    token.write_text("secret")
+    token.chmod(mode)
+
+    said = "".join(build_warnings(parse_settings(f"{ONE}scrape: {{token_file: {token}}}")))
+
+    assert is_warned == (f"Prometheus probably cannot read {token}: it has mode 0600" in said)
+
+
+class Running:
+    """The service and its server in this process, for the two regions of `TWO`."""
+
+    def __init__(self, folder, east, west):
+        self.file, self.token, self.state = folder / "outrider.yaml", folder / "token", folder / "state"
+        self.file.write_text(TWO.replace("EAST", east.address).replace("WEST", west.address))
+        self.token.write_text("first-token")
+        self.east, self.west = east, west
+        self.plan = read_plan(Options(file=self.file, api=ApiSettings(), token_file=self.token))
+        self.server = Server(("127.0.0.1", 0))
+        self.server.service = Service(self.plan, self.state, SystemClock())
+        threading.Thread(target=self.server.serve_forever, args=(0.01,), daemon=True).start()
+
+    def get(self, path):
+        return requests.get(f"http://127.0.0.1:{self.server.server_address[1]}{path}", timeout=60)
+
+    def clients(self, region):
+        """Return the names of the region's clients, or None while there is no list."""
+        answer = self.get(f"/targets?cluster=c&region={region}&role=client")
+        return [group["labels"]["instance"] for group in answer.json()] if answer.ok else None
+
+    def restart(self):
+        self.server.service.stop()
+        self.server.service = Service(self.plan, self.state, SystemClock())
+
+    def close(self):
+        self.server.shutdown()
+        self.server.server_close()
+        self.server.service.stop()
+
+
+@pytest.fixture
+def running(tmp_path):
+    with ExitStack() as stack:
+        east = stack.enter_context(
+            RecordedNomad([member("e1", "127.0.0.1", region="east")], [stub(1), stub(2, "down")])
+        )
+        west = stack.enter_context(RecordedNomad([member("w1", "127.0.0.1", region="west")], [stub(3)]))
+        found = Running(tmp_path, east, west)
+        stack.callback(found.close)
+        wait_until(lambda: found.clients("east") and found.clients("west"), 60, "both regions are listed")
+        yield found
+
+
+def test_one_port_has_the_series_and_agents_of_each_region_and_the_runbooks(running):
+    """A scrape never mixes two regions, and one that names none is told the paths."""
+    east, unnamed = running.get("/metrics?cluster=c&region=east").text, running.get("/metrics")
+
+    assert (["c1", "c2"], ["c3"]) == (running.clients("east"), running.clients("west"))
+    assert {"e1"} == set(re.findall(r'outrider_exporter_server_reachable\{server="(\w+)"', east))
+    assert {"east"} == set(re.findall(r'outrider_discovery_targets\{[^}]*region="(\w+)"', east))
+    assert (400, True) == (unnamed.status_code, "/metrics?cluster=c&region=west" in unnamed.text)
+    assert 404 == running.get("/metrics?region=north").status_code
+    assert "NomadQuorumLost" in running.get("/runbooks/NomadQuorumLost.md?cluster=c").text
+    assert "NomadQuorumLost.md" in running.get("/runbooks").text
+    assert 404 == running.get("/runbooks/NomadNothing.md").status_code
+
+
+def test_a_restart_with_a_revoked_token_drops_no_target(running):
+    """The list comes from the state, /healthz says why it is old, and /livez does not ask for another restart."""
+    saved = running.state / "agents@c@east.json"
+    wait_until(lambda: saved.exists() and "c2" in saved.read_text(), 60, "the agents are saved")
+    running.east.forbidden = {"/v1/nodes", "/v1/agent/members"}
+
+    running.restart()
+
+    wait_until(lambda: "c/east: clients are not listed" in running.get("/healthz").text, 60, "it names the region")
+    assert ["c1", "c2"] == running.clients("east")
+    assert 200 == running.get("/livez").status_code
+
+
+def test_state_that_can_be_neither_read_nor_written_stops_nothing(running):
+    """The agents are listed, and the failure is counted for `outrider check`."""
+    running.state = running.file
+
+    running.restart()
+
+    failed = re.compile(r'outrider_task_failures_total\{task="state"\} [1-9]')
+    wait_until(lambda: failed.search(running.get("/metrics?region=west").text), 60, "the failure is counted")
+    assert ["c3"] == running.clients("west")
+
+
+def test_a_new_token_in_the_file_is_used_and_a_broken_one_is_not(running):
+    """The exporter and the discovery both send it, and the list stays meanwhile."""
+    running.token.write_text("")
+    running.server.service.renew_token()
+    assert "first-token" == running.server.service.plan.token
+
+    running.token.write_text("second-token\n")
+    running.server.service.renew_token()
+
+    assert ["c3"] == running.clients("west")
+    wait_until(
+        lambda: {"/v1/agent/self", "/v1/agent/members"} <= running.west.asked_with("second-token"), 60, "both ask"
+    )
+
+
+@pytest.mark.parametrize(
+    ("text", "said"),
+    [
+        (ONE + "serve: {token_file: absent}", "absent: the token cannot be read"),
+        ("cluster: c\ndiscovery: consul\nexpected_servers: 3\n", "region global: no server to watch"),
+        ("cluster: c\ndiscovery: consul\nexpected_servers: 3\nserve: {}", "serve needs the servers of region global"),
+    ],
+)
+def test_what_keeps_it_from_starting_is_one_error(tmp_path, text, said):
+    """Nothing listens, and there is no traceback."""
+    (tmp_path / "outrider.yaml").write_text(text)
+
+    done = CliRunner().invoke(serve_command, ["-f", str(tmp_path / "outrider.yaml")], env={"NOMAD_TOKEN": ""})
+
+    assert (1, True) == (done.exit_code, said in done.output), done.output
+
+
+def test_systemd_accepts_the_unit(tmp_path):
+    """It has no remark, also where a path holds a specifier."""
+    if shutil.which("systemd-analyze") is None:
+        pytest.skip("there is no systemd-analyze here")
+    scrape = "scrape: {scheme: https, ca_file: /ca 100%.pem, cert_file: a.pem, key_file: /a.key}\n"
+    unit = serve_files(parse_settings(f"{ONE}{scrape}serve: {{token_file: /t}}"))[UNIT_FILE]
+    (tmp_path / UNIT_FILE).write_text(unit)
+
+    done = subprocess.run(
+        ["systemd-analyze", "verify", tmp_path / UNIT_FILE], capture_output=True, text=True, check=False
+    )
+
+    assert (0, []) == (done.returncode, [line for line in done.stderr.splitlines() if UNIT_FILE in line])
+    assert ["/t", "/ca 100%%.pem", "/etc/outrider/a.pem", "/a.key"] == re.findall(r"LoadCredential=.*?:(.*)", unit)
+
+
+@pytest.mark.integration
+def test_the_command_of_the_unit_watches_reloads_and_ends(tmp_path):
+    """It runs with the folders that systemd gives it. A wrong file changes nothing, and a new region is watched."""
+    file, log = tmp_path / "outrider.yaml", tmp_path / "log"
+    with RecordedNomad([], [stub(1)]) as nomad, log.open("wb") as out:
+        regions = [{"name": name, "servers": [{"name": "s1", "address": nomad.address}]} for name in ("east", "west")]
+        settings = {"cluster": "c", "regions": regions[:1], "serve": {"token_file": "/absent"}}
+        file.write_text(yaml.safe_dump(settings))
+        (tmp_path / "token-file").write_text("the-token")
+        line = re.findall(
+            r"ExecStart=/usr/bin/env outrider (.*)", serve_files(parse_settings(file.read_text()))[UNIT_FILE]
+        )
+        words = shlex.split(re.sub(r"/etc/outrider|\$\{CREDENTIALS_DIRECTORY\}", str(tmp_path), line[0]))
+        environment = {**os.environ, "STATE_DIRECTORY": str(tmp_path / "state")}
+        command = [*default_agent_command(), *words, "--listen", "127.0.0.1:0"]
+        with subprocess.Popen(command, stdout=out, stderr=out, env=environment) as process:
+            try:
+                url = wait_until(lambda: re.findall(r"at (http://\S+)/", log.read_text()), 90, "it listens")[1][0]
+                wait_until(lambda: "the-token" in json.dumps([each[1] for each in nomad.requests]), 60, "it asks")
+                for text, said in (("[", "not reloaded"), (yaml.safe_dump(settings | {"regions": regions}), "c/west")):
+                    file.write_text(text)
+                    process.send_signal(signal.SIGHUP)
+                    wait_until(lambda said=said: said in log.read_text(), 60, said)
+                assert requests.get(f"{url}/metrics?region=west", timeout=60).ok
+                process.terminate()
+                assert 0 == process.wait(60)
+            finally:
+                process.kill()
+    assert f"state={tmp_path / 'state'}" in log.read_text()
+    assert "Traceback" not in log.read_text()
