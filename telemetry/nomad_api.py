@@ -100,6 +100,8 @@ class ApiSettings:
     retry_seconds: float = 0.0
     """For how long a read that could not be sent is tried again; 0 for one try."""
     token_header: str = _NOMAD_HEADER
+    http_auth: str = ""
+    """USER:PASSWORD for a proxy in front of the agent, which asks for HTTP basic authentication."""
 
     def __post_init__(self) -> None:
         parts = urlsplit(self.address)
@@ -113,13 +115,23 @@ class ApiSettings:
             )
 
     def __repr__(self) -> str:
-        shown = (f"{name.name}={getattr(self, name.name)!r}" for name in fields(self) if name.name != "token")
+        public = (each.name for each in fields(self) if each.name not in {"token", "http_auth"})
+        shown = (f"{name}={getattr(self, name)!r}" for name in public)
         return f"ApiSettings({', '.join(shown)}, token={'set' if self.token else 'unset'})"
 
     @property
     def chooses_tls(self) -> bool:
         """Whether something is chosen that means TLS: whom to trust, as whom to speak, or which name to expect."""
         return bool(self.ca_cert or self.ca_path or self.client_cert or self.tls_server_name or self.tls_skip_verify)
+
+    @property
+    def credentials(self) -> dict[str, str]:
+        """The headers with the token and the login."""
+        headers = {self.token_header: self.token} if self.token else {}
+        if self.http_auth:
+            user, _, password = self.http_auth.partition(":")
+            headers["Authorization"] = f"Basic {base64.b64encode(os.fsencode(f'{user}:{password}')).decode()}"
+        return headers
 
     @classmethod
     def from_environment(cls, environment: Mapping[str, str] = os.environ) -> "ApiSettings":
@@ -130,6 +142,7 @@ class ApiSettings:
             region=read("NOMAD_REGION", ""),
             namespace=read("NOMAD_NAMESPACE", ""),
             token=token_in(read("NOMAD_TOKEN", ""), "NOMAD_TOKEN") if read("NOMAD_TOKEN", "").strip() else "",
+            http_auth=read("NOMAD_HTTP_AUTH", ""),
             ca_cert=read("NOMAD_CACERT", ""),
             ca_path=read("NOMAD_CAPATH", ""),
             client_cert=read("NOMAD_CLIENT_CERT", ""),
@@ -452,8 +465,7 @@ def _session(settings: ApiSettings) -> requests.Session:
         session.cert = (settings.client_cert, settings.client_key)
     answer_time.use_in(session, settings.tls_server_name)
     session.headers["User-Agent"] = "outrider"
-    if settings.token:
-        session.headers[settings.token_header] = settings.token
+    session.headers.update(settings.credentials)
     return session
 
 

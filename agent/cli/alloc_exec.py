@@ -35,7 +35,7 @@ def run(settings: ApiSettings, path: str, params: dict[str, str], *, terminal: b
 async def _session(settings: ApiSettings, path: str, params: dict[str, str]) -> int:
     loop = asyncio.get_running_loop()
     async with (
-        aiohttp.ClientSession(headers={"X-Nomad-Token": settings.token}) as session,
+        aiohttp.ClientSession(headers=settings.credentials) as session,
         session.ws_connect(
             settings.address.rstrip("/") + path,
             params=params,

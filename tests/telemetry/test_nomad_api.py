@@ -59,6 +59,24 @@ def test_answer_with_headers(server, connect):
     assert ["/v1/jobs?stale=", "/v1/jobs?per_page=2"] == server.seen
 
 
+@pytest.mark.parametrize(("login", "sent"), [("ops:pa:ss wörd", "ops:pa:ss wörd"), ("ops", "ops:")])
+def test_the_login_for_a_proxy_travels_beside_the_token(server, login, sent):
+    server.answers["/v1/jobs"] = (200, {}, b"[]")
+    settings = ApiSettings.from_environment(
+        {"NOMAD_ADDR": server.url, "NOMAD_TOKEN": "5ec7e7", "NOMAD_HTTP_AUTH": login}
+    )
+
+    with NomadApi(settings) as api:
+        api.get("/v1/jobs")
+
+    headers = server.requests[0][1]
+    assert ("5ec7e7", f"Basic {base64.b64encode(sent.encode()).decode()}") == (
+        headers["X-Nomad-Token"],
+        headers["Authorization"],
+    )
+    assert "ops" not in repr(settings)
+
+
 def test_settings_travel(server, connect):
     """Region, namespace and token go with every request, and the token only in its header; no text shows it."""
     server.answers["/v1/jobs"] = (200, {}, b"[]")
