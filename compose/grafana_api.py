@@ -15,7 +15,8 @@ from telemetry.tokens import without_token
 
 CONNECT_SECONDS = 3.0
 ANSWER_SECONDS = 20.0
-_NOT_FOUND, _NOT_ACCEPTABLE, _FIRST_REFUSAL = 404, 406, 300
+_FORBIDDEN, _NOT_FOUND, _NOT_ACCEPTABLE, _FIRST_REFUSAL = 403, 404, 406, 300
+_EXISTS = (409, 412)
 _SAID_MAX = 300
 _NEWER_ADDRESS = re.compile(r"/apis/dashboard\.grafana\.app/[\w/.-]+")
 _REMEDIES = {
@@ -48,12 +49,20 @@ class Grafana:
         self._session.headers.update({"Authorization": f"Bearer {token}", "Accept": "application/json"})
 
     def has_folder(self, uid: str) -> bool:
-        """Say whether there is a folder with this *uid*."""
-        return self._ask("GET", f"/api/folders/{uid}") is not None
+        """Say whether the token sees a folder with this *uid*. Only an Admin gets 404 for a missing one, others get 403."""
+        path = f"/api/folders/{uid}"
+        answer = self._send("GET", path, None)
+        return answer.status_code != _FORBIDDEN and self._read(answer, "GET", path) is not None
 
     def make_folder(self, uid: str, title: str) -> None:
         """Make a folder at the top."""
-        self._need("POST", "/api/folders", {"uid": uid, "title": title})
+        answer = self._send("POST", "/api/folders", {"uid": uid, "title": title})
+        if answer.status_code in _EXISTS:
+            raise GrafanaError(
+                f"Grafana at {self._url} refused the new folder with {answer.status_code}: {self._shown(answer)}; if the folder "
+                f"with the uid {uid!r} exists, give the service account the permission Edit on it, else choose another --folder"
+            )
+        self._read(answer, "POST", "/api/folders")
 
     def dashboard(self, uid: str) -> dict[str, Any] | None:
         """Return the dashboard with this *uid* as `dashboard`, and what Grafana knows of it as `meta`; None without one.
@@ -103,8 +112,11 @@ class Grafana:
                 f"Grafana at {self._url} does not answer ({without_token(cause_of(error), self._token)}): is it running there?"
             ) from None
 
+    def _shown(self, answer: requests.Response) -> str:
+        return without_token(_said(answer), self._token)[:_SAID_MAX]
+
     def _read(self, answer: requests.Response, method: str, path: str) -> dict[str, Any] | None:
-        said = without_token(_said(answer), self._token)[:_SAID_MAX]
+        said = self._shown(answer)
         if answer.status_code == _NOT_FOUND and method == "GET":
             if not _is_object(answer):
                 raise self._stranger(path)

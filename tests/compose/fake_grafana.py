@@ -22,6 +22,7 @@ class Refusal(Exception):
 class FakeGrafana:
     """Folders by uid, dashboards by uid, and every write that came.
 
+    The token has the role Editor, so a missing folder gives 403, as the *hidden* ones do.
     *provisioned* are the uids that come from files, *newer* those that somebody saved in the form of 12 and 13, with
     their tags; *is_viewer* takes away the right to write, *is_contended* lets somebody else save first;
     *is_something_else* makes it a server that knows no such paths. *messages* are those of the writes, by uid.
@@ -32,6 +33,7 @@ class FakeGrafana:
         self.dashboards = {}
         self.writes = []
         self.provisioned = set()
+        self.hidden = set()
         self.newer = {}
         self.messages = {}
         self.is_contended = False
@@ -49,7 +51,9 @@ class FakeGrafana:
         kind, _, uid = path.removeprefix("/api/").rpartition("/")
         match method, kind:
             case "GET", "folders":
-                return self._found(self.folders, uid, "folder not found")
+                if uid not in self.folders or uid in self.hidden:
+                    raise Refusal(403, "Permissions needed: folders:read")
+                return self.folders[uid]
             case "GET", "dashboards/uid" if uid in self.newer:
                 address = f"/apis/dashboard.grafana.app/v2/namespaces/default/dashboards/{uid}"
                 raise Refusal(406, f"dashboard api version not supported, use {address} instead")

@@ -81,6 +81,17 @@ def test_import_brings_all_into_a_folder_and_leaves_them_alone_the_second_time(r
     assert [("dashboard", "outrider-raft")] == grafana.writes[len(written) :]
 
 
+def test_a_folder_that_the_token_cannot_see_is_named(run, grafana):
+    """Grafana answers as it does for a missing one, and then refuses to create it."""
+    run("import")
+    grafana.hidden.add("outrider")
+
+    result = run("import")
+
+    assert 1 == result.exit_code
+    assert "give the service account the permission Edit on it" in result.output
+
+
 def test_a_dashboard_in_another_folder_is_moved(run, grafana):
     """It counts as changed, though its content is the same."""
     run("import")
