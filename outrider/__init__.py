@@ -1,0 +1,1 @@
+"""Starts the `outrider` command. The code is in the packages beside this one."""

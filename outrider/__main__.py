@@ -1,0 +1,55 @@
+"""Starts the command line with Outrider's own packages, also where others have the same names.
+
+`compose`, `agent` and `telemetry` are common names. Another package can come first on the path, or be installed into the
+same folder, as docker-compose is.
+"""
+
+import sys
+from collections.abc import Sequence
+from importlib.machinery import ModuleSpec, PathFinder
+from importlib.util import spec_from_file_location
+from pathlib import Path
+
+PACKAGES = ("agent", "alert_rules", "compose", "dashboards", "telemetry")
+_HOME = Path(__file__).resolve().parent.parent
+
+
+class _OwnPackages:
+    """Finds our packages beside this one, whatever the path says."""
+
+    def find_spec(self, name: str, _path: Sequence[str] | None = None, _target: object = None) -> ModuleSpec | None:
+        if name == "compose.cli":
+            # docker-compose has a folder of this name, which Python would prefer to our file.
+            return spec_from_file_location(name, _HOME / "compose/cli.py")
+        return PathFinder.find_spec(name, [str(_HOME)]) if name in PACKAGES else None
+
+
+def main() -> None:
+    """Run the command line. If it fails and another package has overwritten our files, say so instead of a traceback."""
+    sys.meta_path.insert(0, _OwnPackages())
+    try:
+        from compose.cli import main as run  # noqa: PLC0415, needs the finder
+
+        run()
+    except Exception:
+        if clash := _clash():
+            sys.exit(
+                f"Error: {clash}; install Outrider into an environment of its own, for example with `pipx install .`"
+            )
+        raise
+
+
+def _clash() -> str:
+    """Return which other distribution has files in our packages; empty if none has."""
+    from importlib.metadata import distributions  # noqa: PLC0415, only after a failure
+
+    for each in distributions(path=[str(_HOME)]):
+        shared = sorted({file.parts[0] for file in each.files or ()}.intersection(PACKAGES))
+        if shared and each.name != "outrider":
+            return f"{each.name} is installed into the same package `{shared[0]}` as Outrider, in {_HOME}"
+    missing = [name for name in PACKAGES if not (_HOME / name / "__init__.py").exists()]
+    return f"files of Outrider's package `{missing[0]}` in {_HOME} were removed with another package" if missing else ""
+
+
+if __name__ == "__main__":
+    main()
