@@ -21,6 +21,8 @@ class Routing:
     version: str
     route: Mapping[str, Any]
     notifying: tuple[str, ...]
+    names: tuple[str, ...] = ()
+    """Of all its receivers and time intervals."""
 
     def notified(self, labels: Mapping[str, str]) -> tuple[str, ...]:
         """Return the receivers that are sent an alert with *labels*, each once; mute times are not looked at."""
@@ -37,7 +39,8 @@ def read_routing(status: Any) -> Routing:
             for receiver in config["receivers"]
             if any(name != "name" and configs for name, configs in receiver.items())
         )
-        return Routing(version=version, route=dict(config["route"]), notifying=notifying)
+        names = tuple(str(each["name"]) for each in (*config["receivers"], *(config.get("time_intervals") or ())))
+        return Routing(version=version, route=dict(config["route"]), notifying=notifying, names=names)
     except (KeyError, TypeError, AttributeError) as error:
         raise ValueError(f"this is no status of an Alertmanager: {error!r}") from None
 

@@ -21,24 +21,40 @@ from alert_rules.settings import NOTIFYING
 from alert_rules.versions import parse_version
 from compose.alertmanager.foreign_inhibitions import OurAlert, findings
 from compose.alertmanager.merge import merge, replaced
+from compose.alertmanager.team_routes import team_routes
+from compose.builder.fingerprint import fingerprint, marked
+from compose.builder.merged import ALERTMANAGER, Merged
 from compose.builder.nomad_templates import nomad_templates
 from compose.builder.own_checks import faults_in
 from compose.builder.provisioning import provisioning_files
-from compose.builder.scrape_labels import relabelled, unmet
+from compose.builder.scrape_labels import relabelled, renamed, unmet
+from compose.builder.yaml_lists import node_at
 from compose.serve.files import serve_files
 from compose.settings.file import Settings
 from compose.settings.topology import read_text
+from compose.settings.yaml_reader import read_nodes
 from compose.tools import Tool, ToolError, find_tool
 from dashboards.render import dashboard_files
 from telemetry.scrape.address import watcher
-from telemetry.scrape.configuration import fragment_scrape_configs, prometheus_config, target_files
+from telemetry.scrape.configuration import (
+    JOB_ALERTMANAGER,
+    JOB_PROMETHEUS,
+    fragment_scrape_configs,
+    prometheus_config,
+    target_files,
+)
 from telemetry.whole_files import File, write_files
 
 TEST_ALERT = "OutriderTest"
 """The alert that `outrider alert test` sends, which no rule gives."""
 MERGED_FILE = "merged/alertmanager.yml"
+MERGED_PROMETHEUS_FILE = "merged/prometheus.yml"
 
 _CHECK_TIMEOUT_SECONDS = 60.0
+_JOBS_COMMENT = """\
+# Jobs for a Prometheus that you have already. `outrider build --merge-prometheus YOURS.yml` adds those that it lacks.
+# By hand, leave out the last two if it scrapes itself and Alertmanager.
+"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,15 +75,20 @@ def artefacts(settings: Settings) -> dict[str, str]:
         FRAGMENT_FILE: to_yaml(parts, fragment_comment(parts)),
     }
     if not settings.rules.has_existing_receivers:
-        files["alertmanager.yml"] = to_yaml(alertmanager_config(settings.rules), _pair_comment(settings))
+        files["alertmanager.yml"] = to_yaml(
+            marked(alertmanager_config(settings.rules), mark_in(parts)), _pair_comment(settings)
+        )
     for name, content in rule_files(settings.rules).items():
         files[name] = to_yaml(content)
     files |= nomad_templates(files)
     # For a Prometheus that its Operator runs, and for one whose configuration is somebody else's.
     files["kubernetes/prometheusrule.yml"] = to_yaml(prometheus_rule(settings.rules, settings.manifest))
     scrapes = relabelled(fragment_scrape_configs(settings.description), settings.description, settings.rules.dialect)
+    # Most configurations have jobs with these two names, and Prometheus refuses a name that stands twice.
+    common = (JOB_PROMETHEUS, JOB_ALERTMANAGER)
+    scrapes = [renamed(job, f"outrider-{job['job_name']}") if job["job_name"] in common else job for job in scrapes]
     files["fragments/scrape_configs.yml"] = to_yaml(
-        {"scrape_configs": scrapes}, unmet(settings.description, settings.rules.dialect)
+        {"scrape_configs": scrapes}, unmet(settings.description, settings.rules.dialect) + _JOBS_COMMENT
     )
     for name, page in runbook_pages(settings.rules).items():
         files[f"runbooks/{name}.md"] = page
@@ -86,26 +107,43 @@ def _prometheus(settings: Settings) -> dict[str, Any]:
 def alertmanager_fragment(settings: Settings) -> dict[str, Any]:
     """Return the parts for an Alertmanager that is there already."""
     alerts = {rule.alert: "cluster" in rule.surely_labelled for rule in rule_set(settings.rules).alerts}
-    return fragment(settings.rules, {**alerts, TEST_ALERT: True})
+    parts = fragment(settings.rules, {**alerts, TEST_ALERT: True})
+    return marked(parts, fingerprint(settings.rules, parts, message_templates(settings.rules)))
 
 
-def merged_alertmanager(settings: Settings, existing: Path) -> dict[str, str]:
+def mark_in(parts: Mapping[str, Any]) -> str:
+    """Return the fingerprint in *parts*, which `alertmanager_fragment` gave."""
+    return str(parts["time_intervals"][-1]["name"])
+
+
+def merged_alertmanager(settings: Settings, existing: Path, *, to_teams: bool = True) -> dict[str, str]:
     """Return an operator's own Alertmanager configuration with ours merged in, and the templates to put beside it.
 
-    Raises SettingsError when *existing* cannot be read or merged with.
+    With *to_teams*, alerts about jobs also take its routes for their teams. Raises SettingsError when *existing* cannot
+    be read or merged with.
     """
     text = read_text(existing)
     rules = settings.rules
     wanted = [each.channel.receiver for each in rules.receivers if isinstance(each.channel, Existing)]
-    merged = merge(
-        text,
-        alertmanager_fragment(settings),
-        prefix=prefix_of(rules),
-        mark=mark_of(rules),
-        file=str(existing),
-        wanted=wanted,
-    )
+    parts = alertmanager_fragment(settings)
+    of_teams = team_routes(node_at(read_nodes(text, str(existing)), "route"), rules) if to_teams else []
+    for route in parts.get("routes", [])[:1]:  # The first takes the alerts that name their cluster.
+        route["routes"] += of_teams
+    merged = merge(text, parts, prefix=prefix_of(rules), mark=mark_of(rules), file=str(existing), wanted=wanted)
     return {MERGED_FILE: merged, f"{Path(MERGED_FILE).parent}/{TEMPLATES_FILE}": message_templates(rules)}
+
+
+def alertmanager_merge(settings: Settings, existing: Path, *, to_teams: bool = True) -> Merged:
+    """Return the same with what the operator should know about it."""
+    files = merged_alertmanager(settings, existing, to_teams=to_teams)
+    return Merged(
+        program=ALERTMANAGER,
+        theirs=existing,
+        text=files[MERGED_FILE],
+        beside={TEMPLATES_FILE: message_templates(settings.rules)},
+        sign=mark_in(alertmanager_fragment(settings)).rpartition("/")[2],
+        warnings=(*foreign_inhibitions(settings, existing), *replaced_receivers(settings, existing, files)),
+    )
 
 
 def replaced_receivers(settings: Settings, existing: Path, merged: Mapping[str, str]) -> Iterator[str]:
@@ -153,14 +191,13 @@ def build(settings: Settings, out: Path) -> list[Path]:
     return write(artefacts(settings), out)
 
 
-def write(files: dict[str, str], out: Path, existing: Path | None = None) -> list[Path]:
+def write(files: dict[str, str], out: Path, existing: Path | None = None, prometheus: Path | None = None) -> list[Path]:
     """Write all *files* below *out* or none, leave unchanged ones untouched, and return their paths in the order given.
 
-    *existing* is the Alertmanager configuration whose secrets the merged file holds. Raises NotWritten.
+    *existing* and *prometheus* are the operator's configurations, whose secrets the merged files hold. Raises NotWritten.
     """
-    write_files(
-        File(out / name, text, secrets_of=existing if name == MERGED_FILE else None) for name, text in files.items()
-    )
+    sources = {MERGED_FILE: existing, MERGED_PROMETHEUS_FILE: prometheus}
+    write_files(File(out / name, text, secrets_of=sources.get(name)) for name, text in files.items())
     return [out / name for name in files]
 
 
@@ -188,6 +225,23 @@ def check(settings: Settings, out: Path, *, has_merged: bool = False) -> list[Ch
         _run(Tool.PROMTOOL, "rules", "check", "rules", *rules),
         *(too_old or _run(Tool.AMTOOL, name, "check-config", str(out / name)) for name in configs),
     ]
+
+
+def check_merged_prometheus(out: Path, theirs: Path) -> Check:
+    """Run promtool over the merged prometheus.yml below *out*. One that refuses *theirs* too cannot judge it."""
+    try:
+        find_tool(Tool.PROMTOOL)
+    except ToolError:
+        return Check(MERGED_PROMETHEUS_FILE, None, "")
+
+    def checked(file: Path) -> Check:
+        return _run(Tool.PROMTOOL, MERGED_PROMETHEUS_FILE, "check", "config", "--syntax-only", str(file))
+
+    said = checked(out / MERGED_PROMETHEUS_FILE)
+    if said.passed or (original := checked(theirs)).passed:
+        return _explained(said)
+    reason = " ".join(original.output.partition("FAILED:")[2].split()) or original.output
+    return Check(said.name, None, f"{said.name} went unchecked, because promtool refuses {theirs} itself: {reason}")
 
 
 def _explained(said: Check) -> Check:

@@ -44,7 +44,7 @@ def relabelled(
     configs: list[dict[str, Any]], description: ClusterDescription, dialect: Dialect
 ) -> list[dict[str, Any]]:
     """Return *configs*, the scrape jobs of *description*, with the labels that the rules ask for in *dialect*."""
-    roles = _roles(description)
+    roles = roles_of_jobs(description)
     also = _also_of_clients(description, dialect)
     return [
         _job(config, roles[config["job_name"]], dialect, also if roles[config["job_name"]] == _SERVER else {})
@@ -52,11 +52,19 @@ def relabelled(
     ]
 
 
+def renamed(config: dict[str, Any], name: str) -> dict[str, Any]:
+    """Return the scrape job *config* under another *name*. Its targets keep their label `job`, which the rules select."""
+    rules = config.get("relabel_configs", [])
+    if not any(rule.get("target_label") == "job" for rule in rules):
+        rules = [*rules, {"target_label": "job", "replacement": config["job_name"]}]
+    return config | {"job_name": name, "relabel_configs": rules}
+
+
 def unmet(description: ClusterDescription, dialect: Dialect) -> str:
     """Return the lines of a comment that name the selectors which no label can be written for; empty for none."""
     missing = {
         role: f'{name}{operator}"{value}"'
-        for role in _roles(description).values()
+        for role in roles_of_jobs(description).values()
         for name, operator, value in matchers_of(dialect.selectors.get(role, ""))
         if operator != "="
         and not all(holds(operator, value, label) for label in _labels_of(name, role, description, dialect))
@@ -84,7 +92,8 @@ def _contradiction(description: ClusterDescription, dialect: Dialect) -> str:
     return ""
 
 
-def _roles(description: ClusterDescription) -> Mapping[str, str]:
+def roles_of_jobs(description: ClusterDescription) -> Mapping[str, str]:
+    """Return the role of the targets of each scrape job."""
     return {job.name: job.role.value for job in jobs(description)} | _WATCHERS
 
 
@@ -102,11 +111,11 @@ def _job(config: dict[str, Any], role: str, dialect: Dialect, also: Mapping[str,
 def _renaming(dialect: Dialect) -> Iterator[dict[str, Any]]:
     """Yield rules that give the labels their names there: by way of others, for one may have the name of another."""
     names = {name: dialect.label(name) for name in _RENAMED if dialect.label(name) != name}
-    renamed = {name: new for name, new in names.items() if new}
-    yield from ({"source_labels": [name], "target_label": f"__tmp_{name}"} for name in renamed)
+    kept = {name: new for name, new in names.items() if new}
+    yield from ({"source_labels": [name], "target_label": f"__tmp_{name}"} for name in kept)
     if names:
         yield {"action": "labeldrop", "regex": "|".join(names)}
-    yield from ({"source_labels": [f"__tmp_{name}"], "target_label": new} for name, new in renamed.items())
+    yield from ({"source_labels": [f"__tmp_{name}"], "target_label": new} for name, new in kept.items())
 
 
 def _selected(role: str, dialect: Dialect) -> Iterator[dict[str, Any]]:

@@ -9,6 +9,7 @@ from compose.check.check import Check
 from compose.check.exporters import EXPORTER_CHECKS
 from compose.check.jobs import JOB_CHECKS
 from compose.check.notifications import NOTIFICATION_CHECKS
+from compose.check.outdated import OUTDATED_CHECKS
 from compose.check.prometheus import PROMETHEUS_CHECKS
 from compose.check.received import RECEIVED_CHECKS
 from compose.check.region import REGION_CHECKS, SIZES
@@ -19,6 +20,7 @@ SUBJECTS: tuple[tuple[str, tuple[Check, ...]], ...] = (
     ("The servers together", REGION_CHECKS),
     ("Prometheus", (*PROMETHEUS_CHECKS, *TARGET_CHECKS, *RECEIVED_CHECKS)),
     ("Notifications", NOTIFICATION_CHECKS),
+    ("The loaded files", OUTDATED_CHECKS),
     ("Jobs", (*EXPORTER_CHECKS, *JOB_CHECKS)),
 )
 CHECKS: tuple[Check, ...] = tuple(check for _, checks in SUBJECTS for check in checks)

@@ -200,6 +200,10 @@ class LoadedRule:
     interval_seconds: float = 0.0
     error: str = ""
     """Why its last evaluation failed; empty when it did not."""
+    details: tuple[float, Mapping[str, str], Mapping[str, str]] | None = None
+    """Of an alert: its `for` in seconds, its labels and its annotations."""
+    group: tuple[str, str] = ("", "")
+    """The file and the name of its group."""
 
     @classmethod
     def from_body(cls, body: Mapping[str, Any], group: Mapping[str, Any]) -> "LoadedRule":
@@ -209,6 +213,10 @@ class LoadedRule:
             expr=_canonical(str(body.get("query", ""))),
             interval_seconds=float(group.get("interval", 0)),
             error=str(body.get("lastError", "")) if body.get("health") == "err" else "",
+            details=(float(body["duration"]), body.get("labels") or {}, body.get("annotations") or {})
+            if "duration" in body
+            else None,
+            group=(str(group.get("file", "")), str(group.get("name", ""))),
         )
 
 
@@ -308,6 +316,8 @@ class Facts:
     alertmanagers: tuple[AlertmanagerFacts, ...] = ()
     pages: tuple[Mapping[str, str], ...] = ()
     """The labels of one critical alert of each region, as Alertmanager sees them."""
+    fingerprint: str = ""
+    """The mark of an Alertmanager configuration that was built from the settings."""
     has_unheard_pages: bool = False
     """Whether the receivers in the settings leave critical alerts to nobody."""
     token_files: Mapping[str, str] = field(default_factory=dict)

@@ -1,28 +1,40 @@
 """`outrider build`: writes every configuration from outrider.yaml, or says what is out of date."""
 
+import shlex
 import stat
 import sys
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from pathlib import Path
 from urllib.parse import urlsplit
 
 import click
 
+from agent.cli.session import fail
+from alert_rules.alertmanager.fragment import prefix_of
 from alert_rules.dialect import INSTANCE
 from alert_rules.receivers import Channel, Webhook
 from alert_rules.rule_set import rule_set
 from alert_rules.settings import Links
 from compose.builder import generate
-from compose.commands.shared import DEFAULT_OUT, errors_as_sentences, settings_file
+from compose.builder.apply import NotApplied, apply, wait_for_scrapes
+from compose.builder.merge_prometheus import merged_prometheus
+from compose.builder.merged import ALERTMANAGER, FOLDER, PROMETHEUS, Merged
+from compose.builder.yaml_lists import lost_comments
+from compose.commands.shared import DEFAULT_FILE, DEFAULT_OUT, errors_as_sentences, settings_file
 from compose.local.links import LOOPBACK
 from compose.serve.files import build_warnings
 from compose.settings.file import Settings, load_settings
 from compose.settings.receiver_warnings import receiver_warnings
 from compose.settings.telling_apart import are_known_by_instance
+from compose.settings.topology import read_text
 from compose.settings.yaml_reader import SettingsError
+from dashboards.render import DASHBOARDS
+from telemetry.scrape.address import watcher
+from telemetry.terminal import say
 
 _SMALL, _MOST = 2, 7
 """Servers of a region: up to the first number, the loss of one is an outage; above the second, writes become slow."""
+_THEIRS = click.Path(path_type=Path, exists=True, dir_okay=False)
 
 
 @click.command("build")
@@ -37,24 +49,67 @@ _SMALL, _MOST = 2, 7
 )
 @click.option("--check", is_flag=True, help="Write nothing. Fail if a file is missing or out of date.")
 @click.option(
+    "--merge-prometheus",
+    "prometheus",
+    metavar="YOURS.yml",
+    type=_THEIRS,
+    help=f"Your Prometheus's configuration. Writes OUT/{generate.MERGED_PROMETHEUS_FILE}: yours, with Outrider's rules "
+    "and the scrape jobs that it lacks.",
+)
+@click.option(
     "--merge-alertmanager",
     "existing",
-    metavar="EXISTING.yml",
-    type=click.Path(path_type=Path, exists=True, dir_okay=False),
+    metavar="YOURS.yml",
+    type=_THEIRS,
     help=f"Your Alertmanager's configuration. Writes OUT/{generate.MERGED_FILE}: yours, with Outrider's routes, receivers "
-    "and inhibitions added. Your own stay unchanged, but comments are lost. EXISTING.yml is only read.",
+    "and inhibitions.",
 )
-def build_command(file: Path, out: Path, existing: Path | None, *, check: bool) -> None:
+@click.option(
+    "--no-team-routes", is_flag=True, help="Keep alerts about jobs from your Alertmanager's routes for teams."
+)
+@click.option(
+    "--apply",
+    "applies",
+    is_flag=True,
+    help="Replace your files with the merged ones, and reload both programs. Without it, your files are only read.",
+)
+@click.option("-v", "--verbose", is_flag=True, help="List every file.")
+def build_command(
+    file: Path,
+    out: Path,
+    existing: Path | None,
+    *,
+    check: bool,
+    prometheus: Path | None = None,
+    no_team_routes: bool = False,
+    applies: bool = False,
+    verbose: bool = False,
+) -> None:
     """Write the configuration of Prometheus, Alertmanager and Grafana, and the runbooks."""
+    if applies and (check or not (prometheus or existing)):
+        raise click.UsageError("--apply needs --merge-prometheus or --merge-alertmanager, and cannot go with --check")
     with errors_as_sentences(SettingsError):
         settings = load_settings(file)
-        merged: dict[str, str] | None = None
-        warnings: list[str] = []
-        if existing is not None:
-            merged = generate.merged_alertmanager(settings, existing)
-            warnings += generate.foreign_inhibitions(settings, existing)
-            warnings += generate.replaced_receivers(settings, existing, merged)
-    sys.exit(_check_current(settings, out) if check else _build(settings, out, existing, merged, warnings))
+        files = generate.artefacts(settings)
+        # Alertmanager first: it has our routes before the first alert arrives.
+        merges = [generate.alertmanager_merge(settings, existing, to_teams=not no_team_routes)] if existing else []
+        merges += [merged_prometheus(settings, prometheus, files)] if prometheus else []
+    if check:
+        sys.exit(_check_current(settings, out))
+    for merged in merges:
+        files |= merged.files
+    paths = generate.write(files, out, existing, prometheus)
+    say(*(f"wrote {path}" for path in paths if verbose))
+    alerts = len(rule_set(settings.rules).alerts)
+    say(f"wrote {len(paths)} files to {out}: {alerts} alerts with runbooks, and {len(DASHBOARDS)} dashboards")
+    checks = generate.check(settings, out, has_merged=existing is not None)
+    is_valid = _report([*checks, *([generate.check_merged_prometheus(out, prometheus)] if prometheus else [])])
+    say(*_advice(settings, out, merges, applies=applies))
+    if not is_valid:
+        sys.exit(1)
+    if applies:
+        _apply(settings, merges)
+    say(f"next: {_next_step(file, out, merges, applies=applies)}")
 
 
 def _check_current(settings: Settings, out: Path) -> int:
@@ -65,39 +120,62 @@ def _check_current(settings: Settings, out: Path) -> int:
     return 1 if stale else 0
 
 
-def _build(
-    settings: Settings, out: Path, existing: Path | None, merged: dict[str, str] | None, warnings: list[str]
-) -> int:
-    for path in generate.write(generate.artefacts(settings) | (merged or {}), out, existing):
-        click.echo(f"wrote {path}")
-    if existing is not None and not (mode := (out / generate.MERGED_FILE).stat().st_mode) & stat.S_IROTH:
-        click.echo(
-            f"note: {out / generate.MERGED_FILE} has the secrets of {existing}, so its mode is {stat.S_IMODE(mode):04o}; "
-            "make sure that Alertmanager's user can read it"
-        )
+def _report(checks: Sequence[generate.Check]) -> bool:
+    """Print what promtool and amtool said, and return whether they refused nothing."""
+    if passed := [each.name for each in checks if each.passed]:
+        say(f"checked {', '.join(passed)}")
+    say(*(each.output for each in checks if each.passed is None and each.output))
+    for each in checks:
+        if each.passed is False:
+            click.echo(f"Error: {each.name} was refused:\n{each.output}", err=True)
+    return all(each.passed is not False for each in checks)
+
+
+def _advice(settings: Settings, out: Path, merges: Sequence[Merged], *, applies: bool) -> Iterator[str]:
+    """Yield the warnings and notes of a build."""
+    of_merges = (warning for merged in merges for warning in (*merged.dangers, *merged.warnings))
+    for warning in (*of_merges, *receiver_warnings(settings.rules), *build_warnings(settings)):
+        yield f"WARNING: {warning}"
+    for merged in merges:
+        path = out / merged.name
+        if not applies and not (mode := path.stat().st_mode) & stat.S_IROTH:
+            yield (
+                f"note: {path} has the secrets of {merged.theirs}, so its mode is {stat.S_IMODE(mode):04o}; "
+                f"make sure that {merged.program}'s user can read it"
+            )
+        if lost_comments(read_text(merged.theirs), merged.text):
+            yield f"note: {path} lacks comments of {merged.theirs}, because a list or mapping on one line had to be written out"
+        yield from (f"note: {note}" for note in merged.notes)
     for severity in generate.unheard(settings):
-        click.echo(
-            f"note: nobody is notified of {severity} alerts of cluster {settings.cluster}; add a receiver under `receivers`"
-        )
-    if settings.rules.has_existing_receivers and merged is None:
-        click.echo(
-            "note: alertmanager.yml was not written, because the settings use receivers of your own Alertmanager: add --merge-alertmanager YOURS.yml"
-        )
-    for warning in (*warnings, *receiver_warnings(settings.rules), *build_warnings(settings)):
-        click.echo(f"WARNING: {warning}")
-    for note in notes(settings):
-        click.echo(f"note: {note}")
-    failed = 0
-    for result in generate.check(settings, out, has_merged=merged is not None):
-        match result.passed:
-            case True:
-                click.echo(f"checked {result.name}")
-            case None:
-                click.echo(result.output)
-            case False:
-                failed += 1
-                click.echo(f"Error: {result.name} was refused:\n{result.output}", err=True)
-    return 1 if failed else 0
+        yield f"note: nobody is notified of {severity} alerts of cluster {settings.cluster}; add a receiver under `receivers`"
+    if settings.rules.has_existing_receivers and not any(merged.program == ALERTMANAGER for merged in merges):
+        yield "note: alertmanager.yml was not written, because the settings use receivers of your own Alertmanager: add --merge-alertmanager YOURS.yml"
+    yield from (f"note: {note}" for note in notes(settings))
+
+
+def _apply(settings: Settings, merges: Sequence[Merged]) -> None:
+    if any(merged.dangers for merged in merges):
+        fail("Error: nothing was applied, because the rules would page falsely; see the warning above")
+    addresses = {PROMETHEUS: settings.description.prometheus_servers, ALERTMANAGER: settings.description.alertmanagers}
+    with errors_as_sentences(NotApplied):
+        for merged in merges:
+            urls = [watcher(address).url for address in addresses[merged.program]]
+            for line in apply(merged, urls):
+                say(line)
+            if merged.program == PROMETHEUS:
+                wait_for_scrapes(urls[0], prefix_of(settings.rules), merged)
+
+
+def _next_step(file: Path, out: Path, merges: Sequence[Merged], *, applies: bool) -> str:
+    check = shlex.join(["outrider", "check", *([] if file == DEFAULT_FILE else ["-f", str(file)])])
+    if applies:
+        return check
+    if merges:
+        return f"add --apply to load what is in {out / FOLDER}, or copy it beside your files and reload; then {check}"
+    return (
+        "add --merge-prometheus YOURS.yml --merge-alertmanager YOURS.yml --apply, or start Prometheus and Alertmanager "
+        f"with the files in {out}; then {check}"
+    )
 
 
 def notes(settings: Settings) -> Iterator[str]:

@@ -11,7 +11,7 @@ from click.core import ParameterSource
 
 from alert_rules.settings import ExpectedRegion, RuleSettings, Severity
 from compose.api_access import named, prometheus_token_files, with_access
-from compose.builder.generate import unheard
+from compose.builder.generate import alertmanager_fragment, mark_in, unheard
 from compose.check import report
 from compose.check.alerts import verdicts
 from compose.check.architecture import ARCHITECTURE_CHECKS, unmeasured
@@ -174,6 +174,7 @@ def gathered(
         has_http_discovery=settings is not None and settings.description.discovery is Discovery.HTTP,
         alertmanagers=_asked_alertmanagers(settings, file),
         pages=pages_of(rules) if settings is not None else (),
+        fingerprint=mark_in(alertmanager_fragment(settings)) if settings is not None else "",
         has_unheard_pages=settings is not None and _leaves_pages(settings, file),
         token_files={} if settings is None else prometheus_token_files(settings.description),
         shortest_window_seconds=shortest_window_seconds(rules),

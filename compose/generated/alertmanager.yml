@@ -247,3 +247,6 @@ inhibit_rules:
   - namespace
   - exported_job
   - disk
+time_intervals:
+- name: outrider/demo/built-3430c65b
+  time_intervals: []

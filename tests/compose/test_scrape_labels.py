@@ -28,6 +28,7 @@ def labels_of(promtool, tmp_path, extra, file, job):
     path = tmp_path / "prometheus.yml"
     scrapes = yaml.safe_load(artefacts(parse_settings(SETTINGS + extra))[file])["scrape_configs"]
     path.write_text(yaml.safe_dump({"scrape_configs": scrapes}))
+    [job] = [each["job_name"] for each in scrapes if each["job_name"].endswith(job)]
     said = promtool.run("check", "service-discovery", "--timeout=500ms", str(path), job)
     assert 0 == said.returncode, said.stdout + said.stderr
     [labels] = [each["labels"] for each in json.loads(said.stdout)]

@@ -43,6 +43,7 @@ def version(*path):
 
 
 def test_it_starts_beside_docker_compose_and_behind_another_agent(site, tmp_path):
+    """One shares our folder, and the other comes first on the path."""
     install(site, "docker_compose", "compose/__init__.py", "compose/cli/__init__.py")
     install(tmp_path / "first", "agent", "agent/__init__.py")
 
@@ -52,6 +53,7 @@ def test_it_starts_beside_docker_compose_and_behind_another_agent(site, tmp_path
 
 
 def test_overwritten_files_get_one_sentence(site):
+    """It names the other distribution."""
     install(site, "agent", "agent/__init__.py")
 
     done = version(site)

@@ -61,6 +61,7 @@ def test_answer_with_headers(server, connect):
 
 @pytest.mark.parametrize(("login", "sent"), [("ops:pa:ss wörd", "ops:pa:ss wörd"), ("ops", "ops:")])
 def test_the_login_for_a_proxy_travels_beside_the_token(server, login, sent):
+    """NOMAD_HTTP_AUTH is sent as basic authentication, and no text shows it."""
     server.answers["/v1/jobs"] = (200, {}, b"[]")
     settings = ApiSettings.from_environment(
         {"NOMAD_ADDR": server.url, "NOMAD_TOKEN": "5ec7e7", "NOMAD_HTTP_AUTH": login}

@@ -1,0 +1,39 @@
+"""The matchers of a route or an inhibition rule in an operator's alertmanager.yml; pure."""
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass
+
+import yaml
+
+from compose.builder.yaml_lists import items_at, node_at, text_at
+
+_MATCHER = re.compile(r'\s*("?)([^"=!~,{}\s]+)\1\s*(=~|!~|!=|=)\s*(?:"((?:[^"\\]|\\.)*)"|([^",{}]*))\s*(?:,|\Z)')
+
+
+@dataclass(frozen=True, slots=True)
+class Condition:
+    """One matcher."""
+
+    name: str
+    sign: str
+    value: str
+
+    def holds(self, text: str) -> bool:
+        """Return whether a label with the value *text* matches."""
+        try:
+            is_met = re.fullmatch(self.value, text) is not None if "~" in self.sign else self.value == text
+        except re.error:  # Go has expressions that Python has not
+            return True
+        return is_met != self.sign.startswith("!")
+
+
+def conditions_of(rule: yaml.Node, side: str = "") -> Iterator[Condition]:
+    """Yield the conditions of *rule*, in any of Alertmanager's three notations; *side* begins their keys."""
+    for sign, name in (("=", f"{side}match"), ("=~", f"{side}match_re")):
+        found = node_at(rule, name)
+        for key, value in found.value if isinstance(found, yaml.MappingNode) else ():
+            yield Condition(str(key.value), sign, str(value.value))
+    for item in items_at(rule, f"{side}matchers"):
+        for _, name, sign, quoted, bare in _MATCHER.findall(text_at(item).strip().removeprefix("{").removesuffix("}")):
+            yield Condition(name, sign, re.sub(r"\\(.)", r"\1", quoted) if quoted else bare.strip())

@@ -1,0 +1,107 @@
+"""`outrider build --apply` on a running Prometheus and Alertmanager, and what `check` says when they are behind."""
+
+import stat
+import subprocess
+from contextlib import ExitStack, suppress
+
+import pytest
+import requests
+from click.testing import CliRunner
+
+from compose.builder.apply import BACKUP, NotApplied, apply
+from compose.builder.merged import PROMETHEUS, Merged
+from compose.check.check import looked_at
+from compose.check.outdated import OUTDATED_CHECKS
+from compose.commands.build import build_command
+from compose.commands.check import gathered
+from compose.settings.file import load_settings
+from telemetry.nomad_api import ApiSettings
+from tests.compose.free_ports import free_base
+from tests.integration.watch import wait_until
+from tests.tools import find
+
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+
+FILES = {
+    "prometheus": "# mine\nglobal: {scrape_interval: 1m}\n",
+    "alertmanager": "route:\n  receiver: ops  # mine\nreceivers:\n- name: ops\n",
+}
+
+
+@pytest.fixture(scope="module")
+def running(tmp_path_factory):
+    """The folder with the files of both programs, and their ports. Prometheus has no lifecycle API, as by default."""
+    folder, base = tmp_path_factory.mktemp("apply"), free_base()
+    ports = {"prometheus": base, "alertmanager": base + 1}
+    flags = {"prometheus": ["--storage.tsdb.path=p"], "alertmanager": ["--storage.path=a", "--cluster.listen-address="]}
+
+    def is_ready(port):
+        with suppress(requests.RequestException):
+            return requests.get(f"http://127.0.0.1:{port}/-/ready").ok
+
+    with ExitStack() as stack:
+        for name, port in ports.items():
+            if not find(name):
+                pytest.skip(f"there is no {name} here: `make tools` brings it")
+            (folder / f"{name}.yml").write_text(FILES[name])
+            (folder / f"{name}.yml").chmod(0o640)
+            words = [find(name)[-1].path, f"--config.file={name}.yml", f"--web.listen-address=127.0.0.1:{port}"]
+            process = stack.enter_context(subprocess.Popen([*words, *flags[name]], cwd=folder))
+            stack.callback(process.kill)
+        wait_until(lambda: all(map(is_ready, ports.values())), 120, "both answer")
+        yield folder, ports
+
+
+def test_both_load_the_merge_and_check_notices_later_settings(running):
+    """A new comment in the settings is no reason to build."""
+    folder, ports = running
+    file = folder / "outrider.yaml"
+    settings = f"cluster: demo\nservers: [{{name: s1, address: '127.0.0.1:{ports['prometheus'] + 2}'}}]\n"
+    settings += "".join(f"{name}: 127.0.0.1:{port}\n" for name, port in ports.items())
+    settings += "receivers: [{name: hook, webhook: {url: 'http://127.0.0.1:1/old'}}]\n"
+    file.write_text(settings)
+    merges = [f"--merge-{name}={folder}/{name}.yml" for name in ports]
+
+    def outdated(text):
+        file.write_text(text)
+        facts = gathered(load_settings(file), file, ApiSettings(), (), ())
+        return [each.seen for each in looked_at(OUTDATED_CHECKS, facts)[0]]
+
+    done = CliRunner().invoke(build_command, ["-f", str(file), "-o", str(folder / "out"), *merges, "--apply"])
+
+    assert (0, 2) == (done.exit_code, done.output.count("reloaded ")), done.output
+    for name, text in FILES.items():
+        assert text == (folder / f"{name}.yml{BACKUP}").read_text()
+        assert "# mine" in (folder / f"{name}.yml").read_text()
+        assert {0o640} == {stat.S_IMODE(path.stat().st_mode) for path in folder.glob(f"{name}.yml*")}
+    assert [] == outdated(settings + "# a comment\n")
+    assert ["its rules are older than outrider.yaml: NomadVersionSkew"] == outdated(
+        settings + "rules: {NomadVersionSkew: {enabled: false}}\n"
+    )[:1]
+    rules, routes = outdated(settings.replace("/old", "/new") + "rules: {NomadCommitSlow: {for: 30m}}\n")
+    assert rules.startswith("its rules are older than outrider.yaml: NomadCommitSlow")
+    assert "its routes and receivers are older than outrider.yaml" == routes
+
+
+def test_a_file_that_prometheus_refuses_is_taken_back(running):
+    """It would keep Prometheus from starting."""
+    folder, ports = running
+    file, url = folder / "prometheus.yml", f"http://127.0.0.1:{ports['prometheus']}"
+    before = file.read_text()
+
+    with pytest.raises(NotApplied, match="so your old file is back"):
+        list(apply(Merged(program=PROMETHEUS, theirs=file, text="unknown: 1\n", beside={}, sign=""), [url]))
+
+    assert before == file.read_text()
+    assert "\nprometheus_config_last_reload_successful 1" in requests.get(f"{url}/metrics").text
+
+
+@pytest.mark.parametrize(("name", "said"), [("prometheus", "reload it yourself"), ("alertmanager", "does not read")])
+def test_a_copy_of_the_file_is_not_reported_as_loaded(running, tmp_path, name, said):
+    """No process gets a signal for a file that it does not read."""
+    copy = tmp_path / "copy.yml"
+    copy.write_text(FILES[name])
+    merged = Merged(program=name.capitalize(), theirs=copy, text=FILES[name], beside={}, sign="only in the copy")
+
+    with pytest.raises(NotApplied, match=said):
+        list(apply(merged, [f"http://127.0.0.1:{running[1][name]}"]))
