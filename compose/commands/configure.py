@@ -1,5 +1,6 @@
 """`outrider configure`: from a running cluster to an outrider.yaml that builds."""
 
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -7,7 +8,7 @@ import click
 
 from agent.cli.session import fail
 from alert_rules.output.yaml_files import write_if_changed
-from compose.api_access import prometheus_token_files
+from compose.api_access import named, prometheus_token_files
 from compose.configure.ask_nomad import ask_nomad
 from compose.configure.ask_watchers import ask_alertmanager, ask_grafana, ask_prometheus
 from compose.configure.found import ConfigureError, Found
@@ -15,7 +16,8 @@ from compose.configure.options import Asked, asks_around
 from compose.configure.renewal import NotOurs, Renewal, first, renewed
 from compose.configure.report import changes, next_steps, notes, token_notes
 from compose.configure.text import blocks, cluster_name
-from compose.settings.file import parse_settings
+from compose.configure.token import create_token
+from compose.settings.file import Settings, parse_settings
 from compose.settings.yaml_loader import BYTES_MAX
 from compose.settings.yaml_reader import SettingsError
 from telemetry.saved_text import NoText, read_saved
@@ -28,32 +30,56 @@ from telemetry.whole_files import NotWritten
 def configure_command(asked: Asked, file: Path) -> None:
     """Ask a running cluster, and what watches it, and write outrider.yaml; then `outrider build` works.
 
-    Only reads, and asks nobody but the addresses given and the servers that Nomad names. Run again, it asks the same and
-    keeps what somebody edited. With ACLs the token needs agent:read and node:read.
+    It asks only the addresses given and the servers that Nomad names, and changes nothing without --create-token. Run
+    again, it asks the same and keeps your edits. With ACLs the token needs agent:read and node:read.
     """
     try:
         found = _found(asked)
         old = _old(file)
         new = _renewed(file, old, found, asked.command)
         settings = parse_settings(new.text, str(file))
+        _keep_regions(file, old, settings, found)
+        api = named(asked.api, found.cluster.asked_as)
+        created = [create_token(api, Path(found.token_file))] if found.token_file else []
         write_if_changed(file, new.text)
     except (ConfigureError, NotWritten) as error:
         fail(f"Error: {error}")
     except SettingsError as error:
         fail(f"Error: nothing was written, as it would not build: {error}")
     tokens = token_notes(prometheus_token_files(settings.description))
-    for line in (*changes(file, old, new), *notes(found), *tokens, *next_steps(found, file)):
+    for line in (
+        *changes(file, old, new),
+        *created,
+        *notes(found, has_receivers=bool(settings.rules.receivers)),
+        *tokens,
+        *next_steps(found, file),
+    ):
         say_lines(line)
 
 
 def _found(asked: Asked) -> Found:
-    found = Found(cluster=ask_nomad(asked.api))
+    cluster = ask_nomad(asked.api)
+    found = Found(cluster=cluster, token_file=asked.create_token if cluster.has_acl else "")
     if asked.prometheus:
         found = replace(found, prometheus=ask_prometheus(asked.prometheus, found.cluster))
     if asked.alertmanager:
         regions = [region.name for region in found.cluster.regions]
-        found = replace(found, alertmanager=ask_alertmanager(asked.alertmanager, cluster_name(found), regions))
+        found = replace(
+            found, alertmanager=ask_alertmanager(asked.alertmanager, cluster_name(found), regions, asked.receiver)
+        )
     return replace(found, grafana=ask_grafana(asked.grafana) if asked.grafana else "")
+
+
+def _keep_regions(file: Path, old: str, settings: Settings, found: Found) -> None:
+    """Raise ConfigureError if the new *settings* would stop watching a region only because this token cannot read it."""
+    lost = set(found.cluster.denied) - {region.name for region in settings.description.regions}
+    with suppress(SettingsError):
+        for region in parse_settings(old).description.regions if lost else ():
+            if region.name in lost:
+                raise ConfigureError(
+                    f"{file} watches the region {region.name}, which refuses this token, so the file stays as it is; "
+                    "give a token that was created with -global"
+                )
 
 
 def _old(file: Path) -> str:

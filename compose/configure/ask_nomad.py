@@ -1,7 +1,7 @@
 """Asks a running Nomad who is there and how it is reached.
 
-The token goes to the address that was given and nowhere else; the servers that it names are asked for their metrics,
-which need none.
+The token and the login go to the address that was given and nowhere else; the servers that it names are asked for their metrics,
+which need neither.
 """
 
 from collections.abc import Mapping
@@ -12,7 +12,7 @@ from typing import Any
 from compose.check.facts import AgentFacts
 from compose.configure.found import ConfigureError, FoundCluster, FoundRegion, Server
 from compose.configure.members import http_addresses, name_of, servers_among
-from compose.configure.refusals import explained
+from compose.configure.refusals import explained, is_denied
 from telemetry.catalogue.metric import Role
 from telemetry.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
 from telemetry.scrape.access import REGION, ROLE, Access
@@ -33,14 +33,27 @@ def ask_nomad(api: ApiSettings) -> FoundCluster:
     access = _access(api, agent)
     with NomadApi(api) as session:
         members = _ask(session, "/v1/agent/members").get("Members") or []
-        regions = _ask(session, "/v1/regions")
-        found = tuple(_region(session, str(name), members, agent, access) for name in regions)
+        regions = [str(name) for name in _ask(session, "/v1/regions")]
+        denied = tuple(name for name in regions if name != agent.region and _denies(session, name))
+        found = tuple(_region(session, name, members, agent, access) for name in regions if name not in denied)
     return FoundCluster(
         version=agent.version,
         has_acl=bool((agent.config.get("ACL") or {}).get("Enabled")),
         regions=tuple(region for region in found if region.servers),
         access=access,
+        denied=denied,
+        is_outrider=agent.is_outrider,
+        asked_as=api.tls_server_name,
     )
+
+
+def _denies(session: NomadApi, region: str) -> bool:
+    """Return whether *region* refuses the token, as it does a local token of another region."""
+    try:
+        session.get("/v1/nodes", {"region": region, "per_page": 1}, stale=True)
+    except ApiFailure as error:
+        return is_denied(error)
+    return False
 
 
 def _asked_agent(api: ApiSettings) -> tuple[ApiSettings, AgentFacts]:
@@ -101,7 +114,7 @@ def _region(
 ) -> FoundRegion:
     nodes = _ask(session, "/v1/nodes", region=name) or []
     clients = {str(node["Name"]): node for node in nodes}
-    api = replace(session.settings, token="", timeout_seconds=PROBE_SECONDS)
+    api = replace(session.settings, token="", http_auth="", timeout_seconds=PROBE_SECONDS)
     api = replace(api, tls_server_name=access.server_name_of("server", name))
     servers = []
     for member in servers_among(members, name):

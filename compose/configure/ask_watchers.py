@@ -1,6 +1,7 @@
 """Asks the Prometheus, the Alertmanager and the Grafana that are there already; changes nothing."""
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -14,6 +15,7 @@ from compose.configure.found import ConfigureError, FoundAlertmanager, FoundClus
 from compose.configure.scraping import scraping_of, selector
 from compose.settings.yaml_loader import YamlError
 from telemetry.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.scrape.configuration import JOB_CLIENTS, JOB_SERVERS
 
 _WATCHERS = ("prometheus", "alertmanager")
 _TIMEOUT_SECONDS = 10.0
@@ -25,9 +27,7 @@ def ask_prometheus(url: str, cluster: FoundCluster) -> FoundPrometheus:
     """Return what the Prometheus at *url* says, and how it scrapes *cluster*. Raises ConfigureError."""
     try:
         client = Prometheus(url)
-        targets = [
-            ScrapeTarget.from_body(body) for body in client.read("targets", {"state": "active"})["activeTargets"]
-        ]
+        targets = _theirs(client.read("targets", {"state": "active"})["activeTargets"])
         alertmanagers = client.read("alertmanagers")["activeAlertmanagers"]
         jobs = {name: _jobs(client, f"{name}_build_info") for name in _WATCHERS}
     except PrometheusFailure as error:
@@ -43,13 +43,24 @@ def ask_prometheus(url: str, cluster: FoundCluster) -> FoundPrometheus:
     )
 
 
+def _theirs(bodies: Sequence[Mapping[str, Any]]) -> list[ScrapeTarget]:
+    """Return the targets without those of jobs that follow outrider.yaml: the next build would drop those jobs."""
+    urls = (str((body.get("discoveredLabels") or {}).get("__meta_url", "")) for body in bodies)
+    asks_us = any("/targets?" in url and "role=" in url for url in urls)
+    ours = (PREFIX, JOB_SERVERS, JOB_CLIENTS) if asks_us else (PREFIX,)
+    return [target for body in bodies if not (target := ScrapeTarget.from_body(body)).pool.startswith(ours)]
+
+
 def _jobs(client: Prometheus, series: str) -> list[str]:
     found = client.read("query", {"query": f"count by (job) ({series})"})["result"]
     return sorted(str(each["metric"].get("job", "")) for each in found)
 
 
-def ask_alertmanager(url: str, cluster: str, regions: Sequence[str]) -> FoundAlertmanager:
-    """Return the receivers of the Alertmanager at *url*, and who gets alerts of *cluster* now. Raises ConfigureError."""
+def ask_alertmanager(url: str, cluster: str, regions: Sequence[str], receiver: str = "") -> FoundAlertmanager:
+    """Return the receivers of the Alertmanager at *url*, and who is to get alerts of *cluster*. Raises ConfigureError.
+
+    That is *receiver*, or else those that the operator's own routes choose.
+    """
     _check_url("--alertmanager", url, "http://127.0.0.1:9093")
     try:
         routing = read_routing(Alertmanagers([url]).status())
@@ -60,9 +71,15 @@ def ask_alertmanager(url: str, cluster: str, regions: Sequence[str]) -> FoundAle
     except ValueError:
         raise ConfigureError(f"{url} answers, and not as an Alertmanager does; name the address of one") from None
     theirs = tuple(name for name in routing.notifying if not name.startswith(PREFIX))
-    return FoundAlertmanager(
-        url=url, version=routing.version, receivers=theirs, notified=_notified(routing, theirs, cluster, regions)
-    )
+    if receiver and receiver not in theirs:
+        raise ConfigureError(
+            f"--receiver is {receiver!r}, and {url} notifies none of that name; it has {', '.join(theirs) or 'none'}"
+        )
+    routes = [each for each in routing.route.get("routes") or () if not str(each.get("receiver")).startswith(PREFIX)]
+    unmerged = replace(routing, route={**routing.route, "routes": routes})
+    chosen = {receiver: tuple(each.value for each in NOTIFYING)} if receiver else {}
+    notified = chosen or _notified(unmerged, theirs, cluster, regions)
+    return FoundAlertmanager(url=url, version=routing.version, receivers=theirs, notified=notified)
 
 
 def _notified(

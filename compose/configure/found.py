@@ -40,6 +40,12 @@ class FoundCluster:
     has_acl: bool
     regions: tuple[FoundRegion, ...]
     access: Access = field(default_factory=Access)
+    denied: tuple[str, ...] = ()
+    """The federated regions that refused the token."""
+    is_outrider: bool = False
+    """Whether *version* is that of our own agent."""
+    asked_as: str = ""
+    """The name in the certificate of the agent that was asked, if that is not its address."""
 
     @property
     def servers(self) -> tuple[Server, ...]:
@@ -94,3 +100,5 @@ class Found:
     prometheus: FoundPrometheus | None = None
     alertmanager: FoundAlertmanager | None = None
     grafana: str = ""
+    token_file: str = ""
+    """The file of --create-token; empty without that option."""

@@ -24,12 +24,19 @@ _NOT_OURS = frozenset({"NOMAD_REGION", "NOMAD_NAMESPACE"})
 _FILES = ("ca_cert", "client_cert", "client_key")
 _OF_NOMAD = (*_FILES, "tls_server_name")
 _WATCHERS = ("prometheus", "alertmanager", "grafana")
+_CHOICES = ("receiver", "create_token")
 
 _OPTIONS = (
     click.option("--nomad", metavar="URL", help="HTTP address of any agent of the cluster. [env: NOMAD_ADDR]"),
     click.option("--prometheus", metavar="URL", help="Your Prometheus, whether it scrapes Nomad already or not."),
     click.option("--alertmanager", metavar="URL", help="Your Alertmanager, whose receivers are used."),
+    click.option("--receiver", metavar="NAME", help="The one of them to notify. [default: as its routes choose]"),
     click.option("--grafana", metavar="URL", help="Your Grafana, for the links in notifications."),
+    click.option(
+        "--create-token",
+        metavar="FILE",
+        help="With ACLs: create a read-only policy and a token for `outrider serve`. Needs a management token.",
+    ),
     click.option(
         "-f",
         "--file",
@@ -50,6 +57,8 @@ class Asked:
     prometheus: str = ""
     alertmanager: str = ""
     grafana: str = ""
+    receiver: str = ""
+    create_token: str = ""
 
     @property
     def command(self) -> str:
@@ -59,6 +68,8 @@ class Asked:
             words += [f"--{name.replace('_', '-')}", text] if (text := getattr(self.api, name)) else []
         for name in _WATCHERS:
             words += [f"--{name}", _public(text)] if (text := getattr(self, name)) else []
+        for name in _CHOICES:
+            words += [f"--{name.replace('_', '-')}", text] if (text := getattr(self, name)) else []
         return shlex.join(words)
 
 
@@ -71,7 +82,11 @@ def asks_around(command: Callable[[Asked, Path], None]) -> Callable[..., None]:
         given = {name: text or known.get(name) for name, text in options.items()}
         if not given["nomad"] and not os.environ.get("NOMAD_ADDR"):
             raise click.UsageError("name an agent of the cluster, such as --nomad http://10.0.0.11:4646")
-        watchers = {name: given.pop(name) or "" for name in _WATCHERS}
+        watchers = {name: given.pop(name) or "" for name in (*_WATCHERS, *_CHOICES)}
+        if watchers["receiver"] and not watchers["alertmanager"]:
+            raise click.UsageError("--receiver names a receiver of your Alertmanager; add --alertmanager URL")
+        if watchers["create_token"]:
+            watchers["create_token"] = str(Path(watchers["create_token"]).absolute())
         address = given.pop("nomad")
         environment = {name: text for name, text in os.environ.items() if name not in _NOT_OURS}
         try:

@@ -19,10 +19,11 @@ _OF_UNREACHABLE = (
 )
 """What stands in the reason, and the remedy; the first that is there counts."""
 _OF_STATUS = {
-    HTTPStatus.UNAUTHORIZED: "something in front of Nomad asks for a login; name the agent itself",
+    HTTPStatus.UNAUTHORIZED: "something in front of Nomad asks for a login; set NOMAD_HTTP_AUTH=USER:PASSWORD, or name the agent itself",
     HTTPStatus.FORBIDDEN: "give a token with agent:read and node:read with --token or NOMAD_TOKEN",
     HTTPStatus.NOT_FOUND: "no Nomad is there; name the HTTP address of an agent, with the path of a proxy if there is one",
 }
+_DENIALS = ("ACL token not found", "Permission denied")
 _NOMAD_SPEAKS_TLS = "HTTP request to an HTTPS server"
 
 
@@ -35,6 +36,13 @@ def explained(place: str, error: ApiFailure) -> str:
     reason = str(error).partition('": ')[2] or str(error)
     remedy = next((remedy for sign, remedy in _OF_UNREACHABLE if sign in reason), "is a Nomad agent running there?")
     return f"{place} cannot be asked ({_shown(reason.rpartition(': connect: ')[2])}); {remedy}"
+
+
+def is_denied(error: ApiFailure) -> bool:
+    """Return whether Nomad refused the token. Older versions answer 500 when another region did."""
+    return isinstance(error, ApiError) and (
+        error.status == HTTPStatus.FORBIDDEN or any(each in error.body for each in _DENIALS)
+    )
 
 
 def _remedy(error: ApiError) -> str:

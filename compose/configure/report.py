@@ -1,6 +1,7 @@
 """What `outrider configure` says: what changed in the file, what to know of the cluster, and what to do next; pure."""
 
 import difflib
+import shlex
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
@@ -27,18 +28,27 @@ def changes(file: Path, old: str, new: Renewal) -> Iterator[str]:
         yield from (f"  {line}" for line in text.splitlines() if not line.startswith("#"))
 
 
-def notes(found: Found) -> Iterator[str]:
-    """Yield what would keep alerts from working, as far as it is known by now."""
+def notes(found: Found, *, has_receivers: bool = False) -> Iterator[str]:
+    """Yield what would keep alerts from working; *has_receivers* says that the file names some."""
     version = found.cluster.version
     numbers = tuple(int(part) for part in version.split(".")[:2] if part.isdecimal())
-    if numbers < OLDEST_NOMAD:
+    if numbers < OLDEST_NOMAD and not found.cluster.is_outrider:
         oldest = ".".join(map(str, OLDEST_NOMAD))
         yield f"note: this is Nomad {version}, and the alerts were tried on {oldest} and later; upgrade it"
+    for region in found.cluster.denied:
+        yield (
+            f"note: the region {region} refused the token and is not watched; to add it, run this again with a token that "
+            "was created with -global"
+        )
     for server in found.cluster.servers:
         if server.problem:
             yield f"note: server {server.name}: {server.problem}"
     yield from _about_prometheus(found)
-    if found.alertmanager is None or not found.alertmanager.notified:
+    if has_receivers or (found.alertmanager and found.alertmanager.notified):
+        return
+    if found.alertmanager and found.alertmanager.receivers:
+        yield f"note: nobody is notified yet; choose with --receiver: {', '.join(found.alertmanager.receivers)}"
+    else:
         yield "note: nobody is notified yet; choose a receiver in the file, or name your Alertmanager with --alertmanager"
 
 
@@ -65,15 +75,17 @@ def _about_prometheus(found: Found) -> Iterator[str]:
             f"`scrape_interval: {most}` or less in its job {jobs}"
         )
     for name in prometheus.unscraped:
-        yield f"note: {prometheus.url} does not scrape {name.capitalize()}; generated/fragments/scrape_configs.yml has a job"
+        yield f"note: {prometheus.url} does not scrape {name.capitalize()}; `outrider build --merge-prometheus` adds a job"
 
 
 def next_steps(found: Found, file: Path) -> Iterator[str]:
     """Yield the commands that lead from the file to alerts."""
-    has_own = found.alertmanager is not None and bool(found.alertmanager.receivers)
-    merge = " --merge-alertmanager YOUR_alertmanager.yml" if has_own else ""
+    merges = " --merge-prometheus YOUR_prometheus.yml" if found.prometheus else ""
+    merges += " --merge-alertmanager YOUR_alertmanager.yml" if found.alertmanager else ""
+    named = shlex.quote(str(file))
+    if found.cluster.has_acl and not found.token_file:
+        yield "note: `outrider serve` needs a token; with a management token, add --create-token FILE"
     yield "next:"
-    yield f"  outrider build -f {file} -o generated{merge}"
-    yield f"  outrider serve -f {file}     # beside Prometheus, for as long as it runs"
-    yield '  load what was generated, as the README says under "On a real Nomad"'
-    yield f"  outrider check -f {file}"
+    yield f"  outrider serve -f {named}     # beside Prometheus, for as long as it runs"
+    yield f"  outrider build -f {named}{merges}{' --apply' if merges else ''}"
+    yield f"  outrider check -f {named}"

@@ -36,6 +36,7 @@ def scraping_of(cluster: FoundCluster, targets: Sequence[ScrapeTarget]) -> Scrap
     Raises ConfigureError when no label tells regions, or this cluster and another one, apart.
     """
     nomads = [target for target in targets if urlsplit(target.url).path.endswith(_METRICS)]
+    nomads = [each for each in nomads if not any(each.labels.get(name) in cluster.denied for name in _REGION_LABELS)]
     agents = [agent for target in nomads if (agent := _agent(target, cluster)) is not None]
     if not agents:
         return None

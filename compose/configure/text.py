@@ -71,7 +71,8 @@ def blocks(found: Found) -> Iterator[Block]:
 def cluster_name(found: Found) -> str:
     """Return what the targets call the cluster, else a name that an operator may change."""
     scraping = found.prometheus.scraping if found.prometheus else None
-    names = [region.name for region in found.cluster.regions if region.name != DEFAULT_REGION]
+    regions = (*(region.name for region in found.cluster.regions), *found.cluster.denied)
+    names = [name for name in regions if name != DEFAULT_REGION]
     return (scraping.cluster if scraping else "") or (names[0] if len(names) == 1 else DEFAULT_CLUSTER)
 
 
@@ -88,7 +89,8 @@ def _topology(cluster: FoundCluster, scraping: Scraping | None) -> Iterator[Bloc
         if cluster.has_acl
         else ""
     )
-    about = f"Nomad {cluster.version}. As many servers as are listed are expected to live.{token}"
+    program = "Outrider's agent" if cluster.is_outrider else "Nomad"
+    about = f"{program} {cluster.version}. As many servers as are listed are expected to live.{token}"
     if len(cluster.regions) > 1:
         regions = [{"name": region.name, **_agents(region, scraping)} for region in cluster.regions]
         yield Block("regions", regions, about)
@@ -116,7 +118,7 @@ def _serve(found: Found) -> Block:
     parts = urlsplit(found.prometheus.url if found.prometheus else "")
     is_direct = parts.scheme == "http" and parts.port and parts.path in {"", "/"}
     address = join_host_port(parts.hostname or "", DEFAULT_PORT) if is_direct else DEFAULT_ADDRESS
-    token = {"token_file": TOKEN_FILE} if found.cluster.has_acl else {}
+    token = {"token_file": found.token_file or TOKEN_FILE} if found.cluster.has_acl else {}
     return Block(
         "serve",
         {"address": address, **token},
@@ -205,7 +207,7 @@ def _receivers(alertmanager: FoundAlertmanager | None) -> Block:
     if not chosen:
         about = "Nobody is notified yet. Write receivers of your Alertmanager instead of the []; it has those below."
         return Block("receivers", [], about, others)
-    about = "Receivers of your Alertmanager, which its own routes would choose." + (
+    about = "Receivers of your Alertmanager. Alerts about a job also take its routes for the job's team." + (
         " It has those below, too: remove the # of whom to notify as well." if others else ""
     )
     return Block("receivers", chosen, about, others)

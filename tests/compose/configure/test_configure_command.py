@@ -172,3 +172,53 @@ def test_an_old_nomad_is_told_of(nomad, tmp_path):
     done = configure(tmp_path, "--nomad", nomad(Version={"Version": "1.2.6"}))
 
     assert "note: this is Nomad 1.2.6, and the alerts were tried on 1.3 and later; upgrade it" in done.output
+
+
+def test_our_own_agent_is_no_old_nomad(tmp_path):
+    """Its version is not compared with those of Nomad."""
+    paths = {}
+    with serving(paths) as url:
+        paths |= own_agent(url, Version={"Version": "0.1.0"})
+        body = json.loads(paths["/v1/agent/self"].body)
+        body["stats"]["runtime"]["version"] = "python3.13"
+        paths["/v1/agent/self"] = Answer(json.dumps(body))
+        done = configure(tmp_path, "--nomad", url)
+
+    assert "upgrade it" not in done.output
+    assert "# Outrider's agent 0.1.0." in (tmp_path / "outrider.yaml").read_text()
+
+
+def test_a_receiver_in_the_file_is_seen(nomad, tmp_path):
+    """The note that nobody is notified ends once the operator has written one."""
+    file = tmp_path / "outrider.yaml"
+    first = configure(tmp_path, "--nomad", nomad())
+    file.write_text(file.read_text().replace("receivers: []", "receivers: [{name: a, webhook: {url: 'http://a/'}}]"))
+
+    assert "nobody is notified yet" in first.output
+    assert "nobody is notified yet" not in configure(tmp_path).output
+
+
+def test_a_receiver_can_be_chosen_without_an_edit(nomad, tmp_path):
+    """The choice is remembered, and a wrong name gets the right ones."""
+    with serving(ALERTMANAGER) as alertmanager:
+        wrong = configure(tmp_path, "--nomad", nomad(), "--alertmanager", alertmanager, "--receiver", "chat")
+        configure(tmp_path, "--nomad", nomad(), "--alertmanager", alertmanager, "--receiver", "chat: #1")
+        configure(tmp_path)
+
+    assert "it has pager, chat: #1" in wrong.output
+    assert ["chat: #1"] == [each.name for each in load_settings(tmp_path / "outrider.yaml").rules.receivers]
+
+
+@pytest.mark.parametrize(
+    ("pool", "found_at"), [("outrider/nomad/nomad-server", ""), ("nomad-server", "http://a/targets?role=server")]
+)
+def test_our_own_scrape_jobs_are_not_taken_for_the_operators(nomad, tmp_path, pool, found_at):
+    """Otherwise a second run would turn off the discovery of clients."""
+    url = nomad()
+    target = {"scrapeUrl": f"{url}/v1/metrics", "scrapePool": pool, "discoveredLabels": {"__meta_url": found_at}}
+    data = {"activeTargets": [target | {"scrapeInterval": "5s"}], "activeAlertmanagers": [], "result": []}
+    answer = Answer(json.dumps({"status": "success", "data": data}))
+    with serving({f"/api/v1/{path}": answer for path in ("targets", "alertmanagers", "query")}) as prometheus:
+        configure(tmp_path, "--nomad", url, "--prometheus", prometheus)
+
+    assert "http" == load_settings(tmp_path / "outrider.yaml").description.discovery.value

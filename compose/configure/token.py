@@ -1,0 +1,83 @@
+"""Creates Outrider's ACL policy, and a token with it in a file. The only part of `configure` that changes the cluster."""
+
+from contextlib import suppress
+from dataclasses import replace
+from http import HTTPStatus
+from pathlib import Path
+from typing import Any
+
+from compose.configure.found import ConfigureError
+from compose.configure.refusals import explained, is_denied
+from compose.serve.files import POLICY_NAME, policy_text
+from telemetry.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
+from telemetry.tokens import TokenError, read_token
+from telemetry.whole_files import File, NotWritten, Way, write_files
+
+_DESCRIPTION = "Read-only rights for Outrider; written by `outrider configure`."
+_POLICY_PATH = f"/v1/acl/policy/{POLICY_NAME}"
+
+
+def create_token(api: ApiSettings, file: Path) -> str:
+    """Make sure that *file* holds a token with today's policy, and return what was done. Raises ConfigureError, NotWritten."""
+    try:
+        with NomadApi(api) as session:
+            if file.exists():
+                _check_token(api, file)
+                _apply_policy(session)
+                return f"kept the token in {file}"
+            _apply_policy(session)
+            # Global, so that it works in every region, also in one that joins later.
+            body = {"Name": POLICY_NAME, "Type": "client", "Policies": [POLICY_NAME], "Global": True}
+            _save(session, session.put("/v1/acl/token", body).value, file)
+    except ApiFailure as error:
+        if is_denied(error):
+            raise ConfigureError(
+                f"{api.address} does not let this token create another; --create-token needs a management token in "
+                "NOMAD_TOKEN, in a federation one of the authoritative region"
+            ) from None
+        raise ConfigureError(explained(api.address, error)) from None
+    return f"created the read-only ACL policy `{POLICY_NAME}` and a token with it, in {file}"
+
+
+def _check_token(api: ApiSettings, file: Path) -> None:
+    """Raise ConfigureError unless *file* holds a token with our policy. Any other file is somebody's, and stays."""
+    remedy = "remove the file, or name another with --create-token"
+    try:
+        with NomadApi(replace(api, token=read_token(file))) as session:
+            policies = session.get("/v1/acl/token/self").value.get("Policies") or ()
+    except (OSError, TokenError):
+        raise ConfigureError(f"{file} exists, and no token can be read from it; {remedy}") from None
+    except ApiError as error:
+        if not is_denied(error):
+            raise
+        policies = ()
+    if POLICY_NAME not in policies:
+        raise ConfigureError(f"{file} holds no valid token with the policy `{POLICY_NAME}`; {remedy}")
+
+
+def _apply_policy(session: NomadApi) -> None:
+    """Write the policy unless it is current. One that an operator wrote is never replaced."""
+    try:
+        policy = session.get(_POLICY_PATH).value
+    except ApiError as error:
+        if error.status != HTTPStatus.NOT_FOUND:
+            raise
+        policy = {"Name": POLICY_NAME, "Description": _DESCRIPTION}
+    if policy.get("Rules") == policy_text():
+        return
+    if policy.get("Description") != _DESCRIPTION:
+        raise ConfigureError(
+            f"the cluster has another ACL policy named `{POLICY_NAME}`; replace it with `nomad acl policy apply "
+            f"{POLICY_NAME} generated/policy.hcl` after `outrider build`, or leave out --create-token"
+        )
+    kept = {name: policy[name] for name in ("Name", "Description", "JobACL") if name in policy}
+    session.put(_POLICY_PATH, kept | {"Rules": policy_text()})
+
+
+def _save(session: NomadApi, token: dict[str, Any], file: Path) -> None:
+    try:
+        write_files([File(file, token["SecretID"] + "\n", Way.CREATE, 0o600)])
+    except NotWritten:
+        with suppress(ApiFailure):
+            session.delete(f"/v1/acl/token/{token['AccessorID']}")
+        raise

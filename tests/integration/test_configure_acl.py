@@ -1,0 +1,95 @@
+"""`outrider configure` with ACLs in a federation: a local token, and the token that it creates."""
+
+import stat
+import uuid
+from pathlib import Path
+
+import pytest
+from click.testing import CliRunner
+
+from compose.commands.configure import configure_command
+from compose.local.cluster import LocalCluster
+from compose.local.settings import LocalSettings
+from compose.local.tls import api_of
+from compose.settings.file import load_settings
+from telemetry.nomad_api import NomadApi
+from tests.compose.free_ports import free_base
+from tests.integration.test_real_nomad import newest_nomad
+from tests.integration.watch import wait_until
+
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+
+
+@pytest.fixture(scope="module")
+def api(tmp_path_factory, prometheus_tools):
+    """A session with the management token at the authoritative one of two regions; a real Nomad if one is here."""
+    base, nomad = free_base(), newest_nomad()
+    settings = LocalSettings(
+        directory=tmp_path_factory.mktemp("federation"),
+        tools=prometheus_tools,
+        servers=1,
+        clients=0,
+        far_servers=1,
+        acl_token=str(uuid.uuid4()),
+        port_base=base,
+        prometheus_port=base + 90,
+        alertmanager_port=base + 93,
+        receiver_port=base + 95,
+        nomad=nomad and Path(nomad),
+    )
+    cluster = LocalCluster(settings)
+    try:
+        cluster.start()
+        cluster.end(["prometheus", "alertmanager", "receiver"])
+        wait_until(cluster.probes.has_token, 180, "both regions know the token")
+        with NomadApi(api_of(settings, settings.server_agents[0], 30.0)) as session:
+            yield session
+    finally:
+        cluster.stop()
+
+
+@pytest.fixture
+def local_token(api):
+    api.put("/v1/acl/policy/reader", {"Name": "reader", "Rules": 'agent { policy = "read" }\nnode { policy = "read" }'})
+    return api.put("/v1/acl/token", {"Type": "client", "Policies": ["reader"]}).value["SecretID"]
+
+
+def configure(api, folder, token, *flags):
+    words = ["-f", str(folder / "outrider.yaml"), "--nomad", api.settings.address, *flags]
+    return CliRunner().invoke(configure_command, words, env={"NOMAD_TOKEN": token})
+
+
+def regions(folder):
+    return sorted(region.name for region in load_settings(folder / "outrider.yaml").description.regions)
+
+
+def test_a_local_token_configures_its_region_and_never_drops_another(api, local_token, tmp_path):
+    """The other region is named, and a file that has it stays as it is."""
+    local = configure(api, tmp_path, local_token)
+    assert ["global"] == regions(tmp_path), local.output
+    assert "note: the region far refused the token" in local.output
+
+    configure(api, tmp_path, api.settings.token)
+    again = configure(api, tmp_path, local_token)
+
+    assert ["far", "global"] == regions(tmp_path)
+    assert (1, True) == (again.exit_code, "watches the region far, which refuses this token" in again.output)
+
+
+def test_the_created_token_is_private_global_and_made_once(api, local_token, tmp_path):
+    """It takes a management token, and never overwrites somebody's file."""
+    file, theirs = tmp_path / "token", tmp_path / "theirs"
+    theirs.write_text(local_token)
+
+    denied = configure(api, tmp_path, local_token, "--create-token", str(file))
+    taken = configure(api, tmp_path, api.settings.token, "--create-token", str(theirs))
+    created = configure(api, tmp_path, api.settings.token, "--create-token", str(file))
+    again = configure(api, tmp_path, api.settings.token)
+
+    assert "needs a management token" in denied.output
+    assert (1, local_token) == (taken.exit_code, theirs.read_text())
+    assert "kept the token" in again.output, created.output + again.output
+    [token] = [each for each in api.get("/v1/acl/tokens").value if each["Name"] == "outrider"]
+    assert (True, ["outrider"], 0o600) == (token["Global"], token["Policies"], stat.S_IMODE(file.stat().st_mode))
+    assert str(file) == load_settings(tmp_path / "outrider.yaml").serve.token_file
+    assert file.read_text().strip() not in created.output + (tmp_path / "outrider.yaml").read_text()
