@@ -18,7 +18,7 @@ export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help venv tools up up-docker up-local down ps test unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus acl-matrix regions-sim production bench rules-test rules-gaps replay catalogue main-job drill drill-nomad drill-random nomad churn dashboards-live dashboards-shots build generated lock
+.PHONY: help venv tools up up-docker up-local down ps test unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus acl-matrix install-existing regions-sim production bench rules-test rules-gaps replay catalogue main-job drill drill-nomad drill-random nomad churn dashboards-live dashboards-shots build generated lock
 
 help: ## List the commands.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -105,6 +105,9 @@ corpus: $(TESTS) nomad ## Run the job files of tests/jobs/corpus on this agent a
 
 acl-matrix: $(TESTS) ## Send every request with every token to this agent and to a real Nomad, and compare. Minutes.
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.acl.matrix "$$program"
+
+install-existing: $(TESTS) tools ## Follow the README for an existing Prometheus and Alertmanager, on a real Nomad with ACLs and TLS. Minutes.
+	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.install.existing "$$program"
 
 regions-sim: $(TESTS) ## Simulate ten regions of 1,000 clients for an hour. Shorter: make regions-sim MINUTES=5
 	@$(BIN)/python -m tests.sim.regions_world --minutes $(MINUTES) --seed $(SEED) $(ARGS)
