@@ -47,12 +47,11 @@ def lost_comments(before: str, after: str) -> bool:
     return any(comment not in after for comment in comments)
 
 
-def node_at(mapping: yaml.Node | None, *path: str) -> yaml.Node | None:
-    """Return the value at *path* in nested mappings, or None."""
-    for name in path:
-        pairs = pairs_of(mapping) if isinstance(mapping, yaml.MappingNode) else []
-        mapping = next((value for key, value in pairs if key.value == name), None)
-    return mapping
+def node_at(mapping: yaml.Node | None, name: str, *deeper: str) -> yaml.Node | None:
+    """Return the value of *name* in a mapping, or what is *deeper* in it; None if there is none."""
+    pairs = pairs_of(mapping) if isinstance(mapping, yaml.MappingNode) else []
+    found = next((value for key, value in pairs if key.value == name), None)
+    return node_at(found, *deeper) if deeper else found
 
 
 def items_at(mapping: yaml.Node | None, *path: str) -> list[yaml.Node]:
@@ -62,8 +61,8 @@ def items_at(mapping: yaml.Node | None, *path: str) -> list[yaml.Node]:
 
 
 def text_at(mapping: yaml.Node | None, *path: str) -> str:
-    """Return the scalar at *path* as it is written; empty if there is none."""
-    found = node_at(mapping, *path)
+    """Return the scalar at *path* as it is written, without a path the node itself; empty if it is none."""
+    found = node_at(mapping, *path) if path else mapping
     return str(found.value) if isinstance(found, yaml.ScalarNode) else ""
 
 
