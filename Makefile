@@ -18,7 +18,7 @@ export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help venv tools up up-docker up-local down ps test unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus acl-matrix install-existing regions-sim production bench rules-test rules-gaps replay catalogue main-job drill drill-nomad drill-random nomad churn dashboards-live dashboards-shots build generated lock
+.PHONY: help venv tools up up-docker up-local down ps test unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus acl-matrix install-existing regions-sim production bench rules-test rules-gaps runbooks runbooks-samples replay catalogue main-job drill drill-nomad drill-random nomad churn dashboards-live dashboards-shots build generated lock
 
 help: ## List the commands.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -81,6 +81,12 @@ rules-test: $(TESTS) tools ## Run every case of every alert, and every wrong for
 
 rules-gaps: $(TESTS) tools ## Run the rules while Prometheus restarts or drops series. Some of it: make rules-gaps ONLY="away 30 s"
 	@$(BIN)/python -m tests.alert_rules.gaps "$(ONLY)"
+
+runbooks: $(TESTS) tools nomad ## Run the commands of every runbook during its fault, on a real Nomad. Minutes.
+	@RUNBOOKS=all $(BIN)/pytest -rs tests/integration/test_runbooks.py $(ARGS)
+
+runbooks-samples: $(TESTS) tools nomad ## The same, and record the samples of output that the runbooks show.
+	@RUNBOOKS=samples $(BIN)/pytest -rs tests/integration/test_runbooks.py $(ARGS)
 
 replay: $(TESTS) tools ## Replay recorded faults of a real Nomad to a receiver. Others: make replay RECORDINGS=folder
 	@$(BIN)/python -m tests.detection.replay $(RECORDINGS)

@@ -18,7 +18,10 @@ from telemetry.catalogue.metric import Metric, Unit
 from telemetry.scrape.duration import format_duration
 
 _LABEL_IN_TEMPLATE = re.compile(r"\$labels\.([a-zA-Z_][a-zA-Z0-9_]*)")
-_IN_LINKS = ("cluster", "region", "instance", "namespace", "exported_job", "task_group", "plugin", "node_id")
+_IN_LINKS = (
+    "cluster", "region", "instance", "namespace", "exported_job", "task_group", "task", "plugin", "node_id", "node_pool",
+    "datacenter",
+)  # fmt: skip
 """The labels that a link to a runbook carries, where the alert has them."""
 OURS = Dialect()
 
@@ -123,8 +126,9 @@ class AlertRule:
             return f"{Links().runbook_base_url}/{self.alert}.md"
         # Only the expression's labels: those of the rule are not there when Prometheus fills in the template.
         labels = resolve(self.condition or self.expr).shape.labels
-        # Prometheus could give any series an `exported_job`. That of a Nomad job comes with a namespace.
-        names = [name for name in _IN_LINKS if name in labels and (name != "exported_job" or "namespace" in labels)]
+        # The series of a target may have these two labels, but need not.
+        unsure = {"exported_job", "datacenter"} if "instance" in labels else set()
+        names = [name for name in _IN_LINKS if name in labels - unsure]
         query = "&".join(
             f"{name}={{{{ $labels.{dialect.label(name)} | urlquery }}}}" for name in names if dialect.label(name)
         )

@@ -25,7 +25,7 @@ _SUITE_COMMANDS: dict[str, tuple[str, str]] = {
     "discovery": ("compose.commands.discovery:discovery_group", "List the agents of running clusters for Prometheus."),
     "exporter": ("compose.commands.exporter:exporter_command", "Export what Nomad's own metrics lack."),
     "metrics": ("telemetry.cli:metrics", "Look up what a metric means."),
-    "runbook": ("compose.commands.alert:runbook_command", "Show what to do about an alert."),
+    "runbook": ("compose.commands.runbook:runbook_command", "Show what to do about an alert."),
     "serve": ("compose.commands.serve:serve_command", "Run the exporter, the discovery and the runbook pages."),
     "silence": ("compose.commands.silence:silence_group", "Silence alerts during maintenance."),
     "top": ("compose.commands.top:top_command", "Show the state of a region: leader, servers, nodes, alerts."),

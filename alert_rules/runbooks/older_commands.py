@@ -29,6 +29,7 @@ NEWER_COMMANDS = (
     NewerCommand(
         "nomad operator gossip keyring", "1.4", "run `nomad operator keyring -list` instead of `gossip keyring list`"
     ),
+    NewerCommand("nomad alloc checks", "1.4", "all checks are in Consul, and `alloc checks` does not exist"),
 )
 
 

@@ -1,99 +1,214 @@
-"""The runbooks as people read them: with the numbers, severities, labels and panels that the settings give.
+"""Renders the runbooks with the thresholds, labels and selectors of the settings.
 
-A page is written with names. `$limit` is a number of its own alert, `$NomadCommitSlow.limit` one of another, `$for` the
-hold, `$severity` how the meaning begins, `$events` one of the settings' windows. In queries a number stands as PromQL wants it, and the durations of
-`alert_rules.spec.standard` are known, too. Of a number in seconds, `$left_hours` and `$left_days` are the same in hours
-and days.
+A file names its numbers: `$limit` belongs to its own alert, `$NomadCommitSlow.limit` to another one, and `$for` is the
+rule's `for`. `$events` is a window of the settings. Queries also know the durations of `alert_rules.spec.standard`, and
+`$left_days` for a number `left` in seconds.
 """
 
+import json
 import re
 import textwrap
-from collections.abc import Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
+from functools import cache
 from importlib.resources import files
 
-from alert_rules.alerts import BY_NAME
-from alert_rules.dialect import REGION, Dialect
+from alert_rules.alerts import BY_NAME, silenced_by
+from alert_rules.dialect import ALERTMANAGER_ROLE, CLUSTER, PROMETHEUS_ROLE, REGION, SHIPPED_SELECTORS, Dialect
+from alert_rules.recording.series import KNOWN
 from alert_rules.rule_set import rule_set
 from alert_rules.runbooks.older_commands import with_older_ways
+from alert_rules.runbooks.subject import LABELS, QUERY, Subject, filled
 from alert_rules.settings import SHIPPED, Choice, RuleSettings, Severity
 from alert_rules.spec import AlertSpec, standard, windows
-from alert_rules.views import Also, View
 from telemetry.catalogue.metric import Unit
 from telemetry.scrape.duration import format_duration
 
 SEVERITIES: Mapping[Severity, str] = {
-    Severity.CRITICAL: "A page.",
-    Severity.WARNING: "A warning.",
-    Severity.INFO: "Info, never notified.",
-    Severity.NONE: "No fault.",
+    Severity.CRITICAL: "**Critical.**",
+    Severity.WARNING: "**Warning.**",
+    Severity.INFO: "**Info.**",
+    Severity.NONE: "**Not a fault.**",
 }
 """How the meaning of an alert's page begins."""
 
-PANELS_LINE_LETTERS_MAX = 105
-"""The longest line about panels."""
+PANELS_LINE_LETTERS_MAX = 110
+"""The longest line of generated text."""
 
-_QUERY = re.compile(r"""(promtool query instant \$PROMETHEUS (?:\\\n +)?(['"]))(.+?)\2""", re.DOTALL)
-"""What Prometheus is asked on a page, after how."""
+SHARED_CHECKS = "_checks.md"
+SAMPLES = "samples.json"
+"""Real output by the title of its check, and by "good", "bad" or "look for". `make runbooks-samples` records it."""
+
+_NOTHING_KNOWN = Subject()
 _NUMBER = re.compile(r"\$(?:(\w+)\.)?([a-z][a-z_]*)")
-_NAME = re.compile(r"\$(JOB|RUN|TASK|PLUGIN|CLIENT|SERVER)\b")
-"""Variables for the names in which Nomad accepts any character. Namespaces and IDs have none that a shell reads."""
-_SHIPPED_REGION = "region=REGION"
+_CHECK = re.compile(r"^### (.+)\n((?:.+\n)*)", re.MULTILINE)
+_RESULT = re.compile(r"^- (Good|Bad|Look for): .+\n(?:  .+\n)*", re.MULTILINE)
+_SELECTOR = re.compile(r"\b([a-zA-Z_][\w:]*)(?:\{(\s*)([^}]*)\})?")
+_SILENCE = re.compile(r"^amtool (silence add -d \w+)$", re.MULTILINE)
+_OF_WATCHERS = ("prometheus_", "alertmanager_")
+_ABOUT_WATCHERS = ("OutriderAlertmanagerDown", "OutriderConfigRejected", "OutriderPrometheusDown")
+"""Prometheus and Alertmanager belong to no cluster."""
 
 
 class RunbookError(ValueError):
-    """A page that cannot be read; the message names page, line and remedy."""
+    """A malformed page; the message names the file and the remedy."""
 
 
-def runbook_pages(settings: RuleSettings = SHIPPED) -> dict[str, str]:
-    """Return the page of each alert by its name, in the order of the alphabet.
+def runbook_names() -> list[str]:
+    """Return the alerts that have a runbook, in alphabetical order."""
+    names = (file.name for file in files(__package__).iterdir())
+    return sorted(name.removesuffix(".md") for name in names if name.endswith(".md") and name != SHARED_CHECKS)
 
-    The first look of each begins with the panels of the dashboards. Sections with commands that older versions of Nomad
-    lack end with what to do there.
-    """
+
+def runbook_pages(settings: RuleSettings = SHIPPED, subject: Subject = _NOTHING_KNOWN) -> dict[str, str]:
+    """Return the page of each alert by its name, in alphabetical order."""
+    return dict(_pages(runbook_names(), settings, subject))
+
+
+def runbook_page(alert: str, settings: RuleSettings = SHIPPED, subject: Subject = _NOTHING_KNOWN) -> str:
+    """Return the page of *alert*, which is one of `runbook_names`, with what is known about *subject* filled in."""
+    return dict(_pages([alert], settings, subject))[alert]
+
+
+@cache
+def source(name: str) -> str:
+    """Return the text of the file *name* in this package."""
+    return (files(__package__) / name).read_text(encoding="utf-8")
+
+
+def _pages(alerts: Iterable[str], settings: RuleSettings, subject: Subject) -> Iterator[tuple[str, str]]:
     prose, queries = _numbers(settings)
-    pages = {page.name.removesuffix(".md"): page for page in files(__package__).iterdir() if page.name.endswith(".md")}
-    written = {}
-    for alert in sorted(pages):
-        text = pages[alert].read_text(encoding="utf-8")
-        text = _QUERY.sub(lambda query: f"{query[1]}{_filled(query[3], queries, alert)}{query[2]}", text)  # noqa: B023, used at once
-        text = _filled(text, prose, alert)
-        text = _with_names_read(text)
-        if alert in BY_NAME and BY_NAME[alert].panels:
-            text = text.replace("## First look\n", f"## First look\n{panels_text(BY_NAME[alert])}\n\n", 1)
-        written[alert] = _in_dialect(with_older_ways(text), settings.dialect)
-    return written
+    # Queries select the alert's own cluster, so they need no matcher for all clusters of the settings.
+    dialect = replace(settings.dialect, clusters=())
+    for alert in alerts:
+        if alert not in BY_NAME:
+            raise RunbookError(f"{alert}.md: there is no such alert; rename the file, or add the alert")
+        text = _with_shared_checks(source(f"{alert}.md"), alert) + _generated_end(BY_NAME[alert])
+        text = with_older_ways(_with_silence(_with_queries(text, alert, queries, dialect), alert, dialect))
+        yield alert, _CHECK.sub(_with_samples, filled(_filled(text, prose, alert), alert, subject))
 
 
-def _with_names_read(page: str) -> str:
-    """Return *page* with the way to set its variables for names, at the top of the first section that has one."""
-    names = list(dict.fromkeys(_NAME.findall(page)))
-    if not names:
-        return page
-    top = page.index("\n", page.rindex("\n## ", 0, page.index(f"${names[0]}")) + 1)
-    reads = " and ".join(f"`read -r {name}`" for name in names)
-    return f"{page[:top]}\nRun {reads}, and paste the name. In a command, a shell could run parts of it.{page[top:]}"
+def _with_shared_checks(page: str, alert: str) -> str:
+    """Return *page* with the shared check below each heading that has no text."""
+    shared = {found[1]: found[0] for found in _CHECK.finditer(source(SHARED_CHECKS))}
+
+    def check(found: re.Match[str]) -> str:
+        if not found[2] and found[1] not in shared:
+            raise RunbookError(f"{alert}.md: {found[1]!r} is empty, and {SHARED_CHECKS} has no such check; write one")
+        return found[0] if found[2] else shared[found[1]]
+
+    return _CHECK.sub(check, page)
+
+
+def _with_queries(page: str, alert: str, numbers: Mapping[str, str], dialect: Dialect) -> str:
+    """Return *page* with its queries for the alert's cluster and region, in the labels of *dialect*."""
+    scope = [label for label in (CLUSTER, REGION) if label in own_labels(alert)]
+
+    def scoped(found: re.Match[str]) -> str:
+        metric, space, own = found.groups("")
+        for role in (PROMETHEUS_ROLE, ALERTMANAGER_ROLE):
+            if own == SHIPPED_SELECTORS[role]:
+                return f"{metric}{{{dialect.selectors.get(role, own)}}}"
+        if KNOWN.find(metric) is None or metric.startswith(_OF_WATCHERS):
+            return found[0]
+        added = [f'{label}="${label.upper()}"' for label in scope if not re.search(rf"\b{label}[=!]", own)]
+        return f"{metric}{{{space}{', '.join([*added, own] if own else added)}}}"
+
+    def query(found: re.Match[str]) -> str:
+        expression = dialect.expression(_SELECTOR.sub(scoped, _filled(found[2], numbers, alert)))
+        # The operator's selectors may have single quotes, which would end the shell word.
+        return f"""{found[1]} '{expression.replace("'", '"')}'"""
+
+    return QUERY.sub(query, page)
+
+
+def _with_silence(page: str, alert: str, dialect: Dialect) -> str:
+    """Return *page* with the matchers in its silence: the alert, its region, and its job, instance or plugin."""
+    names = ["CLUSTER", "REGION", "NAMESPACE", "JOB", "INSTANCE", "PLUGIN", "NODE_ID", "POOL"]
+    labels = own_labels(alert)
+    matchers = "".join(
+        f' {dialect.label(LABELS[name])}="\\"${name}\\""'
+        for name in names
+        if LABELS[name] in labels and dialect.label(LABELS[name])
+    )
+    start = 'amtool --alertmanager.url="$ALERTMANAGER"'
+    return _SILENCE.sub(lambda found: f"{start} {found[1]} -c 'in progress' \\\n  alertname={alert}{matchers}", page)
+
+
+def own_labels(alert: str) -> frozenset[str]:
+    """Return the labels of *alert* that a page may use."""
+    labels = _labels()[alert] & set(LABELS.values())
+    if "instance" in labels:
+        # A target's series may have these two as well, but need not.
+        labels -= {"exported_job", "datacenter"}
+    return labels - {CLUSTER, REGION} if alert in _ABOUT_WATCHERS else labels
+
+
+@cache
+def _labels() -> dict[str, frozenset[str]]:
+    return {alert: spec.rule(SHIPPED, spec.hold_seconds).surely_labelled for alert, spec in BY_NAME.items()}
+
+
+def _generated_end(spec: AlertSpec) -> str:
+    """Return the rest of the related alerts, and the section about dashboards and settings."""
+    inhibited = [other for other in BY_NAME if spec.alert in silenced_by(other)]
+    related = [
+        *([f"This alert is inhibited by {_listed(causes)}."] if (causes := silenced_by(spec.alert)) else []),
+        *([f"This alert inhibits {_listed(inhibited)}."] if inhibited else []),
+    ]
+    names = [*(number.name for number in spec.numbers), "for"]
+    return "".join(
+        [
+            *(f"{_item(sentence)}\n" for sentence in related),
+            f"\n## Dashboards\n{panels_text(spec)}\n",
+            "\n## Settings\nYou can change these values in `outrider.yaml`:\n",
+            *(f"- `rules.{spec.alert}.{name}`: ${name}\n" for name in names),
+        ]
+    )
 
 
 def panels_text(spec: AlertSpec) -> str:
-    """Return what the page of an alert says about its panels."""
-    first, *others = spec.own_panels
-    said = f"Dashboard “{spec.dashboard.title}”: “{first.title}”"
-    for place, each in enumerate(others):
-        said += f"{', then' if place == 0 else ','} “{each.title}”{_where(each.dashboard, spec.dashboard)}"
-    text = ". ".join([said, *(_sentence(each, spec.dashboard) for each in spec.see_also)])
-    return textwrap.fill(f"{text}.", PANELS_LINE_LETTERS_MAX, break_long_words=False, break_on_hyphens=False)
+    """Return the list of panels on the page of an alert."""
+    views = dict.fromkeys(each.dashboard for each in spec.own_panels)
+    own = (
+        f"On “{view.title}”, see {_listed([f'“{each.title}”' for each in spec.own_panels if each.dashboard == view])}."
+        for view in views
+    )
+    further = (
+        f"On “{also.dashboard.title}”, {_listed([f'“{title}”' for title in also.titles])} "
+        f"{'show' if also.titles[1:] else 'shows'} {also.shown}."
+        for also in spec.see_also
+    )
+    return "\n".join(map(_item, (*own, *further)))
 
 
-def _sentence(also: Also, dashboard: View) -> str:
-    *first, last = (f"“{title}”" for title in also.titles)
-    titles = f"{', '.join(first)} and {last}" if first else last
-    return f"{titles}{_where(also.dashboard, dashboard)} {'show' if first else 'shows'} {also.shown}"
+def _item(text: str) -> str:
+    return textwrap.fill(
+        text, PANELS_LINE_LETTERS_MAX, initial_indent="- ", subsequent_indent="  ", break_on_hyphens=False
+    )
 
 
-def _where(of: View, dashboard: View) -> str:
-    """Return on which dashboard a panel is, where that is not the alert's own."""
-    return "" if of == dashboard else f" on “{of.title}”"
+def _listed(names: Iterable[str]) -> str:
+    *first, last = names
+    return f"{', '.join(first)} and {last}" if first else last
+
+
+def _with_samples(check: re.Match[str]) -> str:
+    """Return a check with the recorded output below each description of it."""
+    samples = _samples().get(check[1], {})
+
+    def with_sample(result: re.Match[str]) -> str:
+        sample = samples.get(result[1].lower())
+        block = textwrap.indent(f"```text\n{sample}\n```\n", "  ")
+        return f"{result[0].rstrip()} Example:\n{block}" if sample else result[0]
+
+    return _RESULT.sub(with_sample, check[0])
+
+
+@cache
+def _samples() -> dict[str, dict[str, str]]:
+    samples: dict[str, dict[str, str]] = json.loads(source(SAMPLES))
+    return samples
 
 
 def _numbers(settings: RuleSettings) -> tuple[dict[str, str], dict[str, str]]:
@@ -114,7 +229,7 @@ def _numbers(settings: RuleSettings) -> tuple[dict[str, str], dict[str, str]]:
 
 
 def _filled(text: str, values: Mapping[str, str], page: str) -> str:
-    """Return *text* with each name replaced; raise RunbookError for one that nobody knows."""
+    """Return *text* with each name replaced; raise RunbookError for an unknown one."""
 
     def value(match: re.Match[str]) -> str:
         found = values.get(f"{match[1] or page}.{match[2]}") or values.get(match[2])
@@ -123,17 +238,3 @@ def _filled(text: str, values: Mapping[str, str], page: str) -> str:
         return found
 
     return _NUMBER.sub(value, text)
-
-
-def _quoted(start: str, query: str, quote: str) -> str:
-    """Return a command's *query* up to its closing *quote*; selectors of the settings may bring double quotes."""
-    return start + (query.replace('"', "'") if quote == '"' else query) + quote
-
-
-def _in_dialect(text: str, dialect: Dialect) -> str:
-    """Return *text* with its queries and silences for the labels and selectors that *dialect* names."""
-    # Which cluster is meant, the reader knows; a page for one cluster is a page for all.
-    free = replace(dialect, clusters=())
-    text = _QUERY.sub(lambda query: _quoted(query[1], free.expression(query[3]), query[2]), text)
-    region = f"{free.label(REGION)}=REGION" if free.label(REGION) else ""
-    return text if region == _SHIPPED_REGION else text.replace(f" {_SHIPPED_REGION}", f" {region}".rstrip())

@@ -29,6 +29,7 @@ from compose.builder.own_checks import faults_in
 from compose.builder.provisioning import provisioning_files
 from compose.builder.scrape_labels import relabelled, renamed, unmet
 from compose.builder.yaml_lists import node_at
+from compose.runbooks import subject_of
 from compose.serve.files import serve_files
 from compose.settings.file import Settings
 from compose.settings.topology import read_text
@@ -90,7 +91,7 @@ def artefacts(settings: Settings) -> dict[str, str]:
     files["fragments/scrape_configs.yml"] = to_yaml(
         {"scrape_configs": scrapes}, unmet(settings.description, settings.rules.dialect) + _JOBS_COMMENT
     )
-    for name, page in runbook_pages(settings.rules).items():
+    for name, page in runbook_pages(settings.rules, subject_of(settings, {})).items():
         files[f"runbooks/{name}.md"] = page
     files |= dashboard_files(settings.rules) | provisioning_files(settings.description) | serve_files(settings)
     for name, targets in target_files(settings.description).items():

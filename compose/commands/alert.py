@@ -1,9 +1,7 @@
 """`outrider alert`: lists the alerts, shows a runbook, and sends a test notification through the whole chain."""
 
-import re
 from collections.abc import Iterator, Mapping
 from datetime import UTC, datetime, timedelta
-from difflib import get_close_matches
 from pathlib import Path
 
 import click
@@ -12,11 +10,11 @@ from agent.cli.session import fail
 from alert_rules.alertmanager import NOBODY, receivers_of
 from alert_rules.output.alerts_page import defaults_yaml
 from alert_rules.rule_set import rule_set
-from alert_rules.runbooks import runbook_pages
 from alert_rules.settings import NOTIFYING, SEVERITY_ALIASES, RuleSettings, Severity
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from compose.builder.generate import TEST_ALERT
-from compose.commands.shared import errors_as_sentences, settings_file
+from compose.commands.runbook import runbook_command
+from compose.commands.shared import errors_as_sentences, given_labels, settings_file
 from compose.settings.file import load_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.clock import Clock, SystemClock
@@ -24,7 +22,6 @@ from telemetry.scrape.address import watcher
 from telemetry.scrape.duration import format_duration
 
 TEST_LASTS_SECONDS = 60.0
-_LABEL = re.compile(r"[a-zA-Z_][a-zA-Z0-9_]*=.+\Z")
 
 
 @click.group("alert")
@@ -60,19 +57,6 @@ def defaults_command(file: Path) -> None:
         click.echo(defaults_yaml(load_settings(file).rules), nl=False)
 
 
-@click.command("runbook")
-@click.argument("alert")
-def runbook_command(alert: str) -> None:
-    """Show what ALERT means, where to look first and what to do."""
-    pages = runbook_pages()
-    if alert not in pages:
-        lower = {name.lower(): name for name in pages}
-        near = [lower[name] for name in get_close_matches(alert.lower(), lower, n=3, cutoff=0.4)]
-        hint = f"did you mean {' or '.join(near)}?" if near else f"the alerts are {', '.join(pages)}"
-        fail(f"Error: there is no alert {alert!r}; {hint}")
-    click.echo(pages[alert])
-
-
 alert_group.add_command(runbook_command)
 
 
@@ -96,7 +80,7 @@ def test_command(file: Path, alertmanager: str | None, severity: str, labels: tu
     severity = SEVERITY_ALIASES[severity].value if severity in SEVERITY_ALIASES else severity
     urls = [watcher(address).url for address in settings.description.alertmanagers]
     alertmanagers = Alertmanagers([alertmanager] if alertmanager else urls)
-    further = _labels(labels)
+    further = given_labels(labels)
     try:
         send_test(alertmanagers, settings.rules, severity, further, SystemClock())
     except AlertmanagerError as error:
@@ -128,14 +112,6 @@ def send_test(
         start=start,
         end=start + timedelta(seconds=TEST_LASTS_SECONDS),
     )
-
-
-def _labels(texts: tuple[str, ...]) -> dict[str, str]:
-    """Return the labels in NAME=VALUE texts; raises UsageError for another text."""
-    for text in texts:
-        if not _LABEL.match(text):
-            raise click.UsageError(f"--label is {text!r}; write NAME=VALUE, such as team=platform")
-    return {name: value for name, _, value in (text.partition("=") for text in texts)}
 
 
 def _what_to_look_for(rules: RuleSettings, url: str, severity: str, labels: Mapping[str, str]) -> Iterator[str]:

@@ -1,5 +1,6 @@
 """What commands share: options, the type of durations, and how errors are shown."""
 
+import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -51,3 +52,11 @@ def errors_as_sentences(*kinds: type[Exception], code: int = 1) -> Iterator[None
         yield
     except kinds as error:
         fail(f"Error: {error}", code)
+
+
+def given_labels(texts: tuple[str, ...]) -> dict[str, str]:
+    """Return the labels in the NAME=VALUE texts of `--label`; raises UsageError for another text."""
+    for text in texts:
+        if not re.fullmatch(r"[a-zA-Z_][a-zA-Z0-9_]*=.+", text):
+            raise click.UsageError(f"--label is {text!r}; write NAME=VALUE, such as team=platform")
+    return {name: value for name, _, value in (text.partition("=") for text in texts)}

@@ -100,7 +100,7 @@ class _Handler(BoundedHandler):
 
     def _runbook(self, alert: str, labels: Mapping[str, str]) -> None:
         settings = self._service.plan.settings
-        found = runbooks.page(settings, alert, labels) if alert else (runbooks.index(settings), _HTML)
+        found = runbooks.page(settings, alert, labels) if alert else (runbooks.index(), _HTML)
         if found is None:
             self.answer(HTTPStatus.NOT_FOUND, f"there is no such runbook; see {RUNBOOKS_PATH}\n".encode())
         else:

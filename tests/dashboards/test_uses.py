@@ -1,13 +1,9 @@
 """Every panel is of use: a runbook sends a person to it."""
 
-from dataclasses import replace
-
 import pytest
 
 from alert_rules.alerts import BY_NAME
 from alert_rules.runbooks import runbooks
-from alert_rules.runbooks.pages import PANELS_LINE_LETTERS_MAX, panels_text
-from alert_rules.views import CLUSTER, RAFT, Also, On
 from dashboards.render import DASHBOARDS
 
 TITLES = {(board.view, panel.title) for board in DASHBOARDS for panel in board.panels}
@@ -26,31 +22,12 @@ def test_a_runbook_names_each_panel_once(spec):
 
 
 @each_alert
-def test_the_first_look_begins_with_the_panels(spec):
-    """In short lines, with the dashboards by their names, before the commands."""
-    said = panels_text(spec)
-    text = " ".join(said.split())
+def test_a_runbook_lists_the_panels_of_its_alert(spec):
+    """Each is in an item that names its dashboard."""
+    items = " ".join(PAGES[spec.alert].sections["Dashboards"].split()).split("- On ")
 
-    assert PAGES[spec.alert].sections["First look"].startswith(f"{said}\n\n")
-    assert all(len(line) <= PANELS_LINE_LETTERS_MAX for line in said.splitlines())
-    assert text.startswith(f"Dashboard “{spec.dashboard.title}”: “{spec.all_panels[0].title}”")
-    assert all(f"“{each.title}”" in text for each in spec.all_panels)
-    assert all(f"on “{each.dashboard.title}”" in text for each in spec.all_panels if each.dashboard != spec.dashboard)
-
-
-def test_a_page_says_on_which_dashboard_a_panel_is():
-    """Once for the alert's own, and behind each panel of another. A sentence says what further panels show."""
-    spec = replace(
-        BY_NAME["NomadTwoLeaders"],
-        dashboard=CLUSTER,
-        panels=("A", On(RAFT, "B"), "C"),
-        see_also=(Also(RAFT, ("D", "E"), "whether it is over"), Also(CLUSTER, ("F",), "why")),
-    )
-
-    assert (
-        "Dashboard “Outrider: cluster overview”: “A”, then “B” on “Outrider: Raft & quorum”, “C”. “D” and “E” on “Outrider: "
-        "Raft & quorum” show whether it is over. “F” shows why."
-    ) == " ".join(panels_text(spec).split())
+    for each in spec.all_panels:
+        assert any(item.startswith(f"“{each.dashboard.title}”") and f"“{each.title}”" in item for item in items)
 
 
 def test_every_panel_is_of_use():

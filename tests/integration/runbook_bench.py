@@ -1,11 +1,10 @@
-"""A watched cluster on which the commands of runbooks are run, and what faults do to it."""
+"""A watched cluster of real Nomad agents, with ACLs, on which the commands of runbooks are run, and what faults do to it."""
 
 import os
-import shlex
 import subprocess
-import sys
 import threading
 import time
+import uuid
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager, suppress
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -17,11 +16,13 @@ import yaml
 from alert_rules.rule_set import rule_set
 from alert_rules.rule_types import plain
 from compose.builder.generate import build
+from compose.drill.disks import Disks
 from compose.drill.network import Network
 from compose.local.cluster import LocalCluster
-from compose.local.settings import LocalSettings, default_agent_command
+from compose.local.settings import LocalSettings
 from compose.settings.file import load_settings
 from compose.tools import Tool, find_tool
+from tests.integration import runbook_jobs
 from tests.integration.agents import Ports
 from tests.integration.watch import wait_until
 from tests.ports import lane
@@ -38,32 +39,7 @@ CALL_SECONDS_MAX = 30
 SHOWN_SECONDS_MAX = 120
 """How long a fault may take to show, and its end to be over; on a quiet machine it is 1 to 50 s."""
 
-MORE = "server { num_schedulers = 8 raft_multiplier = 2 }\n"
-"""For each server: more plans can wait than an alert allows, and a disk can be slow without costing the lease."""
-
-AGENT_WITH_A_DISK = """
-import os, pathlib, sys, time
-
-def slowed(sync):
-    def call(descriptor):
-        try:
-            time.sleep(float(control.read_text()))
-        except (OSError, ValueError):
-            pass
-        return sync(descriptor)
-    return call
-
-control = pathlib.Path({folder!r}, pathlib.Path(sys.argv[-1]).stem)
-os.fdatasync, os.fsync = slowed(os.fdatasync), slowed(os.fsync)
-if sys.argv[1] == "agent":
-    sys.argv += ["-config", {more!r}]
-from compose.cli import main
-main()
-"""
-"""An agent whose disk is as slow as a file of its name says, in seconds for each sync, and as it is without the file.
-
-It reads a further file of settings.
-"""
+TOKEN = str(uuid.uuid4())
 
 
 class Proxy:
@@ -76,9 +52,9 @@ class Proxy:
         self._seconds = 0.0
         self._server = None
 
-    def freeze(self, url, old, new):
-        """Give for ever what *url* says now, *old* replaced by *new*."""
-        self._body = _metrics(url).replace(old, new).encode()
+    def freeze(self, url):
+        """Always give what *url* says now."""
+        self._body = _metrics(url).encode()
         self._seconds = 0.0
 
     def slow_down(self, url, seconds, series):
@@ -118,7 +94,7 @@ def _call(method, url, **options):
     """Call *url* past any proxy that the environment names."""
     with requests.Session() as session:
         session.trust_env = False
-        return session.request(method, url, timeout=CALL_SECONDS_MAX, **options)
+        return session.request(method, url, timeout=CALL_SECONDS_MAX, headers={"X-Nomad-Token": TOKEN}, **options)
 
 
 def _get(url, **options):
@@ -134,15 +110,17 @@ def _metrics(url):
 class Bench:
     """The cluster with everything a fault needs; `ask` runs a command as an operator would.
 
-    *variables* are those of the commands, *instances* the URLs that $INSTANCE may stand for, by a name.
+    *variables* are the URLs that the faults use. *instances* are those that a fault has hit, by a name of its choice.
     """
 
-    def __init__(self, directory: Path, tools_folder: Path):
+    def __init__(self, directory: Path, tools_folder: Path, nomad: Path, *, with_disks: bool):
         self.directory = directory
-        self.disks = directory / "disks"
-        self.disks.mkdir()
-        more = directory / "more.hcl"
-        more.write_text(MORE)
+        self.disks = Disks(directory / "disks")
+        if with_disks:
+            self.disks.prepare()
+        self.web_breaker = directory / "broken"
+        self.token_file = directory / "token"
+        self.token_file.write_text(TOKEN)
         plain = LocalSettings(clients=3, port_base=PORT_BASE)
         self.network = Network(plain, RELAY_BASE, self._pids)
         self.settings = LocalSettings(
@@ -160,7 +138,11 @@ class Bench:
             group_interval_seconds=2,
             resend_delay_seconds=1,
             rpc_routes=self.network.routes.rpc,
-            agent_command=(sys.executable, "-c", AGENT_WITH_A_DISK.format(folder=str(self.disks), more=str(more))),
+            raft_multiplier=2,
+            nomad=nomad,
+            acl_token=TOKEN,
+            exporter_token_file=self.token_file,
+            launchers=self.disks.launchers(agent.name for agent in plain.server_agents) if with_disks else {},
         )
         self.cluster = LocalCluster(self.settings)
         self.proxy = Proxy()
@@ -169,20 +151,16 @@ class Bench:
             "NOMAD_ADDR": self.agent_url("server-1"),
             "PROMETHEUS": f"http://127.0.0.1:{self.settings.prometheus_port}",
             "ALERTMANAGER": f"http://127.0.0.1:{self.settings.alertmanager_port}",
-            "CLUSTER": self.settings.cluster,
-            "REGION": self.settings.server_agents[0].region,
         }
-        self.instances: dict[str, str] = {}
+        self.instances = {name.lower(): url.removeprefix("http://") for name, url in self.variables.items()}
         self._path = self._programs(directory / "bin")
-        self._shipped = ""
+        self._shipped = self.node_id = ""
         self._jobs = 0
 
     def _programs(self, folder):
-        """Make a folder with the programs that pages name: `nomad` is ours."""
+        """Make a folder with the programs that pages name."""
         folder.mkdir()
-        nomad = folder / "nomad"
-        nomad.write_text(f'#!/bin/sh\nexec {shlex.join(default_agent_command())} "$@"\n')
-        nomad.chmod(0o755)
+        (folder / "nomad").symlink_to(self.settings.nomad)
         for tool in (Tool.PROMTOOL, Tool.AMTOOL):
             # As the cluster finds its own: of the same version.
             (folder / tool.value[0]).symlink_to(find_tool(tool, self.settings.tools).resolve())
@@ -198,6 +176,9 @@ class Bench:
         self.cluster.start()
         self.cluster.wait_ready(120)
         self._shipped = self._outrider_yaml.read_text()
+        self.call("PUT", f"namespace/{runbook_jobs.NAMESPACE}", Name=runbook_jobs.NAMESPACE)
+        self.node_id = self.call("GET", "nodes")[0]["ID"]
+        self.call("PUT", "jobs", Job=runbook_jobs.web(self.web_breaker))
         self.recover()
 
     def stop(self):
@@ -212,10 +193,11 @@ class Bench:
         """Return the URL of an agent."""
         return f"http://127.0.0.1:{next(agent.http for agent in self.settings.agents if agent.name == name)}"
 
-    @property
-    def exporter_url(self):
-        """The URL of the exporter that stands beside the servers."""
-        return f"http://127.0.0.1:{self.settings.exporter_port}"
+    def call(self, method, path, **body):
+        """Return the answer of Nomad's API at *path*, which must be a success."""
+        answer = _call(method, f"{self.variables['NOMAD_ADDR']}/v1/{path}", json=body or None)
+        assert answer.ok, f"{path}: {answer.text}"
+        return answer.json() if answer.content else None
 
     def servers(self, behind_proxy=""):
         """Return the servers as outrider.yaml names them, one of them at the address of the proxy."""
@@ -228,9 +210,9 @@ class Bench:
         return wait_until(self.cluster.leader, SHOWN_SECONDS_MAX, "a leader")[1]
 
     def followers(self):
-        """Return the servers that do not lead."""
+        """Return the servers that do not lead. The first of them is never the server that a page asks first."""
         leader = self.leader()
-        return [agent.name for agent in self.settings.server_agents if agent.name != leader]
+        return [agent.name for agent in self.settings.server_agents if agent.name != leader][::-1]
 
     def look_at(self, name):
         """Point NOMAD_ADDR at the server *name*."""
@@ -386,9 +368,13 @@ class Bench:
         answer = _get(f"{self.variables['PROMETHEUS']}/api/v1/query", params={"query": promql})
         return answer.json()["data"]["result"]
 
+    def loaded(self):
+        """Return the settings as they are now."""
+        return load_settings(self._outrider_yaml)
+
     def conditions(self):
         """Return the condition of each alert, as Prometheus here has to be asked."""
-        settings = load_settings(self._outrider_yaml).rules
+        settings = self.loaded().rules
         return {
             rule.alert: settings.dialect.expression(plain(rule.condition or rule.expr))
             for rule in rule_set(settings).alerts
@@ -396,16 +382,16 @@ class Bench:
 
     # Commands.
 
-    def ask(self, command, instance):
-        """Return all that *command* printed, with *instance* as $INSTANCE."""
-        own = {**self.variables, "INSTANCE": instance, "PATH": self._path, "no_proxy": "*", "NO_PROXY": "*"}
+    def ask(self, script):
+        """Return all that *script* prints in a shell that has only a token, and variables of some other cluster."""
+        own = {"PATH": self._path, "NOMAD_TOKEN": TOKEN, "NOMAD_REGION": "other", "NOMAD_ADDR": f"http://{NOWHERE}"}
         return subprocess.run(
-            ["/bin/sh", "-c", command],
+            ["bash", "-c", script],
             stdin=subprocess.DEVNULL,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,
             timeout=COMMAND_SECONDS_MAX,
             check=False,
-            env={**os.environ, **own},
+            env=own,
         ).stdout

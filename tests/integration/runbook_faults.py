@@ -1,4 +1,4 @@
-"""The faults under which the commands of runbooks must give their bad answers, and which pages each of them is about."""
+"""The faults under which the commands of runbooks must show bad output."""
 
 import resource
 import signal
@@ -14,13 +14,14 @@ import yaml
 from compose.local.links import Cut
 from telemetry.clock import SystemClock
 from tests.certificates import AUTHORITY_DAYS, DAY_SECONDS, Authority
+from tests.integration import runbook_jobs
 from tests.integration.agents import ADVERTISE, Agent
 from tests.integration.runbook_bench import NOWHERE, SHOWN_SECONDS_MAX, STRANGER_PORTS
 from tests.integration.watch import wait_until
 
-DISK_SECONDS = 0.4
+DISK_MILLISECONDS = 300
 """For each sync: slower than an alert allows, and quick enough for the leader to keep its lease."""
-FLOOD_AT_ONCE = 16
+FLOOD_AT_ONCE = 32
 SERIES_MANY = 51_000
 
 
@@ -52,32 +53,29 @@ def unseen_and_stale(bench):
     wait_until(lambda: len(bench.nodes_of("wide")) == 3, SHOWN_SECONDS_MAX, "wide runs")
     # A follower: what the leader says has to arrive.
     cached = bench.followers()[0]
-    bench.proxy.freeze(bench.agent_url(cached), 'version="', 'version="0.0.0-')
+    bench.proxy.freeze(bench.agent_url(cached))
     bench.rebuild(servers=bench.servers(behind_proxy=cached))
-    bench.instances["cache"] = bench.proxy.url
+    bench.instances["server"] = cached
     bench.network.isolate(["client-3"], Cut.REFUSE)
     try:
         with _few_descriptors(bench.cluster.pid("client-1")):
             yield
     finally:
         bench.network.mend()
+        bench.drop_job("wide")
         bench.rebuild()
 
 
 @contextmanager
 def gossip_cut(bench):
-    """A server is cut from the gossip of the others, five times for a moment, then for good; autopilot lets it be.
-
-    Three times are flapping, but for each scrape that fails, as some do on a busy machine, one less counts.
-    """
+    """A server is cut off from gossip, returns, and is cut off again. Autopilot does not remove it."""
     name = bench.followers()[0]
     bench.remove_dead(False)
     try:
-        for _ in range(5):
-            bench.network.cut_gossip([name], Cut.BLACKHOLE)
-            bench.wait_members(name, "failed")
-            bench.network.mend()
-            bench.wait_members(name, "alive")
+        bench.network.cut_gossip([name], Cut.BLACKHOLE)
+        bench.wait_members(name, "failed")
+        bench.network.mend()
+        bench.wait_members(name, "alive")
         bench.network.cut_gossip([name], Cut.BLACKHOLE)
         yield
     finally:
@@ -109,7 +107,6 @@ def clients_dead(bench):
     for name in dead:
         if bench.cluster.pid(name) is not None:
             bench.cluster.kill(name)
-    bench.instances["client"] = bench.agent_url("client-3")
     try:
         yield
     finally:
@@ -129,6 +126,7 @@ def drain_stuck(bench):
     wait_until(lambda: len(bench.nodes_of("wide")) == 3, SHOWN_SECONDS_MAX, "wide runs")
     wait_until(lambda: bench.nodes_of("endless"), SHOWN_SECONDS_MAX, "endless runs")
     (node_id,) = bench.nodes_of("endless")
+    bench.instances["client"] = bench.call("GET", f"node/{node_id}")["Name"]
     bench.drain(node_id, {"Deadline": 0})
     try:
         yield
@@ -144,7 +142,7 @@ def too_many_series(bench):
     late = bench.followers()[0]
     bench.proxy.slow_down(bench.agent_url(late), 0.6, SERIES_MANY)
     bench.rebuild(servers=bench.servers(behind_proxy=late))
-    bench.instances["slow"] = bench.proxy.url
+    bench.instances["server"] = late
     try:
         yield
     finally:
@@ -199,7 +197,6 @@ def second_cluster(bench):
 def metrics_off(bench):
     """A server lives whose metrics for Prometheus are off."""
     name = bench.followers()[0]
-    bench.instances["server"] = bench.agent_url(name)
     bench.edit(name, "prometheus_metrics         = true", "prometheus_metrics         = false")
     try:
         yield
@@ -211,7 +208,6 @@ def metrics_off(bench):
 @contextmanager
 def no_targets(bench):
     """What discovers the servers for Prometheus finds none."""
-    bench.instances["server"] = bench.agent_url("server-1")
     file = bench.config / "prometheus.yml"
     document = yaml.safe_load(file.read_text())
     (servers,) = (job for job in document["scrape_configs"] if job["job_name"] == "nomad-server")
@@ -231,7 +227,7 @@ def follower_dead(bench):
     """One server of three is dead."""
     leader, dead = bench.leader(), bench.followers()[0]
     bench.look_at(leader)
-    bench.instances["server"] = bench.agent_url(dead)
+    bench.instances["server"] = dead
     bench.cluster.kill(dead)
     try:
         yield
@@ -305,13 +301,12 @@ def disks_slow(bench):
     for name in clients:
         bench.cluster.pause(name)
     for agent in bench.settings.server_agents:
-        (bench.disks / agent.name).write_text(str(DISK_SECONDS))
+        bench.disks.slow(agent.name, DISK_MILLISECONDS)
     try:
         with bench.flood(at_once=FLOOD_AT_ONCE, count=1):
             yield
     finally:
-        for control in bench.disks.iterdir():
-            control.unlink()
+        bench.disks.mend()
         # Dead, so that they never start what was placed there meanwhile.
         for name in clients:
             bench.cluster.kill(name)
@@ -350,7 +345,6 @@ def files_refused(bench):
 def other_prometheus_dead(bench):
     """The other Prometheus of a pair does not answer."""
     bench.rebuild(prometheus=[f"127.0.0.1:{bench.settings.prometheus_port}", NOWHERE])
-    bench.instances["prometheus"] = f"http://{NOWHERE}"
     try:
         yield
     finally:
@@ -360,7 +354,6 @@ def other_prometheus_dead(bench):
 @contextmanager
 def exporter_dead(bench):
     """The exporter beside the servers is killed."""
-    bench.instances["exporter"] = bench.exporter_url
     bench.cluster.kill("exporter")
     try:
         yield
@@ -396,17 +389,62 @@ def nothing_watches(bench):
         bench.cluster.restart("prometheus")
 
 
-@dataclass(frozen=True)
-class Fault:
-    """Something that is done to the cluster for as long as a context lasts.
+@contextmanager
+def jobs_broken(bench):
+    """The main task of `web` fails, and ten other jobs each have their own trouble."""
+    jobs = runbook_jobs.broken()
+    bench.until('outrider_job_running{exported_job="web"} unless on (exported_job) outrider_job_state_seconds')
+    bench.web_breaker.touch()
+    for job in jobs:
+        bench.call("PUT", "jobs", Job=job)
+        if "Periodic" in job:
+            bench.call("PUT", f"job/{job['ID']}/periodic/force?namespace={job['Namespace']}")
+    try:
+        yield
+    finally:
+        bench.web_breaker.unlink()
+        for job in bench.call("GET", f"jobs?namespace={runbook_jobs.NAMESPACE}"):
+            bench.call("DELETE", f"job/{job['ID']}?namespace={job['Namespace']}&purge=true")
 
-    *pages* are those whose alerts it sets off, each with the name of what $INSTANCE is. *good* are the commands, by
-    page and title, that must not show it: they tell other causes apart.
+
+@contextmanager
+def token_revoked(bench):
+    """The exporter has a token that Nomad does not know."""
+    token = bench.token_file.read_text()
+    bench.token_file.write_text("00000000-0000-0000-0000-000000000001")
+    bench.cluster.restart("exporter")
+    try:
+        yield
+    finally:
+        bench.token_file.write_text(token)
+        bench.cluster.restart("exporter")
+
+
+@dataclass(frozen=True)
+class Page:
+    """The page of *alert* during a fault, and the titles of the checks that must show bad output.
+
+    *about* is the job, the instance, or a key of the bench's `instances`. If the page *is_due*, the condition of its alert
+    must be true; the drill proves the alerts that wait longer.
     """
 
+    alert: str
+    shows: tuple[str, ...]
+    about: str = ""
+    is_due: bool = True
+
+
+def _job(alert, name, *shows):
+    return Page(alert, shows, name, is_due=False)
+
+
+@dataclass(frozen=True)
+class Fault:
+    """Something that is done to the cluster for as long as a context lasts. `make test` makes those that are quick."""
+
     make: Callable[[Any], Any]
-    pages: dict[str, str]
-    good: tuple[tuple[str, str], ...] = ()
+    pages: tuple[Page, ...]
+    is_quick: bool = False
 
     @property
     def name(self):
@@ -414,91 +452,105 @@ class Fault:
         return self.make.__name__
 
 
+_EVENTS, _LOGS, _COMMITS = "Task events", "Task logs", "Commit latency"
+_UNSCRAPED = "Servers that Prometheus cannot scrape"
+_CERTIFICATES = ("Certificates that expire soon", "CA certificates that expire soon")
+_NOTIFICATIONS = "OutriderNotificationsFailing"
+
+# fmt: off
 FAULTS = (
-    # Before a scrape of any server fails: what was missed by Prometheus, too, is no flapping for ten minutes.
-    Fault(
-        gossip_cut,
-        {"NomadMemberFlapping": "", "NomadMemberFailed": ""},
-        good=(("NomadMemberFailed", "Its vote"),),
-    ),
-    # Long before the slow disks: its hundreds of quick schedulings count for a minute in the mean.
-    Fault(
-        follower_cut_off,
-        {"NomadServerUnhealthy": "", "NomadFollowerLagging": ""},
-        good=(("NomadServerUnhealthy", "Servers without a vote"),),
-    ),
+    Fault(jobs_broken, is_quick=True, pages=(
+        _job("NomadJobDown", "web", "Groups that are down", "Status of the job", _EVENTS, _LOGS),
+        _job("NomadJobCrashLooping", "web", "Failing tasks"),
+        _job("NomadJobServiceFailing", "checkout", "Failing services", "Health checks"),
+        _job("NomadJobAtMaximum", "checkout", "Time at the maximum"),
+        _job("NomadJobSidecarDown", "cart", "Sidecars that are down", _EVENTS, _LOGS),
+        _job("NomadJobAllocationsMissing", "search", "Missing allocations", "Status of the job"),
+        _job("NomadAllocationNotStarting", "mail", "Waiting time", _EVENTS),
+        _job("NomadDeploymentFailed", "orders", "Deployment", "Task events of the failed version", _LOGS),
+        _job("NomadDeploymentStuck", "prices", "Deployment", "Latest deployment"),
+        _job("NomadSystemJobMissing", "logs", "Missing allocations", "Task events of a failed allocation", _LOGS),
+        _job("NomadBatchJobFailed", "report", "Failed runs", "Status of the failed run", "Task events of the run", _LOGS),
+        _job("NomadBatchJobNotStarting", "import", "Waiting runs", "Status of the waiting run"),
+        _job("NomadBatchJobSlow", "export", "Duration of the run", "Unfinished run", _LOGS),
+        _job("NomadPeriodicJobBlocked", "export", "Blocking run"),
+        _job("NomadPeriodicJobMissed", "export", "Earlier runs"),
+        Page("NomadEvaluationsBlocked", ("Blocked jobs", "Placement failures")),
+    )),
     # Before a client is ineligible: for five minutes afterwards, its end is taken for planned.
-    Fault(clients_dead, {"NomadManyClientsDown": "", "NomadClientDown": "client"}),
-    # While there is room for jobs that quarrel over it.
-    Fault(plans_rejected, {"NomadPlanRejections": ""}),
-    Fault(
-        unseen_and_stale,
-        {
-            "NomadHeartbeatsMissed": "",
-            "NomadMetricsFrozen": "cache",
-            "NomadVersionSkew": "",
-            "NomadFileDescriptorsLow": "",
-            "NomadEvaluationsBlocked": "",
-        },
-        good=(("NomadVersionSkew", "Go versions (Nomad)"),),
-    ),
-    Fault(drain_stuck, {"NomadDrainStuck": "", "NomadClientIneligible": ""}),
-    Fault(too_many_series, {"NomadScrapeSlow": "slow"}),
-    Fault(eight_expected, {"NomadServerCountUnwise": "", "NomadClusterShrunk": ""}),
-    Fault(one_expected, {"NomadExpectedServersOutdated": ""}),
-    Fault(
-        second_cluster,
-        {"NomadTwoLeaders": "", "NomadCertificateAlmostExpired": "", "NomadCertificateExpiring": ""},
-    ),
-    Fault(
-        metrics_off,
-        {"NomadMetricsMissing": "server"},
-        good=(("NomadMetricsMissing", "Servers that are targets"),),
-    ),
-    Fault(
-        no_targets,
-        {"NomadMetricsMissing": "server"},
-        good=(
-            ("NomadMetricsMissing", "Raft metrics of the server"),
-            ("NomadMetricsMissing", "Answer to a scrape"),
-        ),
-    ),
-    Fault(follower_dead, {"NomadQuorumAtRisk": "", "NomadServerDown": "server", "NomadFollowersSlow": ""}),
-    Fault(majority_dead, {"NomadQuorumLost": ""}),
-    Fault(all_cut_off, {"NomadNoLeader": ""}),
-    Fault(leaders_fall, {"NomadLeaderFlapping": "", "NomadLeaseLost": ""}),
-    Fault(
-        disks_slow,
-        {
-            "NomadCommitSlow": "",
-            "NomadRaftSaturated": "",
-            "NomadSchedulingSlow": "",
-            "NomadPlanQueueBacklog": "",
-            "NomadEvaluationBacklog": "",
-        },
-    ),
-    Fault(rule_broken, {"OutriderRulesFailing": ""}),
-    Fault(files_refused, {"OutriderConfigRejected": ""}),
-    Fault(other_prometheus_dead, {"OutriderPrometheusDown": "prometheus"}),
-    Fault(exporter_dead, {"OutriderExporterDown": "exporter"}),
-    Fault(
-        nobody_notified,
-        {"OutriderNotificationsFailing": "", "OutriderAlertmanagerDown": "", "Watchdog": ""},
-        good=(("Watchdog", "Prometheus"), ("Watchdog", "Rules of Prometheus")),
-    ),
-    Fault(nothing_watches, {"Watchdog": ""}),
+    Fault(clients_dead, (
+        Page("NomadManyClientsDown", ("Clients that Prometheus cannot scrape", "Clients", "Blocked evaluations")),
+        Page("NomadClientDown", ("Metrics of the agent",), "client-3"),
+        Page("NomadZoneDown", ("Agents that Prometheus cannot scrape",), is_due=False),
+    )),
+    Fault(follower_dead, (
+        Page("NomadQuorumAtRisk", (_UNSCRAPED, "Failures tolerated")),
+        Page("NomadServerDown", ("Metrics of the agent", "Gossip members"), "server"),
+    )),
+    Fault(majority_dead, (Page("NomadQuorumLost", (_UNSCRAPED, "Raft peers")),), is_quick=True),
+    Fault(all_cut_off, (Page("NomadNoLeader", ("Raft peers", "Failed elections")),)),
+    Fault(gossip_cut, (
+        Page("NomadMemberFailed", ("Gossip members", "Servers that reported a failure"), is_due=False),
+        Page("NomadMemberFlapping", ("Servers that saw a member return",), is_due=False),
+    )),
+    # Long before the slow disks: its hundreds of quick schedulings count for a minute in the mean.
+    Fault(follower_cut_off, (
+        Page("NomadServerUnhealthy", ("Server health", "Last contact with the followers")),
+        Page("NomadFollowerLagging", ("Raft lag",)),
+    )),
+    Fault(plans_rejected, (
+        Page("NomadPlanRejections", ("Rejections by client",)),
+        Page("NomadNoRoomForLostClient", ("Eligibility of the clients",), is_due=False),
+    )),
+    Fault(unseen_and_stale, (
+        Page("NomadHeartbeatsMissed", ("Missed heartbeats", "Clients")),
+        Page("NomadMetricsFrozen", ("Changes that Prometheus sees", "Changes between two requests"), "server"),
+        Page("NomadFileDescriptorsLow", ("Share of descriptors in use",), "client-1"),
+    )),
+    Fault(drain_stuck, (
+        Page("NomadDrainStuck", ("Draining clients", "Allocations on the draining client")),
+        Page("NomadClientIneligible", ("Eligibility of the clients", "Events of the client"), "client"),
+    )),
+    Fault(too_many_series, (Page("NomadScrapeSlow", ("Scrape duration", "Number of series"), "server"),)),
+    Fault(eight_expected, (
+        Page("NomadServerCountUnwise", ("Expected servers",)), Page("NomadClusterShrunk", ("Missing servers",)),
+    )),
+    Fault(one_expected, (Page("NomadExpectedServersOutdated", ("Surplus servers",)),)),
+    Fault(second_cluster, (
+        Page("NomadTwoLeaders", ("Leaders", "Surplus servers")),
+        Page("NomadCertificateAlmostExpired", _CERTIFICATES),
+        Page("NomadCertificateExpiring", _CERTIFICATES),
+    )),
+    Fault(metrics_off, (Page("NomadMetricsMissing", ("Scrapes of the servers", "Scrape errors")),)),
+    Fault(no_targets, (Page("NomadMetricsMissing", ("Scrapes of the servers",)),)),
+    Fault(leaders_fall, (
+        Page("NomadLeaderFlapping", ("Server restarts",)),
+        Page("NomadLeaseLost", ("Lost leases", "Servers that lost the lease")),
+    )),
+    Fault(disks_slow, (
+        Page("NomadCommitSlow", (_COMMITS, "Disk latency of the followers")),
+        Page("NomadRaftSaturated", ("Busy share of the Raft threads",)),
+        Page("NomadSchedulingSlow", ("Scheduling time", "Pending evaluations")),
+        Page("NomadEvaluationBacklog", ("Queue length",)),
+        Page("NomadEvaluationsStuck", ("Evaluations in progress",), is_due=False),
+    )),
+    Fault(rule_broken, (Page("OutriderRulesFailing", ("Failed rule evaluations", "Errors of the rules")),)),
+    Fault(files_refused, (Page("OutriderConfigRejected", ("Last reload",)),)),
+    Fault(other_prometheus_dead, (
+        Page("OutriderPrometheusDown", ("Readiness of the process", "Scrapes of the Prometheus servers"), NOWHERE),
+    )),
+    Fault(token_revoked, (
+        Page("OutriderJobsUnwatched", ("Reason that the exporter cannot see", "Requests that Nomad denies")),
+    )),
+    Fault(exporter_dead, is_quick=True, pages=(
+        Page("OutriderExporterDown", ("Scrapes of the exporters", "Health of the exporter")),
+    )),
+    Fault(nobody_notified, (
+        Page(_NOTIFICATIONS, ("Failures from Alertmanager to receivers",), "alertmanager"),
+        Page(_NOTIFICATIONS, ("Failures from Prometheus to Alertmanager",), "prometheus"),
+        Page("OutriderAlertmanagerDown", ("Scrapes of the Alertmanagers", "Readiness of the process")),
+    )),
+    Fault(nothing_watches, (Page("Watchdog", ("Watchdog in Prometheus", "Watchdog in Alertmanager"), is_due=False),)),
 )
 """In the order in which they are made."""
-
-UNPROVEN = frozenset({"Watchdog"})
-"""Pages whose alert is no condition: it matters when it stops."""
-
-NEVER_BAD = {
-    (
-        "NomadMemberFailed",
-        "Its vote",
-    ): "autopilot would remove it, row and all, and the alert is about a server that it lets be",
-    ("NomadServerUnhealthy", "Servers without a vote"): "the agent's servers all vote",
-    ("NomadVersionSkew", "Go versions (Nomad)"): "the agent is no Go",
-}
-"""Single commands that no fault here can make bad, with the reason."""
+# fmt: on

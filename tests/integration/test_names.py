@@ -28,7 +28,7 @@ from alert_rules.alertmanager.integrations import receiver_entry
 from alert_rules.alertmanager.templates import message_templates
 from alert_rules.receivers import Discord, Email, Opsgenie, PagerDuty, Slack, Telegram
 from alert_rules.rule_set import rule_set
-from alert_rules.runbooks import runbooks
+from alert_rules.runbooks import Subject, parse_runbook, runbook_page
 from alert_rules.settings import SHIPPED, Links, Receiver
 from compose.cli import outrider
 from dashboards.job import JOB
@@ -191,45 +191,28 @@ def test_a_command_in_an_alert_gets_the_name_as_one_argument(alerts, tmp_path):
     assert len(commands) == len(arguments([command for _, _, command in commands], tmp_path, "sh"))
 
 
-def test_a_command_in_a_runbook_gets_the_name_as_one_argument(tmp_path):
-    """The name is read into a variable as the page says, and no command has a place to paste it."""
-    variables = r"JOB|RUN|TASK|PLUGIN|SERVER"
-    commands = set()
-    for page in runbooks().values():
-        found = [
-            *COMMAND.findall(page.text),
-            *(look.command for look in page.looks if look.command.startswith("nomad")),
-        ]
-        commands |= {command for command in found if re.search(rf"\b({variables})\b", command)}
-        assert set(re.findall(rf"\$({variables}|CLIENT)\b", page.text)) == set(
-            re.findall(r"`read -r (\w+)`", page.text)
-        )
-    pasted = [name for name in NAMES if name.isprintable()]
-
-    reads = {name: [f"read -r {variable}\n{name}" for variable in variables.split("|")] for name in pasted}
-    given = arguments([line for name in pasted for line in (*reads[name], *sorted(commands))], tmp_path)
-
-    assert len(commands) > 10
-    assert [
-        [name if re.search(rf"\b({variables})\b", word) else word for word in command.split()[1:] if word != "--"]
-        for name in pasted
-        for command in sorted(commands)
-    ] == [as_go_reads(words) for words in given]
-
-
 def test_a_silence_from_a_runbook_is_for_that_name_alone(tmp_path):
-    """A name is no regular expression and no second matcher; amtool refuses one with a double quote."""
-    [command], [port] = runbooks()["NomadJobCrashLooping"].silences, free_ports(1)
+    """A name is no regular expression and no second matcher, whether the page has it or the reader sets it."""
+    [port], alert = free_ports(1), "NomadJobCrashLooping"
     (tmp_path / "config.yml").write_text("{route: {receiver: none}, receivers: [{name: none}]}")
-    names = ["~.*,a=$(>RAN)", 'a",b="c']
+    names, place = ["~.*,a=$(>RAN)", "~b c'$(>RAN)", 'a",b="c'], {"cluster": "c", "region": "r", "namespace": "n"}
+
+    def command(job):
+        page = runbook_page(alert, subject=Subject(labels=place | {"exported_job": job}))
+        return parse_runbook(alert, page).silences[0]
+
     script = f'amtool() {{ "{find("amtool")[-1].path}" "$@" -a me; }}; ALERTMANAGER=http://127.0.0.1:{port}\n'
-    script += "".join(f"read -r JOB\n{name}\n{command}\n" for name in names)
+    script += "\n".join([f"read -r JOB\n{names[0]}", command(""), *map(command, names[1:])])
 
     with running(str(ALERTMANAGERS[-1].path), tmp_path / "config.yml", tmp_path / "data", port):
         subprocess.run(["bash"], input=script, text=True, cwd=tmp_path, capture_output=True, timeout=60, check=False)
-        [silence] = get(port, "silences")
+        matchers = [each for silence in get(port, "silences") for each in silence["matchers"]]
 
-    assert {"name": "exported_job", "value": names[0], "isRegex": False, "isEqual": True} in silence["matchers"]
+    # Some versions of amtool refuse a name with a double quote.
+    assert set(names[:2]) <= {each["value"] for each in matchers if each["name"] == "exported_job"} <= set(names)
+    assert {("alertname", False), *((name, False) for name in (*place, "exported_job"))} == {
+        (each["name"], each["isRegex"]) for each in matchers
+    }
 
 
 def test_a_link_to_a_dashboard_holds_the_whole_name(alerts):

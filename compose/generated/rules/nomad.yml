@@ -1013,7 +1013,7 @@ groups:
       description: None of its {{ $value }} servers and clients answers. Nomad restarts their work in the other zones, as
         far as there is room. The cluster may not survive the loss of another server.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadZoneDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
-        | urlquery }}
+        | urlquery }}&datacenter={{ $labels.datacenter | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-cluster
@@ -2480,7 +2480,7 @@ groups:
         "?" }}{{ end }} have had too little free memory or CPU for its work: it has {{ $value | printf "%.1f" }} times what
         is free on all clients. If it dies, some jobs stay down. Add a client, or reserve less.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadNoRoomForLostClient.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+        $labels.region | urlquery }}&node_pool={{ $labels.node_pool | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=667112
       __dashboardUid__: outrider-clients
@@ -2541,7 +2541,7 @@ groups:
         "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTaskMemoryFilling.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
-        }}&task_group={{ $labels.task_group | urlquery }}
+        }}&task_group={{ $labels.task_group | urlquery }}&task={{ $labels.task | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=990092
       __dashboardUid__: outrider-clients
@@ -2561,7 +2561,7 @@ groups:
         printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTaskThrottled.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
-        }}&task_group={{ $labels.task_group | urlquery }}
+        }}&task_group={{ $labels.task_group | urlquery }}&task={{ $labels.task | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=206879
       __dashboardUid__: outrider-clients

@@ -1,0 +1,115 @@
+"""`outrider runbook`: prints the runbook of an alert, with the labels of the alert while it fires."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from difflib import get_close_matches
+from pathlib import Path
+
+import click
+
+from agent.cli.session import fail
+from alert_rules.dialect import INSTANCE, Dialect
+from alert_rules.runbooks import Subject, runbook_page
+from alert_rules.runbooks.pages import own_labels, runbook_names
+from alert_rules.runbooks.subject import shell_word
+from alert_rules.settings import SHIPPED
+from compose.commands.shared import DEFAULT_FILE, given_labels, settings_file
+from compose.runbooks import filled_page, firing, target_url
+from compose.settings.file import Settings, load_settings
+from compose.settings.yaml_reader import SettingsError
+from telemetry.clock import SystemClock
+from telemetry.prometheus_api import PrometheusFailure
+from telemetry.scrape.address import watcher
+
+OTHERS_MAX = 10
+
+
+@click.command("runbook")
+@click.argument("alert")
+@settings_file
+@click.option("--prometheus", metavar="URL", help="Ask this Prometheus for the alert. [default: from the settings]")
+@click.option(
+    "--label", "labels", multiple=True, metavar="NAME=VALUE", help="Choose among several alerts by a label; repeatable."
+)
+def runbook_command(
+    alert: str, file: Path = DEFAULT_FILE, prometheus: str | None = None, labels: tuple[str, ...] = ()
+) -> None:
+    """Show what ALERT means, where to look first and what to do.
+
+    While the alert fires, the commands have its cluster, job and instance filled in.
+    """
+    _check_name(alert)
+    chosen = given_labels(labels)
+    for name in sorted(chosen.keys() - own_labels(alert)):
+        fail(f"Error: the runbook of {alert} has no label {name!r}; use {', '.join(sorted(own_labels(alert)))}")
+    try:
+        url = watcher(prometheus).url if prometheus else ""
+    except ValueError as error:
+        fail(f"Error: --prometheus: {error}; write a URL such as http://10.0.0.1:9090")
+    notes: list[str] = []
+    settings = _settings(file, notes)
+    urls = [url] if url else [watcher(each).url for each in settings.description.prometheus_servers] if settings else []
+    url, found = _ask(urls, alert, (settings.rules if settings else SHIPPED).dialect, notes)
+    if settings:
+        # One Prometheus may also have the alerts of clusters from another settings file.
+        found = [each for each in found if each.get("cluster", settings.cluster) in settings.rules.clusters]
+    found = [each for each in found if all(each.get(name, value) == value for name, value in chosen.items())]
+    if url and not found:
+        notes.append(f"{alert} is not firing{' with these labels' if chosen else ''}.")
+    click.echo(_page(settings, alert, (found[0] if found else {}) | chosen, url or "".join(urls[:1])))
+    for note in (*notes, *_others(found)):
+        click.echo(note, err=True)
+
+
+def _check_name(alert: str) -> None:
+    names = runbook_names()
+    if alert not in names:
+        lower = {name.lower(): name for name in names}
+        near = [lower[name] for name in get_close_matches(alert.lower(), lower, n=3, cutoff=0.4)]
+        hint = f"did you mean {' or '.join(near)}?" if near else f"the alerts are {', '.join(names)}"
+        fail(f"Error: there is no alert {alert!r}; {hint}")
+
+
+def _settings(file: Path, notes: list[str]) -> Settings | None:
+    """Return the settings, or None. A missing or broken file must not keep anyone from a runbook."""
+    if file == DEFAULT_FILE and not file.exists():
+        notes.append(f"There is no {file} here, so this page has the default thresholds. Name yours with -f.")
+        return None
+    try:
+        return load_settings(file)
+    except SettingsError as error:
+        notes.append(f"Warning: this page has the default thresholds, because of an error: {error}")
+        return None
+
+
+def _ask(urls: list[str], alert: str, dialect: Dialect, notes: list[str]) -> tuple[str, list[dict[str, str]]]:
+    """Return the first Prometheus that answers, with the labels of its firing alerts in a stable order."""
+    for url in urls:
+        try:
+            found = {tuple(each.items()) for each in firing(url, alert, dialect, SystemClock().wall())}
+        except PrometheusFailure as error:
+            notes.append(f"Warning: cannot ask for the alert's labels: {error}")
+        else:
+            return url, [dict(each) for each in sorted(found)]
+    return "", []
+
+
+def _page(settings: Settings | None, alert: str, labels: Mapping[str, str], prometheus: str) -> str:
+    if settings:
+        return filled_page(settings, alert, labels, prometheus)
+    subject = Subject(labels=labels, prometheus=prometheus)
+    if prometheus and INSTANCE in labels:
+        subject = replace(subject, address=target_url(subject, SHIPPED.dialect))
+    return runbook_page(alert, SHIPPED, subject)
+
+
+def _others(found: list[dict[str, str]]) -> Iterator[str]:
+    """Yield the options that choose each of several alerts."""
+    if len(found) < 2:
+        return
+    differing = [name for name in found[0] if len({each.get(name) for each in found}) > 1]
+    yield f"The alert fires {len(found)} times. This page is for the first one. To choose another, add its options:"
+    for each in found[:OTHERS_MAX]:
+        yield "  " + " ".join(f"--label {shell_word(f'{name}={each[name]}')}" for name in differing if name in each)
+    if len(found) > OTHERS_MAX:
+        yield f"  and {len(found) - OTHERS_MAX} more"

@@ -1,0 +1,107 @@
+"""Runbooks for the clusters of outrider.yaml: their addresses, the alerts that fire, and the page as HTML."""
+
+import html
+import re
+from collections.abc import Iterator, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from urllib.parse import urlencode, urlsplit
+
+from alert_rules.dialect import CLUSTER, INSTANCE, REGION, Dialect
+from alert_rules.runbooks import Subject, runbook_page
+from alert_rules.runbooks.pages import own_labels, runbook_names
+from compose.settings.file import Settings
+from telemetry.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.scrape.address import watcher
+
+ASK_SECONDS = 3.0
+"""How long a page waits for Prometheus, which may be the thing that is broken."""
+
+_DOCUMENT = """<!doctype html>
+<html lang="en"><meta charset="utf-8"><meta name="viewport" content="width=device-width, initial-scale=1">
+<title>{title}</title>
+<style>
+:root {{ color-scheme: light dark }}
+body {{ font: 16px/1.5 system-ui, sans-serif; max-width: 60rem; margin: auto; padding: 0 1rem 2rem }}
+h1 {{ overflow-wrap: anywhere }}
+pre {{ background: #8882; padding: .6rem; overflow-x: auto }}
+p code, li > code {{ background: #8882; white-space: pre-wrap; overflow-wrap: anywhere }}
+.language-sh {{ -webkit-user-select: all; user-select: all }}
+.language-text {{ opacity: .7 }}
+</style>
+{body}</html>
+"""
+
+
+def subject_of(settings: Settings, labels: Mapping[str, str]) -> Subject:
+    """Return what the settings know about an alert with *labels*. A single cluster or region needs no label."""
+    described = settings.description
+    places = [({CLUSTER: each.cluster or described.cluster, REGION: each.name}, each) for each in described.regions]
+    places = [(own, each) for own, each in places if all(labels.get(name) in {None, "", own[name]} for name in own)]
+    values = {name: {own[name] for own, _ in places} for name in (CLUSTER, REGION)}
+    implied = {name: found.pop() for name, found in values.items() if len(found) == 1}
+    instance = labels.get(INSTANCE)
+    prometheuses = [watcher(each) for each in described.prometheus_servers]
+    alertmanagers = [watcher(each) for each in described.alertmanagers]
+    urls = {each.address: each.url for each in (*prometheuses, *alertmanagers)}
+    servers: list[str] = []
+    if len(places) == 1:
+        region, scheme = places[0][1], described.access.scheme
+        urls |= {each.name: f"http://{each.address}" for each in region.exporters}
+        urls |= {each.name: f"{scheme}://{each.address}" for each in (*region.clients, *region.servers)}
+        # The alert's own instance comes last, because it is the one in trouble.
+        servers = [urls[each.name] for each in sorted(region.servers, key=lambda each: each.name == instance)]
+    return Subject(
+        labels={**labels, **implied},
+        servers=tuple(servers),
+        prometheus=min(prometheuses, key=lambda each: each.address == instance).url,
+        alertmanager=min(alertmanagers, key=lambda each: each.address == instance).url,
+        address=urls.get(instance or "", ""),
+    )
+
+
+def filled_page(settings: Settings, alert: str, labels: Mapping[str, str], prometheus: str = "") -> str:
+    """Return the runbook of *alert* for *labels*. *prometheus* replaces the URL in the settings.
+
+    Prometheus is asked for the address of an instance that the settings do not list.
+    """
+    subject = subject_of(settings, {name: labels[name] for name in own_labels(alert) & labels.keys()})
+    subject = replace(subject, prometheus=prometheus or subject.prometheus)
+    if subject.labels.get(INSTANCE) and not subject.address:
+        subject = replace(subject, address=target_url(subject, settings.rules.dialect))
+    return runbook_page(alert, settings.rules, subject)
+
+
+def target_url(subject: Subject, dialect: Dialect) -> str:
+    """Return the URL at which Prometheus scrapes the instance of *subject*, or "" unless there is exactly one."""
+    place = {dialect.label(name): subject.labels[name] for name in (CLUSTER, REGION) if name in subject.labels}
+    # Without an answer, the page tells the reader to look the address up.
+    with suppress(PrometheusFailure, KeyError, TypeError, AttributeError, ValueError):
+        targets = Prometheus(subject.prometheus, timeout_seconds=ASK_SECONDS).read("targets", {"state": "active"})
+        [url] = {
+            "{}://{}".format(*urlsplit(target["scrapeUrl"])[:2])
+            for target in targets["activeTargets"]
+            if target["labels"].get(dialect.label(INSTANCE)) == subject.labels[INSTANCE]
+            and all(target["labels"].get(name, value) == value for name, value in place.items())
+        }
+        return url
+    return ""
+
+
+def firing(prometheus: str, alert: str, dialect: Dialect, now: float) -> Iterator[dict[str, str]]:
+    """Yield the labels of each firing *alert*, under our names. Raises PrometheusFailure."""
+    query = f'ALERTS{{alertname="{alert}", alertstate="firing"}}'
+    for found in Prometheus(prometheus, timeout_seconds=ASK_SECONDS).query(query, now):
+        theirs = {name: found.labels.get(dialect.label(name)) for name in sorted(own_labels(alert))}
+        yield {name: value for name, value in theirs.items() if value}
+
+
+def as_html(alert: str, page: str, labels: Mapping[str, str]) -> str:
+    """Return the runbook *page* as an HTML document. Names of other alerts link to their pages, for the same region."""
+    from markdown_it import MarkdownIt  # noqa: PLC0415, only a process that serves a page pays for the import
+
+    query = html.escape(urlencode({name: labels[name] for name in (CLUSTER, REGION) if name in labels}))
+    others = re.compile(rf"\b(?:{'|'.join(name for name in runbook_names() if name != alert)})\b")
+    parts = re.split(r"(<code.*?</code>)", MarkdownIt("commonmark", {"html": False}).render(page), flags=re.DOTALL)
+    parts[::2] = [others.sub(lambda name: f'<a href="{name[0]}.md?{query}">{name[0]}</a>', each) for each in parts[::2]]
+    return _DOCUMENT.format(title=alert, body="".join(parts))

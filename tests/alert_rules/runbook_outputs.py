@@ -1,0 +1,184 @@
+"""How the tests tell good output of a runbook's check from bad, by the title of the check.
+
+A check that says what to look for may have only one of the two. Output that matches both is bad.
+"""
+
+import re
+from dataclasses import dataclass
+
+from alert_rules.alerts import BY_NAME
+
+NOTHING = r"\A\s*\Z"
+ZERO = r"=> 0 @"
+POSITIVE = r"=> (0\.[0-9]|[1-9])"
+SERIES = r"=> -?[0-9]"
+
+
+@dataclass(frozen=True)
+class Output:
+    """Patterns for the output of a check. With *limit*, a query's value above it is bad, and any other is good."""
+
+    good: str = ""
+    bad: str = ""
+    limit: float | None = None
+    is_timed: bool = False
+    """Whether an overloaded machine can make it bad on a healthy cluster. Any check with a limit can be, too."""
+
+    @property
+    def kinds(self):
+        """The kinds of output that can be recognized."""
+        return {kind for kind in ("good", "bad") if getattr(self, kind) or self.limit is not None}
+
+    def lines(self, kind, text):
+        """Return the lines of *text* that are "good" or "bad"."""
+        if self.limit is None:
+            return [line for line in text.splitlines() if re.search(getattr(self, kind), line)]
+        values = re.findall(r"^(.* => (\S+) @.*)$", text, re.MULTILINE)
+        return [line for line, value in values if (float(value) > self.limit) == (kind == "bad")]
+
+    def judged(self, text):
+        """Return "bad" or "good", or "" for output that is neither."""
+        for kind in sorted(self.kinds):
+            pattern = getattr(self, kind)
+            if re.search(pattern, text, re.MULTILINE) if pattern else self.lines(kind, text):
+                return kind
+        return ""
+
+
+def _above(alert, number):
+    return Output(limit=BY_NAME[alert].number(number).default)
+
+
+_LISTS = Output(NOTHING, SERIES)
+_EVENTS = Output(NOTHING, SERIES, is_timed=True)
+_COUNTS = Output(ZERO, POSITIVE)
+_IS_UP = Output(r"=> 1 @", rf"{ZERO}|{NOTHING}")
+_ANSWERS = Output(r"^200$", r"^(000|503)$")
+_ERRORS = Output(NOTHING, r'^"lastError":"', is_timed=True)
+_EXIT = Output(bad=r"Exit Code: 1\b")
+
+OUTPUTS = {
+    # Servers.
+    "Raft peers": Output(r"(leader|follower) +true", r"No cluster leader|follower +false"),
+    "Server health": Output(r"^Healthy: true", r"^Healthy: false"),
+    "Failures tolerated": Output(r"FailureTolerance: [1-9]", r"FailureTolerance: 0"),
+    "Servers that Prometheus cannot scrape": _LISTS,
+    "Agents that Prometheus cannot scrape": _LISTS,
+    "Missing servers": _COUNTS,
+    "Surplus servers": _COUNTS,
+    "Expected servers": Output(r"=> [1357] @", r"=> ([24689]|[0-9]{2}) @"),
+    "Leaders": Output(SERIES, r"=>.*\n.*=>"),
+    "Leaders of the other regions": Output(rf"{NOTHING}|{POSITIVE}", ZERO),
+    "Failed elections": _EVENTS,
+    "Server restarts": _LISTS,
+    "Lost leases": _EVENTS,
+    "Servers that lost the lease": _EVENTS,
+    "Last contact with the followers": Output(limit=200),
+    "Raft lag": Output(limit=250),
+    "Commit latency": _above("NomadCommitSlow", "limit"),
+    "Disk latency of the followers": Output(limit=50),
+    "Busy share of the Raft threads": _above("NomadRaftSaturated", "share"),
+    "Entries since the last snapshot": _above("NomadRaftLogGrowing", "entries"),
+    "Age of the last replication": _LISTS,
+    "Versions in use": Output(SERIES, r"=>.*\n.*=>"),
+    "Version of each server": Output(r" alive "),
+    # Gossip.
+    "Gossip members": Output(r" alive ", r" (failed|left) "),
+    "Servers that reported a failure": _EVENTS,
+    "Servers that saw a member return": _EVENTS,
+    "Live members that each server sees": Output(r"=> 3 @", r"=> [12] @"),
+    # Agents and their metrics.
+    "Metrics of the agent": Output(r"^nomad_runtime_alloc_bytes", r"connection refused|415"),
+    "Certificates that expire soon": _LISTS,
+    "CA certificates that expire soon": _LISTS,
+    "Share of descriptors in use": _above("NomadFileDescriptorsLow", "share"),
+    "Scrapes of the servers": _IS_UP,
+    "Scrape errors": _ERRORS,
+    "Servers without Raft metrics": _LISTS,
+    "Changes that Prometheus sees": Output(POSITIVE, ZERO),
+    "Changes between two requests": Output(r"^ *1 nomad_", r"^ *2 nomad_"),
+    "Scrape duration": Output(limit=0.5),
+    "Number of series": Output(limit=50_000),
+    # Clients.
+    "Clients": Output(r" ready$", r" (down|disconnected)$"),
+    "Clients that Prometheus cannot scrape": _LISTS,
+    "Eligibility of the clients": Output(r" eligible ", r" ineligible "),
+    "Events of the client": Output(r"Node registered", r"Node drain strategy set|Node marked as ineligible"),
+    "Missed heartbeats": _EVENTS,
+    "Heartbeat interval": _above("NomadHeartbeatsStretched", "limit"),
+    "Draining clients": _COUNTS,
+    "Allocations on the draining client": Output(r"no client is draining", r" run +running "),
+    "Allocations and resources of the client": Output(r"^[0-9]+/[0-9]+ MHz .* B/.* B/"),
+    "Disk usage": Output(SERIES),
+    "Memory usage": Output(SERIES),
+    "Inode usage": Output(SERIES),
+    "Unallocated memory": Output(POSITIVE),
+    "Unallocated CPU": Output(POSITIVE),
+    "Agents that cannot update Consul": _LISTS,
+    "Missing controllers and nodes": _LISTS,
+    "Unschedulable volumes": _LISTS,
+    "Status of the plugin": Output(r"no plugins with prefix or ID"),
+    # Scheduling.
+    "Blocked evaluations": _COUNTS,
+    "Blocked jobs": Output(r"No evals found", r" blocked "),
+    "Pending evaluations": Output(r"No evals found", r" pending "),
+    "Failed evaluations": Output(r"No evals found", r" failed "),
+    "Recent evaluations": Output(r" complete "),
+    "Placement failures": _LISTS,
+    "Queue length": _above("NomadEvaluationBacklog", "evaluations"),
+    "Evaluations in progress": _COUNTS,
+    "Scheduling time": _above("NomadSchedulingSlow", "limit"),
+    "Plan queue": _above("NomadPlanQueueBacklog", "plans"),
+    "Rejections by client": _LISTS,
+    # Jobs.
+    "Groups that are down": _LISTS,
+    "Failing tasks": _LISTS,
+    "Failing services": _LISTS,
+    "Sidecars that are down": _LISTS,
+    "Missing allocations": _LISTS,
+    "Unknown allocations": _LISTS,
+    "Tasks that were killed": _LISTS,
+    "Time at the maximum": _LISTS,
+    "Waiting time": _LISTS,
+    "Memory of the tasks": Output(rf"{NOTHING}|=> 0", r"=> (0\.9|1)"),
+    "Memory of each allocation": Output(r"alloc_id=.* => [0-9]"),
+    "Throttled periods": Output(rf"{NOTHING}|{ZERO}"),
+    "CPU limit of the task": Output(r'"CPU": [1-9]|"Name": "(server|proxy)"'),
+    "Status of the job": Output(r" run +running ", r" (run|stop) +failed |\* (Dimension|Resources|Constraint)"),
+    "Allocations of the job": Output(r" run +running ", r" unknown "),
+    "Versions of the job": Output(r"^(Version|Stable) += "),
+    "Task events": Output(r"Task started by client", r"Exit Code: 1\b|Missing: "),
+    "Task events of a failed allocation": _EXIT,
+    "Task events of the failed version": _EXIT,
+    "Task events of the run": _EXIT,
+    "Task logs": Output(r"(?s)^== proxy -stdout\nproxy is ready", r"^error: "),
+    "Health checks": Output(bad=r"^(Name|Output) += |^Status += +failure"),
+    "Deployment": _LISTS,
+    "Latest deployment": Output(r"^Description += Deployment completed", r"^Description += Deployment is running"),
+    "Failed runs": _LISTS,
+    "Waiting runs": _LISTS,
+    "Duration of the run": _LISTS,
+    "Delay of the start": _LISTS,
+    "Status of the failed run": Output(bad=r" run +failed "),
+    "Status of the waiting run": Output(bad=r"\* (Dimension|Resources|Constraint)"),
+    "Unfinished run": Output(bad=r"^ID += .*/periodic-"),
+    "Blocking run": Output(bad=r"^ID += .*/periodic-"),
+    "Earlier runs": Output(bad=r"/periodic-[0-9]+ +(running|pending)"),
+    # Prometheus, Alertmanager and the exporter.
+    "Scrapes of the exporters": _IS_UP,
+    "Scrapes of the Alertmanagers": _IS_UP,
+    "Scrapes of the Prometheus servers": _IS_UP,
+    "Health of the exporter": _ANSWERS,
+    "Readiness of the process": _ANSWERS,
+    "Reason that the exporter cannot see": _LISTS,
+    "Requests that Nomad denies": _LISTS,
+    "Exporters with a limited token": _LISTS,
+    "Watched namespaces": Output(r'namespace="(default|shop)"'),
+    "Last reload": _IS_UP,
+    "Failed rule evaluations": _COUNTS,
+    "Errors of the rules": _ERRORS,
+    "Failures from Alertmanager to receivers": _LISTS,
+    "Failures from Prometheus to Alertmanager": _LISTS,
+    "Watchdog in Prometheus": Output(r"=> 1 @", r"query error"),
+    "Watchdog in Alertmanager": Output(r"^Watchdog .* active", r"amtool: error"),
+}

@@ -1,0 +1,171 @@
+"""The rules for a runbook. `problems` names every rule that the page of an alert breaks."""
+
+import json
+import re
+from functools import cache
+from pathlib import Path
+
+import promql_parser
+
+from alert_rules.alerts import BY_NAME
+from alert_rules.promql import QueryError, resolve
+from alert_rules.recording.series import KNOWN
+from alert_rules.runbooks import LINE_LETTERS_MAX, RunbookError, parse_runbook, runbook_page
+from alert_rules.runbooks.older_commands import NEWER_COMMANDS
+from alert_rules.runbooks.pages import own_labels, runbook_names, source
+from alert_rules.runbooks.subject import LABELS, VARIABLES
+from alert_rules.settings import Severity
+from telemetry.exporting.owner import PREFIX, SETTINGS
+from telemetry.nomad_version import is_older
+from tests.alert_rules.runbook_outputs import OUTPUTS
+
+COMMANDS = "tests/golden/nomad-commands.json"
+"""For each command and flag, the first of some released Nomads whose `nomad COMMAND -help` has it."""
+
+_PATTERN = re.compile(r"\[[0-9a-z]-[0-9a-z]|\\[.dsw{]|\.[*+]|\w\|\w|\{\d+,|=> |(?:^|[ `])\^|\$`| \+\w")
+_OUR_WORDS = re.compile(
+    r"\b(silenced by|silences this|held for|mend|anew|whoever|whom|in a row|lacks?)\b", re.IGNORECASE
+)
+_QUERY = re.compile(r"""promtool query instant \$PROMETHEUS (['"])(.+?)\1""", re.DOTALL)
+_OF_WATCHERS = re.compile(r'(prometheus|alertmanager)_|up\{job="(prometheus|alertmanager)"\}')
+
+
+def problems(alert):
+    """Yield a sentence, with the remedy, for each rule that the runbook of *alert* breaks."""
+    if alert not in runbook_names():
+        yield f"{alert} has no runbook: write alert_rules/runbooks/{alert}.md"
+        return
+    try:
+        page = page_of(alert)
+    except RunbookError as error:
+        yield str(error)
+        return
+    for rule in (patterns, unscoped_queries, _form, _words, _names, _variables, _namespaces, _outputs, _versions):
+        yield from (f"{alert}.md: {problem}" for problem in rule(page))
+
+
+@cache
+def page_of(alert):
+    """Return the page of *alert* with the shipped settings, parsed."""
+    return parse_runbook(alert, runbook_page(alert))
+
+
+def prose(text):
+    """Return the *text* of a page without its blocks of commands and output, and without the marks for bold."""
+    return re.sub(r"^ *```\w+\n.*?^ *```$|\*\*", "", text, flags=re.MULTILINE | re.DOTALL)
+
+
+def patterns(page):
+    """Yield a problem for each line of text that has a regular expression."""
+    for line in prose(page.text).splitlines():
+        if _PATTERN.search(line):
+            yield f"{line!r} has a pattern: say it in words, and put the pattern into runbook_outputs.py"
+
+
+def unscoped_queries(page):
+    """Yield a problem for each selector that could return series of another cluster or region."""
+    wanted = own_labels(page.alert) & {"cluster", "region"}
+    queries = [query for _, query in _QUERY.findall(page.text)]
+    if len(queries) != page.text.count("promtool query"):
+        yield "a query has another form: write promtool query instant $PROMETHEUS 'QUERY'"
+    for query in queries:
+        try:
+            resolve(query)
+        except QueryError as error:
+            yield f"a query is wrong: {error}"
+            continue
+        for selector in _selectors(promql_parser.parse(query)):
+            scope = {each.name for each in selector.matchers.matchers if each.value == f"${each.name.upper()}"}
+            if not _OF_WATCHERS.match(str(selector)) and not (wanted and wanted <= scope):
+                yield f"{selector} does not select the alert's cluster and region"
+
+
+def _selectors(tree):
+    if isinstance(tree, promql_parser.VectorSelector):
+        yield tree
+    parts = [getattr(tree, name, None) for name in ("expr", "lhs", "rhs", "vector_selector")]
+    for part in (*filter(None, parts), *getattr(tree, "args", ())):
+        yield from _selectors(part)
+
+
+def _form(page):
+    text = source(f"{page.alert}.md")
+    if not text.startswith(f"# {page.alert}\n\n## Meaning\n$severity "):
+        yield "begin the meaning with $severity"
+    if not "".join(page.sections["Meaning"].split("\n\n")[1:2]).startswith("**Do first:** "):
+        yield "begin the second paragraph of the meaning with '**Do first:** ', and name the usual fix"
+    if len(page.looks) < 2 or not page.runnable:
+        yield "write at least two checks, one of which runs anywhere"
+    yield from (f"the section {title} is empty" for title, body in page.sections.items() if not body)
+    yield from (f"break the long line {line!r}" for line in prose(text).splitlines() if len(line) > LINE_LETTERS_MAX)
+    silence = page.sections["Silence"]
+    if BY_NAME[page.alert].severity is Severity.CRITICAL and (page.silences or not silence.startswith("Never")):
+        yield "the alert is critical: begin the section Silence with 'Never', and give no command"
+    if not page.silences and not re.search(r"^Never|^Do not|`outrider silence |enabled: false", silence):
+        yield "say how to silence the alert, with a block `amtool silence add -d 1h`, or say 'Do not' and why"
+
+
+def _words(page):
+    for word in _OUR_WORDS.findall(source(f"{page.alert}.md")):
+        yield f"{word!r} is not the usual term: write inhibited by, `for`, fix, consecutive or is missing"
+
+
+def _names(page):
+    text = re.sub(r"  ```text\n.*?```", "", page.text, flags=re.DOTALL)
+    for name in sorted(set(re.findall(r"\b(?:Nomad|Outrider)(?:[A-Z][a-z]+)+\b", text)) - BY_NAME.keys()):
+        yield f"there is no alert {name}"
+    settings = {"prometheus_metrics", *(f"{PREFIX}{name}" for name in SETTINGS)}
+    for name, star in re.findall(r"\b((?:outrider[:_]|nomad_|prometheus_|alertmanager_|process_)[\w:]+)(\*?)", text):
+        is_known = any(each.startswith(name) for each in KNOWN.series_names()) if star else KNOWN.find(name)
+        if not is_known and name not in settings:
+            yield f"there is no series {name}"
+
+
+def _variables(page):
+    explained = re.findall(r"(?:\b([A-Z_]+)=|(?:for|read -r) ([A-Z_]+)|Set `([A-Z_]+)`)", page.text)
+    known = {*VARIABLES, "NF", *(name for names in explained for name in names)}
+    for name in sorted(set(re.findall(r"\$\{?([A-Z_]+)", page.text))):
+        if name not in known:
+            yield f"nothing sets ${name}: set it in a command, or write 'Set `{name}` to'"
+        elif name in LABELS and LABELS[name] not in own_labels(page.alert):
+            yield f"it uses ${name}, but the alert has no label {LABELS[name]}"
+    if "$ADDRESS" in page.text and "instance" not in own_labels(page.alert):
+        yield "it uses $ADDRESS, but the alert has no label instance"
+
+
+def nomad_commands(text):
+    """Return each `nomad` command in *text*, without that word."""
+    return re.findall(r"(?:^ *|[`(]|[;5] |do )nomad ([a-z][^`\n|;)]*)", text, re.MULTILINE)
+
+
+def _namespaces(page):
+    for command in nomad_commands(page.text):
+        if re.match(r"(job|alloc|deployment) .*\$|eval list", command) and "-namespace " not in command:
+            yield f"`nomad {command}` would use the default namespace: add -namespace"
+        if command.startswith("alloc logs ") and "-task " not in command:
+            yield f"`nomad {command}` fails in a group with several tasks: use the shared check 'Task logs'"
+
+
+def _outputs(page):
+    for look in page.runnable:
+        if look.title not in OUTPUTS:
+            yield f"no test judges the check {look.title!r}: add it to tests/alert_rules/runbook_outputs.py"
+
+
+def _versions(page):
+    known = json.loads((Path(__file__).parents[2] / COMMANDS).read_text())
+    releases = known["versions"]
+    for section in page.sections.values():
+        for text in nomad_commands(section):
+            words = re.match(r"[a-z-]+(?: [a-z][a-z-]*(?![\w.]))*", text)[0]
+            for command in (words, *(f"{words} {flag}" for flag in re.findall(r" (-[a-z][a-z-]*)", text))):
+                first = known["first"].get(command)
+                newer = [each for each in NEWER_COMMANDS if f"nomad {command}".startswith(each.command)]
+                if first is None:
+                    yield f"add the oldest Nomad that has `nomad {command}` to {COMMANDS}"
+                elif first != releases[0] and not any(
+                    is_older(releases[releases.index(first) - 1], each.oldest_nomad)
+                    and not is_older(first, each.oldest_nomad)
+                    for each in newer
+                ):
+                    yield f"`nomad {command}` needs Nomad {first}: say what to do before that, in older_commands.py"
