@@ -33,6 +33,9 @@ REVERTED = "{{ reverted }}"
 SIDECAR, SERVICE = "{{ sidecar }}", "{{ service }}"
 """Stand for the sidecars that do not run, and for the services whose checks fail, a sentence each."""
 
+TASK_OPTION, SIDECAR_OPTION = "{{ task option }}", "{{ sidecar option }}"
+"""Stand in a command for ` -task NAME` of the task that failed last, and of a dead sidecar; for nothing if there is none."""
+
 BLINDNESS, REGION_BLINDNESS = "{{ blindness }}", "{{ region blindness }}"
 """Stand for why one exporter, or those of a region, cannot see, with the remedy."""
 
@@ -54,18 +57,19 @@ _JOB = (*_REGION, "namespace", "exported_job")
 _GROUP = (*_JOB, "task_group")
 
 _REMEDIES = {
-    "starting": "It has not finished reading the jobs. Its log says what it waits for.",
-    "denied": "Its token expired, was revoked or lacks rights. Give it a token with the exporter's policy.hcl.",
-    "unreachable": "No Nomad server answers it. Check the addresses, the firewall and the TLS settings.",
-    "no leader": "The servers that it asks have no leader.",
-    "unreadable": "It cannot understand Nomad's answers. Its log names the request.",
-    "too many jobs": "There are more jobs than it follows. Purge dead jobs with `nomad system gc`.",
-    "checks": "It cannot read the results of Nomad's checks. Check its token, and that the servers reach the clients.",
-    "consul": "It cannot read the checks in Consul. Check Consul's address and token in outrider.yaml.",
+    "starting": "Read the exporter's log: it has not finished reading the jobs.",
+    "denied": "Give the exporter a token with its policy.hcl. The current token expired, was revoked or lacks permissions.",
+    "unreachable": "Check the server addresses, the firewall and the TLS settings: the exporter reaches no Nomad server.",
+    "no leader": "Check the Nomad servers: they report no leader to the exporter.",
+    "unreadable": "Read the exporter's log: it names a response from Nomad that the exporter cannot parse.",
+    "too many jobs": "Purge dead jobs with `nomad system gc`: there are more jobs than the exporter can follow.",
+    "checks": "Check the exporter's token, and that the servers reach the clients: it cannot read Nomad's check results.",
+    "consul": "Check Consul's address and token in outrider.yaml: the exporter cannot read Consul's checks.",
 }
 """For each `reason` of `outrider_jobs_blind`."""
-_BLIND = "Reason: {{ .Labels.reason }}. " + "".join(
-    f'{{{{ if eq .Labels.reason "{reason}" }}}}{remedy} {{{{ end }}}}' for reason, remedy in _REMEDIES.items()
+_BLIND = (
+    "".join(f'{{{{ if eq .Labels.reason "{reason}" }}}}{remedy} {{{{ end }}}}' for reason, remedy in _REMEDIES.items())
+    + "Reason: {{ .Labels.reason }}. "
 )
 _BLIND_REASONS = (
     f"max by (reason) ({workload.BLIND.name}{{@}} or label_replace("
@@ -108,14 +112,16 @@ _DETAILS = {
     REASON: _Detail(
         f"topk(1, {workload.FAILURES.name}{{@}})",
         _GROUP,
-        "Task {{ .Labels.task }} failed last: {{ .Labels.reason }}.",
+        "Last failure of task {{ .Labels.task }}: {{ .Labels.reason }}.",
         "last failure",
     ),
+    TASK_OPTION: _Detail(f"topk(1, {workload.FAILURES.name}{{@}})", _GROUP, " -task {{ .Labels.task }}", ""),
+    SIDECAR_OPTION: _Detail(f"topk(1, {workload.SIDECARS_DOWN.name}{{@}})", _GROUP, " -task {{ .Labels.task }}", ""),
     UNSEEN: _Detail(
         f"absent({workload.LEFT_OUT.name}{{@}} unless ignoring (reason) {workload.BLIND.name}{{@, reason=~'{SEES_NO_JOB}'}})",
         _REGION,
-        "No exporter sees the jobs of this region now. The alert stays open until one sees the group serve again.",
-        "note if no exporter sees",
+        "No exporter sees the jobs of this region now. The alert keeps firing until an exporter sees the group serve again.",
+        "note if no exporter sees the jobs",
     ),
     UNPLACED: _Detail(
         f"topk(1, {workload.UNPLACED.name}{{@}})",
@@ -132,22 +138,24 @@ _DETAILS = {
     SIDECAR: _Detail(
         f"max by (task) ({workload.SIDECARS_DOWN.name}{{@}})",
         _GROUP,
-        "Sidecar {{ .Labels.task }} does not run. ",
+        "Sidecar {{ .Labels.task }} is not running. ",
         "sidecars",
     ),
     SERVICE: _Detail(
         f"max by (service) ({workload.SERVICE_FAILING.name}{{@}})",
         _GROUP,
-        "The checks of service {{ .Labels.service }} pass on no allocation. ",
+        "The checks of service {{ .Labels.service }} fail on every allocation. ",
         "services",
     ),
-    BLINDNESS: _Detail(_BLIND_REASONS, _EXPORTER, _BLIND, "reason and remedy", otherwise="It is restarting."),
+    BLINDNESS: _Detail(
+        _BLIND_REASONS, _EXPORTER, _BLIND, "remedy and reason", otherwise="Check why the exporter is restarting."
+    ),
     REGION_BLINDNESS: _Detail(
         _BLIND_REASONS,
         _REGION,
         _BLIND,
-        "reason and remedy",
-        otherwise="The exporter is down, missing from the targets of Prometheus, or cannot reach Nomad.",
+        "remedy and reason",
+        otherwise="Check that the exporter runs, is a target of Prometheus and can reach Nomad.",
     ),
     DENIED: _Detail(
         f"{exporter.SOURCE_DENIED.name}{{@}} == 1", _EXPORTER, "Denied: {{ .Labels.source }}. ", "denied sources"
@@ -196,7 +204,7 @@ def with_details(text: str, dialect: Dialect) -> str:
 def with_named_details(text: str) -> str:
     """Return *text* with a few words in italics for each detail, as a manual shows it."""
     for word, detail in _DETAILS.items():
-        text = text.replace(word, f"*({detail.shown})*")
+        text = text.replace(word, f"*({detail.shown})*" if detail.shown else " -task *task*")
     return text
 
 

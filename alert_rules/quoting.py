@@ -7,8 +7,8 @@ its commands, so Prometheus must quote each value as it writes it: Alertmanager 
 import re
 from collections.abc import Collection
 
-_VALUE = re.compile(r"(-namespace )?\{\{ ((?:\$labels|\.Labels)\.(\w+)|\.) \}\}")
-"""A value that a template prints, with the one option of our commands that takes a value."""
+_VALUE = re.compile(r"(-namespace |-task )?\{\{ ((?:\$labels|\.Labels)\.(\w+)|\.) \}\}")
+"""A value that a template prints, with the option before it if that option takes a value."""
 
 _WORD = (
     r"""{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'"""

@@ -9,7 +9,7 @@ from telemetry.exporting.pages import MEMORY_SECONDS
 from telemetry.scrape.duration import format_duration
 
 _UNSEEN = """
-    No exporter sees the jobs of this region now, so it is unknown whether this is still true. The alert stays open
+    No exporter sees the jobs of this region now, so this alert may be out of date. It keeps firing
     until an exporter sees the job again.
     """
 

@@ -36,13 +36,13 @@ MISSING = AlertSpec(
     """,
     onset=budget.WINDOW,
     hold_seconds=45.0,
-    hold_why="Longer than a restart, and than the leader takes to stop counting a lost server.",
+    hold_why="Longer than a restart. The leader also needs time to stop counting a lost server.",
     keep_firing_seconds=KEPT_SECONDS,
     severity=Severity.WARNING,
     summary="Metrics of Nomad cluster {{ $labels.cluster }} are missing in region {{ $labels.region }}.",
     description="""
-    {{ $value }} servers deliver the metrics that show a leader. Prometheus does not scrape the others, or a filter
-    drops these metrics. The cluster may be healthy, but an outage would be noticed late or not at all.
+    Run `outrider check`. Prometheus does not scrape some servers, or a filter drops their Raft metrics. The cluster may
+    be healthy, but an outage would be detected late or not at all. Servers whose Raft metrics arrive: {{ $value }}.
     """,
     dashboard=TELEMETRY,
     panels=(
@@ -51,8 +51,8 @@ MISSING = AlertSpec(
         "Samples per scrape",
     ),
     see_also=(
-        Also(TELEMETRY, ("Targets by job",), "whether Prometheus was told of all agents"),
-        Also(TELEMETRY, ("Agent memory usage",), "whether it had grown until the kernel ended it"),
+        Also(TELEMETRY, ("Targets by job",), "whether every agent is a target"),
+        Also(TELEMETRY, ("Agent memory usage",), "whether an agent ran out of memory"),
     ),
     fault="metrics-off",
 )
@@ -78,7 +78,7 @@ FROZEN = AlertSpec(
     """,
     onset=budget.WINDOW,
     hold_seconds=75.0,
-    hold_why="Longer than its causes take to fire: missing metrics and slow scrapes.",
+    hold_why="Lets NomadMetricsMissing and NomadScrapeSlow fire first.",
     numbers=(
         Number(
             name="memory",
@@ -86,7 +86,7 @@ FROZEN = AlertSpec(
             unit=Unit.SECONDS,
             least=300.0,
             is_window=True,
-            why="For so long after a server stopped exporting these metrics, their absence is a fault.",
+            why="How long the alert keeps firing after a server has stopped exporting its runtime metrics.",
         ),
     ),
     keep_firing_seconds=KEPT_SECONDS,
@@ -94,8 +94,8 @@ FROZEN = AlertSpec(
     unit=UP.unit,
     summary="Metrics of Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} do not change.",
     description="""
-    The server answers in region {{ $labels.region }} (up is {{ $value }}), but always with the same values. Alerts
-    about it cannot fire. Restart the agent, or look for a proxy or cache in front of it.
+    Look for a proxy or cache in front of this server, or restart its agent. Scrapes in region {{ $labels.region }}
+    succeed (up is {{ $value }}), but always return the same values. Alerts about this server cannot fire.
     """,
     dashboard=TELEMETRY,
     panels=("Metric updates",),
@@ -127,15 +127,15 @@ SCRAPE_SLOW = AlertSpec(
             unit=Unit.RATIO,
             least=0.01,
             most=1.0,
-            why="Of the scrape interval, which is also the timeout. Nomad needed 0.5 s for 77,000 series.",
+            why="A share of the scrape interval, which is also the scrape timeout. Nomad needed 0.5 s for 77,000 series.",
         ),
     ),
     severity=Severity.WARNING,
     summary="Scrapes of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} are slow.",
     description="""
-    They take {{ $value | printf "%.1f" }} s, more than $share of the interval, in region {{ $labels.region }}. An
-    agent whose scrape takes the whole interval looks dead. Drop series with prefix_filter, as a leader exports ten
-    for each job, or scrape less often.
+    Drop series with prefix_filter, or scrape less often. A leader exports ten series for each job. Scrapes of this
+    agent in region {{ $labels.region }} take {{ $value | printf "%.1f" }} s, more than $share of the scrape interval.
+    If a scrape times out, the agent looks dead.
     """,
     dashboard=TELEMETRY,
     panels=(
@@ -172,14 +172,14 @@ CERTIFICATE_EXPIRING = AlertSpec(
             default=14 * 86_400.0,
             unit=Unit.SECONDS,
             least=3_600.0,
-            why="Enough time to order and install a new one.",
+            why="Enough time to order and install a new certificate.",
         ),
     ),
     severity=Severity.WARNING,
     summary="A certificate of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} expires soon.",
     description="""
-    It expires in {{ $value | humanizeDuration }}, in region {{ $labels.region }}. After that nobody can connect to
-    this agent. Renew its certificate, or the authority's, and reload the agent.
+    Renew this agent's certificate or its CA certificate, and reload the agent. The certificate expires in
+    {{ $value | humanizeDuration }}. After that, TLS connections to this agent in region {{ $labels.region }} fail.
     """,
     dashboard=TELEMETRY,
     panels=("Certificate expiry",),
@@ -203,14 +203,15 @@ CERTIFICATE_ALMOST_EXPIRED = AlertSpec(
             default=86_400.0,
             unit=Unit.SECONDS,
             least=0.0,
-            why="The last day on which it can be renewed without an outage.",
+            why="The last day to renew the certificate without an outage.",
         ),
     ),
     severity=Severity.CRITICAL,
     summary="A certificate of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is about to expire.",
     description="""
-    It expires in {{ $value | humanizeDuration }}, in region {{ $labels.region }}. A negative time means that it has
-    expired. Servers with expired certificates lose each other, and with them the quorum. Renew it now.
+    Renew this agent's certificate or its CA certificate now, and reload the agent. The certificate expires in
+    {{ $value | humanizeDuration }}; a negative time means that it has expired. Servers with expired certificates cannot
+    connect to each other, so region {{ $labels.region }} can lose its quorum.
     """,
     dashboard=TELEMETRY,
     panels=("Certificate expiry",),
@@ -237,14 +238,15 @@ DESCRIPTORS = AlertSpec(
             unit=Unit.RATIO,
             least=0.1,
             most=1.0,
-            why="The rest is needed for a fail-over, in which every client reconnects.",
+            why="The rest is needed for a failover, when every client reconnects.",
         ),
     ),
     severity=Severity.WARNING,
     summary="Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is running out of file descriptors.",
     description="""
-    It uses {{ $value | humanizePercentage }} of them (limit $share) in region {{ $labels.region }}. When none is
-    left it accepts no more connections. Raise LimitNOFILE, and look for clients that leave connections open.
+    Raise LimitNOFILE for this agent in region {{ $labels.region }}, and look for programs that leave connections to it
+    open. It uses {{ $value | humanizePercentage }} of its file descriptors (limit $share). When they run out, it
+    accepts no new connections.
     """,
     dashboard=TELEMETRY,
     panels=("File descriptor usage",),
@@ -270,8 +272,8 @@ VERSION_SKEW = AlertSpec(
     severity=Severity.WARNING,
     summary="Servers of Nomad cluster {{ $labels.cluster }} run different versions in region {{ $labels.region }}.",
     description="""
-    {{ $value }} versions have run for longer than $hold. An upgrade may have stopped half-way. Older servers may
-    not understand what newer ones write: bring all to the same version.
+    Upgrade all servers to the same version. They have run {{ $value }} different versions for longer than $hold, so an
+    upgrade may have stopped halfway. Older servers may not understand what newer servers write.
     """,
     dashboard=FLEET,
     panels=("Server versions by region",),

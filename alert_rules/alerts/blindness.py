@@ -27,7 +27,7 @@ _MEMORY = Number(
     unit=Unit.SECONDS,
     least=3_600.0,
     is_window=True,
-    why="How long a region that had an exporter is expected to have one. Service discovery drops a dead target.",
+    why="How long the alert keeps firing after service discovery has dropped the exporter's target.",
 )
 
 EXPORTER_DOWN = AlertSpec(
@@ -46,9 +46,9 @@ EXPORTER_DOWN = AlertSpec(
     severity=Severity.WARNING,
     summary=f"The exporter {_NAMED} is down.",
     description="""
-    Prometheus cannot scrape it, or has lost its target (up is {{ $value }}). Unless a second exporter runs, the jobs
-    of region {{ $labels.region }} are not watched: a job that goes down now pages nobody. Open alerts about jobs stay
-    open. Start the exporter.
+    Start the exporter. Prometheus cannot scrape it, or no longer has it as a target (up is {{ $value }}). Unless a
+    second exporter runs, no page is sent when a job in region {{ $labels.region }} goes down. Alerts about jobs that
+    are already firing do not resolve.
     """,
     dashboard=TELEMETRY,
     panels=("Target availability", _SIGHT, "Servers reached by the exporter"),
@@ -79,12 +79,16 @@ JOBS_UNWATCHED = AlertSpec(
             unit=Unit.SECONDS,
             least=1.0,
             is_window=True,
-            why="How long a dead exporter counts as blind. Keep it at or below `for`, or a dead exporter warns twice.",
+            why="How long a dead exporter also counts for this alert. Keep it at or below `for`, or a dead exporter"
+            " causes two warnings.",
         ),
     ),
     severity=Severity.WARNING,
     summary=f"The exporter {_NAMED} cannot watch the jobs of region {{{{ $labels.region }}}}.",
-    description=f"{BLINDNESS} A job that goes down now may page nobody. Open alerts about jobs stay open.",
+    description=f"""
+    {BLINDNESS} If a job goes down now, the page may be missed. Alerts about jobs that are already firing do not
+    resolve.
+    """,
     dashboard=TELEMETRY,
     panels=(_SIGHT, "Reasons for blindness", "Servers reached by the exporter"),
     fault="exporter-misdirected",
@@ -103,14 +107,14 @@ BLIND = AlertSpec(
     onset=_NOTICED,
     hold_seconds=900.0,
     hold_is_stated=True,
-    hold_why="A warning has come long before, and nobody has acted on it.",
+    hold_why="A warning fired long before, and the problem is still there.",
     unit=Unit.BOOLEAN,
     numbers=(_MEMORY,),
     severity=Severity.CRITICAL,
     summary="The jobs of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }} are not watched.",
     description=f"""
-    No exporter has seen them for $hold. {REGION_BLINDNESS} Jobs may be down without a page. Open alerts about jobs stay
-    open.
+    {REGION_BLINDNESS} No exporter has seen the jobs for $hold, so jobs may be down without a page. Alerts about jobs
+    that are already firing do not resolve.
     """,
     dashboard=TELEMETRY,
     panels=(_SIGHT, "Reasons for blindness", "Target availability"),
@@ -130,9 +134,9 @@ NAMESPACES_UNWATCHED = AlertSpec(
     severity=Severity.WARNING,
     summary=f"The exporter {_NAMED} watches only some namespaces.",
     description="""
-    Its token allows {{ $value }} of them. Jobs in other namespaces of region {{ $labels.region }} page nobody. Give it
-    a token with the exporter's policy.hcl. If this is intended, set `rules.OutriderNamespacesUnwatched.enabled` to
-    `false` in outrider.yaml.
+    Give the exporter a token with its policy.hcl. Namespaces that its token can read: {{ $value }}. Jobs in the other
+    namespaces of region {{ $labels.region }} get no alerts. If this is intended, set
+    `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml.
     """,
     dashboard=TELEMETRY,
     panels=(_SIGHT,),
@@ -150,14 +154,14 @@ EXPORTER_DENIED = AlertSpec(
     """,
     onset=Onset(scrapes=1, seconds=LIST_SECONDS),
     hold_seconds=RESTART_SECONDS,
-    hold_why="After a new token, the exporter needs one round of its lists to read every source again.",
+    hold_why="With a new token, the exporter needs one polling round to read every source again.",
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
-    summary=f"The token of the exporter {_NAMED} lacks rights.",
+    summary=f"The token of the exporter {_NAMED} is missing permissions.",
     description=f"""
-    Nomad refuses {{{{ $value }}}} of the sources that it reads. {DENIED} Alerts that need them are late or cannot
-    fire. Give it a token with the exporter's policy.hcl.
+    Give the exporter a token with its policy.hcl. Nomad denies access to {{{{ $value }}}} of the sources that the
+    exporter reads. {DENIED} Alerts that need these sources fire late or not at all.
     """,
     dashboard=TELEMETRY,
     panels=("Reasons for blindness",),

@@ -15,15 +15,15 @@ NO_SPARE_CLIENT = AlertSpec(
     expr="outrider:pool_shortage_ratio",
     onset=_RECORDED,
     hold_seconds=900.0,
-    hold_why="An autoscaler brings clients by then, and a deployment needs more for a while.",
+    hold_why="Long enough for an autoscaler to add clients, and for a deployment to release its extra allocations.",
     hold_is_stated=True,
     unit=Unit.RATIO,
     severity=Severity.WARNING,
-    summary="The work of one client of Nomad cluster {{ $labels.cluster }} would find no room if it died, in region {{ $labels.region }}.",
+    summary="Nomad cluster {{ $labels.cluster }} has too little spare capacity to lose a client in region {{ $labels.region }}.",
     description="""
-    For longer than $hold the other clients{{ with $labels.node_pool }} of node pool {{ . }}{{ end }} have had too little
-    free memory or CPU for its work: it has {{ $value | printf "%.1f" }} times what is free on all clients. If it dies, some
-    jobs stay down. Add a client, or reserve less.
+    Add a client{{ with $labels.node_pool }} to node pool {{ . }}{{ end }}, or lower the `resources` of jobs. For longer
+    than $hold, the allocations of the largest client would not have fit on the other clients. If it fails, some jobs
+    stay down. Its memory or CPU is {{ $value | printf "%.1f" }} times the free capacity of all clients.
     """,
     dashboard=CLIENTS,
     panels=(
@@ -38,7 +38,7 @@ DISK_FILLING = AlertSpec(
     expr="outrider:disk_filling_percent > $used",
     onset=_RECORDED,
     hold_seconds=120.0,
-    hold_why="An image that is being unpacked is soon done.",
+    hold_why="Longer than it takes to unpack an image.",
     keep_firing_seconds=KEPT_SECONDS,
     unit=Unit.PERCENT,
     numbers=(
@@ -48,14 +48,14 @@ DISK_FILLING = AlertSpec(
             unit=Unit.PERCENT,
             least=1.0,
             most=100.0,
-            why="An empty disk may fill fast for a while without harm.",
+            why="Fast growth is harmless while a disk is mostly empty.",
         ),
     ),
     severity=Severity.WARNING,
-    summary="Disk {{ $labels.disk }} of {{ $labels.instance }} in Nomad cluster {{ $labels.cluster }} fills within four hours, in region {{ $labels.region }}.",
+    summary="Disk {{ $labels.disk }} of {{ $labels.instance }} in Nomad cluster {{ $labels.cluster }} will be full within four hours, in region {{ $labels.region }}.",
     description="""
-    It is {{ $value | printf "%.0f" }} % full and grows as in the last half hour. Allocations on it fail when it is full:
-    look for logs, old allocations and images.
+    Free space on this disk: look for logs, old allocations and images. It is {{ $value | printf "%.0f" }} % full, and
+    the forecast uses its growth in the last half hour. Allocations fail when the disk is full.
     """,
     dashboard=CLIENTS,
     panels=("Host disk usage",),
@@ -67,7 +67,7 @@ NODE_PRESSURE = AlertSpec(
     expr="outrider:client_pressure_percent > $used",
     onset=_RECORDED,
     hold_seconds=120.0,
-    hold_why="A task that starts may need much for a moment.",
+    hold_why="A starting task may briefly need a lot of memory.",
     keep_firing_seconds=KEPT_SECONDS,
     unit=Unit.PERCENT,
     numbers=(
@@ -77,14 +77,15 @@ NODE_PRESSURE = AlertSpec(
             unit=Unit.PERCENT,
             least=1.0,
             most=100.0,
-            why="The kernel begins to kill tasks soon after.",
+            why="Above this, the kernel soon starts to kill tasks.",
         ),
     ),
     severity=Severity.WARNING,
-    summary="Memory or inodes of {{ $labels.instance }} in Nomad cluster {{ $labels.cluster }} run out, in region {{ $labels.region }}.",
+    summary="Client {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is running out of memory or inodes in region {{ $labels.region }}.",
     description="""
-    {{ $value | printf "%.0f" }} % are used (limit $used). The kernel kills tasks when memory runs out, and no file can be
-    made without inodes.
+    Run `free -m` and `df -i` on this client, then stop tasks or delete files. {{ $value | printf "%.0f" }} % of its
+    memory or inodes are in use (limit $used). Without memory the kernel kills tasks, and without inodes no file can be
+    created.
     """,
     dashboard=CLIENTS,
     panels=(
@@ -111,7 +112,7 @@ MEMORY_FILLING = AlertSpec(
     """,
     onset=_RECORDED,
     hold_seconds=1_800.0,
-    hold_why="As far back as the rule looks: what has stopped growing by then, such as a heap or a cache, may stay as it is.",
+    hold_why="Equal to the window of the forecast, so that a heap or cache that has stopped growing does not fire.",
     hold_is_stated=True,
     unit=Unit.PERCENT,
     numbers=(
@@ -121,15 +122,16 @@ MEMORY_FILLING = AlertSpec(
             unit=Unit.PERCENT,
             least=60.0,
             most=100.0,
-            why="Heaps and caches are often given up to nine tenths of the limit, and stay there.",
+            why="Heaps and caches are often sized at up to 90 % of the limit, and stay there.",
         ),
     ),
     severity=Severity.WARNING,
-    summary=_task_summary("reaches its memory limit within four hours"),
+    summary=_task_summary("will reach its memory limit within four hours"),
     description="""
-    It uses {{ $value | printf "%.0f" }} % of the limit and has grown for longer than $hold. At the limit the kernel kills it.
-    Raise its `memory`, or restart it if it leaks. `nomad job status -namespace {{ $labels.namespace }}
-    {{ $labels.exported_job }}` shows its allocations, and `nomad alloc status -stats ID` what each of them uses.
+    The task uses {{ $value | printf "%.0f" }} % of its memory limit, and its usage has grown for longer than $hold. At
+    the limit the kernel kills it. `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}`
+    lists the allocations, and `nomad alloc status -stats ID` shows the usage of one. Raise the task's `memory`, or
+    restart it if it leaks.
     """,
     dashboard=CLIENTS,
     panels=("Task memory usage",),
@@ -142,7 +144,7 @@ THROTTLED = AlertSpec(
     expr="clamp_max(100 * outrider:task_throttled_periods / 1200, 100) > $share",
     onset=_RECORDED,
     hold_seconds=600.0,
-    hold_why="A task that starts may need much CPU for a while.",
+    hold_why="A starting task may need a lot of CPU for a while.",
     hold_is_stated=True,
     numbers=(
         Number(
@@ -151,15 +153,15 @@ THROTTLED = AlertSpec(
             unit=Unit.PERCENT,
             least=1.0,
             most=100.0,
-            why="A task that is held back half of the time takes twice as long.",
+            why="A task that is throttled half of the time takes twice as long.",
         ),
     ),
     severity=Severity.INFO,
-    summary=_task_summary("is slowed down by its CPU limit"),
+    summary=_task_summary("is throttled by its CPU limit"),
     description="""
-    It needs more than its `cpu`: for longer than $hold the kernel has stopped it in most periods of 100 ms, now in
-    {{ $value | printf "%.0f" }} %. Raise `cpu`, or allow it to use idle CPU: `cpu_hard_limit = false`.
-    `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` shows its allocations.
+    The kernel has throttled the task for longer than $hold, now in {{ $value | printf "%.0f" }} % of its CPU periods.
+    `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` lists the allocations. Raise the
+    task's `cpu`, or set `cpu_hard_limit = false` to let it use idle CPU.
     """,
     dashboard=CLIENTS,
     panels=("Task CPU usage",),
@@ -178,7 +180,7 @@ AT_MAXIMUM = AlertSpec(
             default=3_600.0,
             unit=Unit.SECONDS,
             least=60.0,
-            why="A daily peak may take as much for a while.",
+            why="A daily peak may need the maximum for a while.",
         ),
     ),
     oldest_nomad=None,
@@ -186,9 +188,9 @@ AT_MAXIMUM = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("has reached its autoscaling maximum"),
     description="""
-    For {{ $value | humanizeDuration }} its autoscaler could not have added an allocation. Raise `max` in its `scaling`
-    block if there is room. `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` shows its
-    allocations, and `nomad alloc logs -namespace {{ $labels.namespace }} -job {{ $labels.exported_job }}` the logs.
+    The group has been at its maximum count for {{ $value | humanizeDuration }}, so the autoscaler cannot add
+    allocations. `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` lists the allocations.
+    Raise `max` in the group's `scaling` block if the cluster has capacity.
     """,
     is_owned=True,
     dashboard=JOB,

@@ -45,14 +45,14 @@ MANY_DOWN = AlertSpec(
             unit=Unit.RATIO,
             least=0.01,
             most=1.0,
-            why="HashiCorp recommends a fifth of spare capacity. The work of more clients has no place to go.",
+            why="HashiCorp recommends 20 % spare capacity. If more clients fail, their allocations cannot all be placed.",
         ),
     ),
     severity=Severity.CRITICAL,
     summary="Many clients of Nomad cluster {{ $labels.cluster }} are down in region {{ $labels.region }}.",
     description="""
-    {{ $value }} clients, at least $share of all, failed at the same time. Look for what they share: a rack, a
-    network, an update. Nomad restarts their work on other clients as far as there is room.
+    Look for a common cause, such as a rack, a network or an update. {{ $value }} clients are down at the same time,
+    which is at least $share of all clients. Nomad reschedules their allocations on other clients if there is capacity.
     """,
     dashboard=CLIENTS,
     panels=(
@@ -67,7 +67,7 @@ MANY_DOWN = AlertSpec(
                 "Clients alive",
                 "Allocations by state",
             ),
-            "what is left, and what runs there",
+            "how many clients are left, and what runs on them",
         ),
         Also(
             CLUSTER,
@@ -75,9 +75,9 @@ MANY_DOWN = AlertSpec(
                 "Clients connected",
                 "Nodes by status",
             ),
-            "what the servers make of them",
+            "whether the servers also see the clients as down",
         ),
-        Also(CLUSTER, ("Evaluations by state",), "whether their work finds other places"),
+        Also(CLUSTER, ("Evaluations by state",), "whether their allocations are placed on other clients"),
     ),
     silenced_by=("NomadZoneDown",),
     fault="zone-lost",
@@ -96,8 +96,9 @@ CLIENT_DOWN = AlertSpec(
     unit=UP.unit,
     summary="Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.",
     description="""
-    Prometheus cannot scrape this client in region {{ $labels.region }} (up is {{ $value }}). Nomad reschedules its
-    work after the missed heartbeat. If only the agent died, the tasks on it still run.
+    Check this client's host and its Nomad agent. Prometheus cannot scrape it in region {{ $labels.region }} (up is
+    {{ $value }}). Nomad reschedules its allocations once it misses its heartbeat. If only the agent died, its tasks are
+    still running.
     """,
     dashboard=CLIENTS,
     panels=(
@@ -111,9 +112,9 @@ CLIENT_DOWN = AlertSpec(
                 "Host memory usage",
                 "Host disk usage",
             ),
-            "whether the host was full before",
+            "whether the host ran out of memory or disk space",
         ),
-        Also(CLIENTS, ("Task memory usage",), "which task took the memory"),
+        Also(CLIENTS, ("Task memory usage",), "which task used the memory"),
     ),
     silenced_by=("NomadZoneDown", "NomadManyClientsDown"),
     same_onset_as="NomadManyClientsDown",
@@ -135,13 +136,14 @@ HEARTBEATS_MISSED = AlertSpec(
     """,
     onset=Onset(scrapes=1.2),
     hold_seconds=0.0,
-    hold_why="The servers have already waited, and scrapes of a client that was killed fail much earlier.",
+    hold_why="The servers have already waited for the heartbeat. If the client were dead, its scrapes would have"
+    " failed much earlier.",
     severity=Severity.WARNING,
     summary="Clients of Nomad cluster {{ $labels.cluster }} run but miss heartbeats in region {{ $labels.region }}.",
     description="""
-    {{ $value }} clients missed their heartbeat within $recent, and Prometheus did not see them fail. Nomad starts
-    their work on other clients while it may still run on these. Check the network between clients and servers, and
-    the load on the clients.
+    Check the network between clients and servers, and the load on the clients. Prometheus can scrape these clients, but
+    the servers mark them down. Nomad reschedules their allocations, which may then run twice. Clients that missed a
+    heartbeat within $recent: {{ $value }}.
     """,
     dashboard=SCHEDULER,
     panels=(
@@ -156,7 +158,7 @@ HEARTBEATS_MISSED = AlertSpec(
                 "Host CPU usage",
                 "Task CPU usage",
             ),
-            "whether tasks keep an agent from its heartbeats",
+            "whether tasks leave the agent too little CPU for heartbeats",
         ),
     ),
     fault="cut-client",
@@ -167,7 +169,7 @@ HEARTBEATS_STRETCHED = AlertSpec(
     expr="outrider:heartbeats_active / $rate > $limit",
     onset=budget.SCRAPE,
     hold_seconds=600.0,
-    hold_why="It depends on the size of the cluster and is not urgent.",
+    hold_why="The interval depends on the size of the cluster and is not urgent.",
     hold_is_stated=True,
     numbers=(
         Number(
@@ -182,14 +184,15 @@ HEARTBEATS_STRETCHED = AlertSpec(
             default=60.0,
             unit=Unit.SECONDS,
             least=10.0,
-            why="A lost client goes unnoticed for one to two times as long, plus ten seconds.",
+            why="Nomad detects a lost client after one to two heartbeat intervals, plus ten seconds.",
         ),
     ),
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} has too many clients for its heartbeat limit in region {{ $labels.region }}.",
     description="""
-    At $rate heartbeats a second for all, each client sends one only every {{ $value | printf "%.0f" }} s (limit
-    $limit), for longer than $hold. Nomad notices lost clients that much later. Raise max_heartbeats_per_second.
+    Raise max_heartbeats_per_second on the servers. To stay below $rate heartbeats a second, Nomad has stretched the
+    heartbeat interval to {{ $value | printf "%.0f" }} s (limit $limit) for longer than $hold. Lost clients are detected
+    that much later.
     """,
     dashboard=SCHEDULER,
     panels=("Heartbeat TTL",),
@@ -206,14 +209,14 @@ INELIGIBLE = AlertSpec(
     """,
     onset=budget.SCRAPE,
     hold_seconds=3_600.0,
-    hold_why="Maintenance takes less. After an hour the client may have been forgotten.",
+    hold_why="Maintenance usually takes less than an hour. After that the client may have been forgotten.",
     hold_is_stated=True,
     keep_firing_seconds=KEPT_SECONDS,
     severity=Severity.WARNING,
-    summary="Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} has accepted no new work for a long time.",
+    summary="Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} has been ineligible for a long time.",
     description="""
-    It has been ineligible or draining for longer than $hold, in region {{ $labels.region }}, and still runs
-    {{ $value }} allocations. The cluster lacks its capacity. Make it eligible again, or remove it.
+    Make this client eligible again, or remove it. It has been ineligible or draining for longer than $hold, so region
+    {{ $labels.region }} cannot use its capacity. Allocations still running on it: {{ $value }}.
     """,
     dashboard=CLIENTS,
     panels=(
@@ -237,8 +240,8 @@ DRAIN_STUCK = AlertSpec(
     severity=Severity.WARNING,
     summary="A drain in Nomad cluster {{ $labels.cluster }} does not finish in region {{ $labels.region }}.",
     description="""
-    {{ $value }} clients have been draining for longer than $hold. Their last allocations have no place to go, or
-    the job's migrate block moves too few at a time.
+    Check which allocations are left on the draining clients. Either no other client has room for them, or their job's
+    migrate block moves too few at a time. Clients draining for longer than $hold: {{ $value }}.
     """,
     dashboard=CLIENTS,
     panels=(

@@ -21,7 +21,7 @@ def lists_number() -> Number:
         least=LISTS_SECONDS,
         most=600.0,
         is_window=True,
-        why="Each server updates its list every one to two minutes, and does not export it in between.",
+        why="Each server exports its member count every one to two minutes, and not in between.",
     )
 
 
@@ -40,7 +40,7 @@ FLAPPING = AlertSpec(
     "    unless on (cluster, region) min_over_time(max_over_time(outrider:autopilot_healthy[$gone])[$events:$scrape]) == 0",
     onset=budget.EVENT,
     hold_seconds=60.0,
-    hold_why="Longer than its causes take to fire, such as a server that is gone for good.",
+    hold_why="Lets the alerts about an outage or a dead server fire first.",
     keep_firing_seconds=KEPT_SECONDS,
     counts_events=True,
     numbers=(
@@ -49,7 +49,7 @@ FLAPPING = AlertSpec(
             default=3.0,
             unit=Unit.COUNT,
             least=1.0,
-            why="A restart or a pause between two scrapes is seen by gossip alone, and counts once.",
+            why="A restart or pause that falls between two scrapes counts as one flap, because only gossip sees it.",
         ),
         Number(
             name="gone",
@@ -58,14 +58,14 @@ FLAPPING = AlertSpec(
             least=30.0,
             most=300.0,
             is_window=True,
-            why="For Serf, a member flaps if it is back within 60 s.",
+            why="Serf counts a flap when a failed member is back within 60 s.",
         ),
     ),
     severity=Severity.WARNING,
     summary="Servers of Nomad cluster {{ $labels.cluster }} keep failing and coming back in region {{ $labels.region }}.",
     description="""
-    {{ $value | printf "%.0f" }} times within $events, gossip declared a server failed that was back soon after and
-    answered scrapes all the time. Either its host pauses, or UDP packets between the servers are lost.
+    Look for UDP packet loss between the servers, and for a host that pauses. Gossip marked a server failed and soon
+    alive again {{ $value | printf "%.0f" }} times within $events. Prometheus could scrape the servers all that time.
     """,
     dashboard=RAFT,
     panels=("Gossip member changes",),
@@ -103,15 +103,16 @@ FAILED = AlertSpec(
     """,
     onset=budget.EVENT.plus(seconds=LISTS_SECONDS),
     hold_seconds=150.0,
-    hold_why="Longer than a dead server takes to fire, and than a restarted one may be missing from a list.",
+    hold_why="Lets NomadServerDown fire first. A restarted server can also be missing from a member list for almost"
+    " this long.",
     keep_firing_seconds=KEPT_SECONDS,
     counts_events=True,
     numbers=(lists_number(),),
     severity=Severity.WARNING,
-    summary="A server of Nomad cluster {{ $labels.cluster }} works, but gossip calls it failed in region {{ $labels.region }}.",
+    summary="Gossip marks a running server of Nomad cluster {{ $labels.cluster }} as failed in region {{ $labels.region }}.",
     description="""
-    {{ $value | printf "%.0f" }} failures within $events, while Prometheus reaches every server. Gossip between the
-    servers is blocked, and autopilot will remove the one that is called failed. Check port 4648, TCP and UDP.
+    Check port 4648 between the servers, TCP and UDP. Prometheus reaches every server, but gossip is blocked. Autopilot
+    will remove the server that is marked failed. Gossip failures within $events: {{ $value | printf "%.0f" }}.
     """,
     dashboard=RAFT,
     panels=("Gossip member changes",),
@@ -141,15 +142,15 @@ DISAGREE = AlertSpec(
     """,
     onset=_lists,
     hold_seconds=600.0,
-    hold_why="The lists are up to two minutes old, and changes spread step by step.",
+    hold_why="The member counts are up to two minutes old, and gossip needs time to spread a change.",
     hold_is_stated=True,
     numbers=(lists_number(),),
     keep_firing_seconds=KEPT_SECONDS,
     severity=Severity.WARNING,
-    summary="Servers of Nomad cluster {{ $labels.cluster }} disagree on who is alive in region {{ $labels.region }}.",
+    summary="Servers of Nomad cluster {{ $labels.cluster }} see different gossip members in region {{ $labels.region }}.",
     description="""
-    For longer than $hold, one server has counted {{ $value }} more live members than another. Compare `nomad server
-    members` on each server, and check port 4648 between those that differ.
+    Compare `nomad server members` on each server, and check port 4648 between the servers that differ. Their counts of
+    live members have differed by {{ $value }} for longer than $hold.
     """,
     dashboard=RAFT,
     panels=("Gossip members",),
@@ -162,7 +163,7 @@ DISAGREE = AlertSpec(
         "NomadMemberFlapping",
         "NomadMemberFailed",
     ),
-    no_fault="Whatever cuts servers apart also makes a member fail, which silences this alert.",
+    no_fault="A partition between servers also makes a member fail, which inhibits this alert.",
 )
 
 ALERTS = (FLAPPING, FAILED, DISAGREE)

@@ -11,20 +11,20 @@ from telemetry.exporting.runs import SETTLED_SECONDS
 
 _LOOK = """
     `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` lists its runs, and
-    `nomad alloc logs -namespace {{ $labels.namespace }} -job RUN` shows the logs of one.
+    `nomad alloc logs -namespace {{ $labels.namespace }} -job RUN` shows the logs of a run.
     """
 
 FAILED = AlertSpec(
     alert="NomadBatchJobFailed",
     expr=f"max by ({OF_A_JOB}) (outrider_job_runs_failed) > 0",
     onset=Onset(scrapes=1, seconds=EVENT_SECONDS + SETTLED_SECONDS),
-    hold_why="The run is over, and Nomad does not try it again.",
+    hold_why="The run is over, and Nomad does not retry it.",
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
     summary=job_summary("A run of {job} failed"),
     description=f"""
-    Recent runs that failed: {{{{ $value }}}}. Nomad does not try them again. {RUN}
+    Recent runs that failed: {{{{ $value }}}}. Nomad does not retry them. {RUN}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -44,7 +44,7 @@ MISSED = AlertSpec(
             default=120.0,
             unit=Unit.SECONDS,
             least=10.0,
-            why="A new leader starts what was missed while there was none.",
+            why="Long enough for a new leader to launch the runs that were missed during an election.",
         ),
     ),
     oldest_nomad=None,
@@ -76,13 +76,13 @@ SLOW = AlertSpec(
             default=3.0,
             unit=Unit.COUNT,
             least=1.0,
-            why="Of the longest of the last ten good runs, so that data which grows is no alert.",
+            why="A multiple of the longest of the last ten successful runs, so that slowly growing input does not fire.",
         ),
         Number(
             name="least",
             default=600.0,
             unit=Unit.SECONDS,
-            why="A short job that waits for a minute disturbs nobody.",
+            why="Shorter runs never fire, because a short job that takes a minute longer does no harm.",
         ),
     ),
     oldest_nomad=None,
@@ -90,8 +90,8 @@ SLOW = AlertSpec(
     severity=Severity.WARNING,
     summary=job_summary("A run of {job} takes far longer than usual"),
     description=f"""
-    It has been running for {{{{ $value | humanizeDuration }}}}, more than $times times as long as the longest of its last
-    ten good runs. {_LOOK}
+    It has been running for {{{{ $value | humanizeDuration }}}}. That is more than $times times the longest of the last
+    ten successful runs. {_LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -145,7 +145,7 @@ BLOCKED = AlertSpec(
             default=3_600.0,
             unit=Unit.SECONDS,
             least=10.0,
-            why="Many jobs are started more often than they can finish, and rely on `prohibit_overlap`.",
+            why="Many jobs are scheduled more often than they can finish, and rely on `prohibit_overlap`.",
         ),
     ),
     oldest_nomad=None,
@@ -153,8 +153,8 @@ BLOCKED = AlertSpec(
     severity=Severity.WARNING,
     summary=job_summary("A run of {job} blocks all later runs"),
     description=f"""
-    Nomad has skipped every start for {{{{ $value | humanizeDuration }}}}, because a run has not ended and the job has
-    `prohibit_overlap`. {_LOOK}
+    Nomad has skipped every launch for {{{{ $value | humanizeDuration }}}}, because an earlier run has not finished and
+    the job sets `prohibit_overlap`. {_LOOK}
     """,
     is_owned=True,
     dashboard=JOB,

@@ -10,7 +10,7 @@ that makes a deployment fail is not reported twice.
 from dataclasses import replace
 
 from alert_rules.budget import Onset
-from alert_rules.owners import CAUSE, REASON, REVERTED, SERVICE, SIDECAR, UNPLACED, UNSEEN
+from alert_rules.owners import CAUSE, REASON, REVERTED, SERVICE, SIDECAR, SIDECAR_OPTION, TASK_OPTION, UNPLACED, UNSEEN
 from alert_rules.recording.evidence import current
 from alert_rules.settings import Severity
 from alert_rules.spec import AlertSpec, Number
@@ -47,7 +47,10 @@ _PRECISE = ("NomadJobSidecarDown", "NomadJobServiceFailing", "NomadJobAllocation
 
 _JOB = "-namespace {{ $labels.namespace }} {{ $labels.exported_job }}"
 _JOB_BY_FLAG = "-namespace {{ $labels.namespace }} -job {{ $labels.exported_job }}"
-LOOK = f"`nomad alloc logs -stderr {_JOB_BY_FLAG}` shows its logs, and `nomad job status {_JOB}` its allocations."
+LOOK = (
+    f"`nomad alloc logs -stderr{TASK_OPTION} {_JOB_BY_FLAG}` shows the logs."
+    f" `nomad job status {_JOB}` lists the allocations."
+)
 
 
 def group_summary(title: str) -> str:
@@ -98,7 +101,7 @@ DOWN = AlertSpec(
     max by ({OF_A_GROUP}, together) {current("outrider_job_down")} > 0
     """,
     onset=Onset(scrapes=1, seconds=EVENT_SECONDS + DOWN_AFTER_SECONDS),
-    hold_why="The exporter waits 30 s, or `outrider_down_after` of the job, so that one restart is no outage.",
+    hold_why="The exporter already waits 30 s, or the job's `outrider_down_after`, so that one restart does not page.",
     numbers=(
         Number(
             name="memory",
@@ -106,7 +109,7 @@ DOWN = AlertSpec(
             unit=Unit.SECONDS,
             least=600.0,
             is_window=True,
-            why="How long the page stays open while no exporter sees the job. OutriderBlind pages long before.",
+            why="How long the alert keeps firing while no exporter sees the job. OutriderBlind pages long before that.",
         ),
     ),
     oldest_nomad=None,
@@ -122,7 +125,7 @@ DOWN = AlertSpec(
         Also(
             JOBS,
             ("Groups that do not serve", "Jobs below their count", "Missing allocations by job"),
-            "whether other jobs are hit, too",
+            "whether other jobs are affected",
         ),
     ),
     fault="job-down",
@@ -132,14 +135,14 @@ CRASH_LOOPING = AlertSpec(
     alert="NomadJobCrashLooping",
     expr=_alone("NomadJobCrashLooping", f"max by ({OF_A_GROUP}) (outrider_job_failures) >= $failures"),
     onset=_TOLD,
-    hold_why="The failures have happened, and count until the task has run for five minutes.",
+    hold_why="The failures have already happened. The count resets after the task has run for five minutes.",
     numbers=(
         Number(
             name="failures",
             default=3.0,
             unit=Unit.COUNT,
             least=1.0,
-            why="By default Nomad restarts a task of a service twice; the third failure ends its allocation.",
+            why="By default Nomad restarts a service's task twice. The third failure fails the allocation.",
         ),
     ),
     oldest_nomad=None,
@@ -147,8 +150,8 @@ CRASH_LOOPING = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("keeps failing"),
     description=f"""
-    An allocation failed {{{{ $value }}}} times in a row; restarts and replacements count together. {REASON}
-    {REVERTED} {LOOK}
+    An allocation failed {{{{ $value }}}} times in a row, counting both restarts and reschedules. {REASON} {REVERTED}
+    {LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -167,13 +170,13 @@ OUT_OF_MEMORY = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("ran out of memory"),
     description=f"""
-    The kernel killed at least {{{{ $value }}}} of its tasks within the last hour, because they reached the `memory` of
-    their `resources`. Give them more, or find the leak. {LOOK}
+    The kernel killed at least {{{{ $value }}}} of its tasks within the last hour for reaching their memory limit.
+    {LOOK} Raise `memory` in the task's `resources`, or fix the leak.
     """,
     is_owned=True,
     dashboard=JOB,
     panels=("Out-of-memory kills", "Memory usage by allocation"),
-    see_also=(Also(JOBS, ("Out-of-memory kills by job",), "whether other jobs are hit, too"),),
+    see_also=(Also(JOBS, ("Out-of-memory kills by job",), "whether other jobs are affected"),),
     fault="out-of-memory",
 )
 
@@ -181,15 +184,16 @@ DEPLOYMENT_FAILED = AlertSpec(
     alert="NomadDeploymentFailed",
     expr=_alone("NomadDeploymentFailed", f'max by ({OF_A_JOB}) (outrider_job_deployment_seconds{{status="failed"}})'),
     onset=_TOLD,
-    hold_why="Nomad has given the deployment up.",
+    hold_why="The deployment has already failed.",
     unit=Unit.SECONDS,
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
     summary=job_summary("The last deployment of {job} failed"),
     description=f"""
-    Nomad gave it up {{{{ $value | humanizeDuration }}}} ago: the new version did not become healthy. {REVERTED}
-    {UNPLACED} Without `auto_revert`, old and new allocations run side by side until the next deployment. {LOOK}
+    Nomad marked it failed {{{{ $value | humanizeDuration }}}} ago, because the new version did not become healthy.
+    {REVERTED} {UNPLACED} Without `auto_revert`, old and new allocations run side by side until the next deployment.
+    {LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -217,14 +221,16 @@ DEPLOYMENT_STUCK = AlertSpec(
             default=900.0,
             unit=Unit.SECONDS,
             least=60.0,
-            why="Nomad itself gives a deployment up after ten minutes without progress, unless it could place nothing.",
+            why="Nomad itself fails a deployment after ten minutes without progress, but not if it could place no"
+            " allocation.",
         ),
         Number(
             name="promotion",
             default=3_600.0,
             unit=Unit.SECONDS,
             least=60.0,
-            why="Canaries are watched for a while before somebody promotes them, and forgotten after an hour.",
+            why="Operators watch canaries for a while before they promote them. After an hour they have probably"
+            " forgotten.",
         ),
     ),
     oldest_nomad=None,
@@ -232,8 +238,8 @@ DEPLOYMENT_STUCK = AlertSpec(
     severity=Severity.WARNING,
     summary=job_summary("The deployment of {job} is stuck"),
     description=f"""
-    It has made no progress for {{{{ $value | humanizeDuration }}}}: nothing finds a place, it is paused, or healthy
-    canaries wait for `nomad deployment promote`. {UNPLACED} {LOOK}
+    It has made no progress for {{{{ $value | humanizeDuration }}}}. Either its allocations cannot be placed, or it is
+    paused, or healthy canaries are waiting for `nomad deployment promote`. {UNPLACED} {LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -253,7 +259,7 @@ NOT_STARTING = AlertSpec(
             default=240.0,
             unit=Unit.SECONDS,
             least=10.0,
-            why="Large images take minutes; Nomad gives a pull up after five.",
+            why="Large images take minutes to pull. Nomad's pull times out after five minutes.",
         ),
     ),
     oldest_nomad=None,
@@ -261,9 +267,9 @@ NOT_STARTING = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("does not start"),
     description=f"""
-    An allocation was placed {{{{ $value | humanizeDuration }}}} ago, and a main task has not started. A prestart task
-    hangs, or an image, artifact, template, secret or volume is missing. `nomad job status {_JOB}` names the allocation,
-    and `nomad alloc status ID` says what it waits for.
+    An allocation was placed {{{{ $value | humanizeDuration }}}} ago, and a main task has not started. Either a prestart
+    task hangs, or an image, artifact, template, secret or volume is missing. `nomad job status {_JOB}` lists the
+    allocations, and `nomad alloc status ID` shows what one is waiting for.
     """,
     is_owned=True,
     dashboard=JOB,
@@ -271,7 +277,7 @@ NOT_STARTING = AlertSpec(
     fault="task-waits",
 )
 
-_PLACED_AGAIN = "Nomad places a failed allocation again after 30 s, then after a minute."
+_PLACED_AGAIN = "Nomad reschedules a failed allocation after 30 s, and the next time after a minute."
 
 ALLOCATIONS_MISSING = AlertSpec(
     alert="NomadJobAllocationsMissing",
@@ -296,13 +302,13 @@ ALLOCATIONS_MISSING = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("runs too few allocations"),
     description=f"""
-    Allocations that the job asks for and that do not run: {{{{ $value }}}}. {UNPLACED} {REASON} Nomad finds no client for
-    them, or waits before it tries again. {LOOK}
+    Missing allocations: {{{{ $value }}}}. {UNPLACED} {REASON} Either no client can take them, or Nomad is waiting to
+    reschedule them. {LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
     panels=("Task groups", "Running and wanted allocations", "Sidecars, checks and placement"),
-    see_also=(Also(JOBS, ("Blocked placements",), "whether other jobs find no room, too"),),
+    see_also=(Also(JOBS, ("Blocked placements",), "whether other jobs cannot be placed either"),),
     fault="job-too-large",
 )
 
@@ -317,8 +323,8 @@ SYSTEM_MISSING = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("is missing on clients"),
     description=f"""
-    It should run on every client, and does not on {{{{ $value }}}}: they lack the room, or its allocation failed there,
-    which Nomad does not replace by itself. {UNPLACED} {REASON} {LOOK}
+    It should run on every client, but is missing on {{{{ $value }}}} of them. Either they have no capacity, or the
+    allocation failed there. Nomad does not reschedule failed system allocations. {UNPLACED} {REASON} {LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -347,8 +353,8 @@ SIDECAR_DOWN = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("runs without a sidecar"),
     description=f"""
-    {SIDECAR} The main tasks still run. Allocations affected: {{{{ $value }}}}. {REASON}
-    `nomad alloc logs -stderr {_JOB_BY_FLAG} TASK` shows the logs of a task.
+    {SIDECAR} The main tasks still run. Allocations affected: {{{{ $value }}}}. {REASON} `nomad alloc logs
+    -stderr{SIDECAR_OPTION} {_JOB_BY_FLAG}` shows the sidecar's logs.
     """,
     is_owned=True,
     dashboard=JOB,
@@ -367,14 +373,14 @@ SERVICE_FAILING = AlertSpec(
     onset=_TOLD,
     hold_seconds=300.0,
     hold_is_stated=True,
-    hold_why="A slow start may take this long: it is the default `healthy_deadline` of Nomad.",
+    hold_why="The default `healthy_deadline` of Nomad. A slow start may take this long.",
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
     summary=group_summary("fails its checks"),
     description=f"""
-    {SERVICE} They have failed for $hold, and are not known to have ever passed. Allocations affected:
-    {{{{ $value }}}}. Check the port and path of the check. {LOOK}
+    {SERVICE} They have failed for $hold, and Outrider has never seen them pass. Allocations affected: {{{{ $value }}}}.
+    {LOOK} Compare the port and path of the check with what the task serves.
     """,
     is_owned=True,
     dashboard=JOB,
@@ -392,14 +398,14 @@ ALLOCATIONS_UNKNOWN = AlertSpec(
     """,
     onset=_TOLD,
     hold_seconds=60.0,
-    hold_why="The job's `disconnect` block expects short losses of the connection.",
+    hold_why="A job with a `disconnect` block expects short disconnects.",
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
     summary=group_summary("has unknown allocations"),
     description=f"""
-    Allocations on disconnected clients: {{{{ $value }}}}. They may still run, but Nomad cannot tell, and NomadJobDown
-    does not fire for them. `nomad job status {_JOB}` names their clients.
+    Allocations on disconnected clients: {{{{ $value }}}}. Nomad cannot tell whether they still run, so NomadJobDown
+    does not fire for them. `nomad job status {_JOB}` shows their clients.
     """,
     is_owned=True,
     dashboard=JOB,

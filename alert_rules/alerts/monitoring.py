@@ -43,8 +43,8 @@ RULES_FAILING = AlertSpec(
     severity=Severity.WARNING,
     summary="Prometheus {{ $labels.instance }} does not evaluate all of its rules.",
     description="""
-    {{ $value | printf "%.0f" }} evaluations failed or were skipped within $recent. Alerts that rest on these rules
-    are late or silent. The page "Rules" of Prometheus names the rules and the errors.
+    Open the page "Rules" of this Prometheus to see the rules and their errors. {{ $value | printf "%.0f" }} rule
+    evaluations failed or were skipped within $recent. Alerts that depend on these rules fire late or not at all.
     """,
     dashboard=TELEMETRY,
     panels=(
@@ -68,8 +68,8 @@ CONFIG_REJECTED = AlertSpec(
     severity=Severity.WARNING,
     summary="{{ $labels.instance }} rejected its new configuration and runs with the old one.",
     description="""
-    Its last reload failed (successful is {{ $value }}). Recent changes have no effect, and a restart would fail.
-    Its log has the reason. So do `promtool check config` and `amtool check-config`.
+    Read the error in its log, or run `promtool check config` or `amtool check-config`. The last reload failed
+    (config_last_reload_successful is {{ $value }}). Recent changes have no effect, and a restart would fail.
     """,
     dashboard=TELEMETRY,
     panels=("Configuration reloads",),
@@ -99,15 +99,15 @@ NOTIFICATIONS_FAILING = AlertSpec(
             default=3.0,
             unit=Unit.COUNT,
             least=1.0,
-            why="Alertmanager tries again. A receiver that restarts costs one or two tries.",
+            why="Alertmanager retries, and a receiver that restarts causes one or two failed attempts.",
         ),
     ),
     severity=Severity.WARNING,
     summary="{{ $labels.instance }} cannot deliver notifications.",
     description="""
-    {{ $value | printf "%.0f" }} notifications failed within $recent, from Prometheus to Alertmanager or from there
-    to a receiver. Alerts may reach nobody. Its log names the receiver, and `outrider alert test` tests the whole
-    chain.
+    Read its log to find the receiver that fails, then test with `outrider alert test`. {{ $value | printf "%.0f" }}
+    notifications failed within $recent, between Prometheus and Alertmanager or between Alertmanager and a receiver.
+    Alerts may not reach anyone.
     """,
     dashboard=TELEMETRY,
     panels=("Notifications by receiver type",),
@@ -118,7 +118,7 @@ NOTIFICATIONS_FAILING = AlertSpec(
                 "Alerts",
                 "Firing alerts",
             ),
-            "what somebody may not have been told of",
+            "which alerts may not have been delivered",
         ),
     ),
     no_fault="The receiver that fails is the one that would be notified.",
@@ -139,8 +139,9 @@ ALERTMANAGER_DOWN = AlertSpec(
     severity=Severity.WARNING,
     summary="An Alertmanager is down, or missing from Prometheus: {{ $labels.instance }}.",
     description="""
-    It does not answer, or Prometheus finds fewer of them than there should be (the value is {{ $value }}). Without
-    any Alertmanager no notification is sent, and only the dead-man's switch tells.
+    Start this Alertmanager, or check `alerting` in the configuration of Prometheus. Either the scrape fails, or
+    Prometheus has discovered too few Alertmanagers (value: {{ $value }}). If none is left, no notification is sent, and
+    only the dead-man's switch shows it.
     """,
     dashboard=TELEMETRY,
     panels=(
@@ -155,7 +156,7 @@ ALERTMANAGER_DOWN = AlertSpec(
                 "Warning alerts",
                 "Firing alerts",
             ),
-            "what nobody is told of meanwhile",
+            "which alerts are not being delivered",
         ),
     ),
     no_fault="Needs a second Alertmanager that notifies about the first.",
@@ -171,7 +172,8 @@ PROMETHEUS_DOWN = AlertSpec(
     severity=Severity.WARNING,
     summary="Prometheus {{ $labels.instance }} is down.",
     description="""
-    The other Prometheus of the pair cannot scrape it (up is {{ $value }}) and watches alone.
+    Start this Prometheus. The other Prometheus of the pair cannot scrape it (up is {{ $value }}), and is now the only
+    one that evaluates alerts.
     """,
     dashboard=TELEMETRY,
     panels=(
@@ -192,8 +194,8 @@ DEAD_MANS_SWITCH = AlertSpec(
     severity=Severity.NONE,
     summary="Alerting for Nomad cluster {{ $labels.cluster }} works.",
     description="""
-    This alert always fires (the value is {{ $value }}). When it stops arriving, Prometheus, Alertmanager or the way
-    to the receiver is broken, and no other alert would arrive either.
+    Do nothing while this alert keeps arriving: it always fires, with the value {{ $value }}. If it stops, check
+    Prometheus, Alertmanager and the connection to the receiver, because no other alert would arrive either.
     """,
     dashboard=TELEMETRY,
     panels=("Alerts sent to Alertmanager", "All firing alerts"),

@@ -52,14 +52,15 @@ QUORUM_LOST = AlertSpec(
     """,
     onset=_outage,
     hold_seconds=5.0,
-    hold_why="Two evaluations, so that a single scrape that fails on all servers pages nobody.",
+    hold_why="Two evaluations, so that one failed scrape of all servers does not page.",
     # A former leader's series stay for a minute. Until they are gone, consequences would fire when this alert ends.
     keep_firing_seconds=budget.LINGER_SECONDS,
     severity=Severity.CRITICAL,
     summary="Nomad cluster {{ $labels.cluster }} has lost its quorum in region {{ $labels.region }}.",
     description="""
-    Servers that answer: {{ $value }}. That is no majority, and none of them has a leader. Running tasks keep running.
-    Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes.
+    Start the servers that are down, or restore the network to them. Servers that answer: {{ $value }}. That is not a
+    majority, and none of them has a leader. Running tasks keep running. Until a majority of servers is back, Nomad
+    cannot schedule work, replace lost clients or accept changes.
     """,
     dashboard=CLUSTER,
     panels=(
@@ -95,7 +96,7 @@ NO_LEADER = AlertSpec(
     """,
     onset=_leaderless,
     hold_seconds=5.0,
-    hold_why="Two evaluations. Together with `patience` this is longer than a fail-over, which takes Nomad 2 to 4 s.",
+    hold_why="Two evaluations. Together with `patience` this is longer than a failover, which takes Nomad 2 to 4 s.",
     numbers=(
         Number(
             name="contact",
@@ -103,8 +104,8 @@ NO_LEADER = AlertSpec(
             unit=Unit.SECONDS,
             least=1.0,
             most=60.0,
-            why="Used where servers export how long they have had no leader. With the hold and two evaluations, a"
-            " fail-over of up to 8 s does not notify; the slowest measured one took half as long.",
+            why="Applies to servers that export how long they have had no leader. Together with `for`, it lets a"
+            " failover of up to 8 s pass without a page. The slowest measured failover took half as long.",
         ),
         Number(
             name="patience",
@@ -113,8 +114,8 @@ NO_LEADER = AlertSpec(
             least=5.0,
             most=60.0,
             is_window=True,
-            why="Used where only counters show a leader: how long none of them may grow. A fail-over took 4 s on a busy"
-            " Nomad, and may take 10 s when votes are lost.",
+            why="Applies when only counters show a leader: how long all of them may stand still. A failover took 4 s"
+            " on a busy Nomad, and may take 10 s when votes are lost.",
         ),
     ),
     severity=Severity.CRITICAL,
@@ -122,9 +123,9 @@ NO_LEADER = AlertSpec(
     keep_firing_seconds=20.0,
     summary="Nomad cluster {{ $labels.cluster }} has no leader in region {{ $labels.region }}.",
     description="""
-    {{ $value }} servers report a leader, for longer than any fail-over takes. Running tasks keep running. Until
-    there is a leader, Nomad cannot schedule work or accept changes. Check the servers' disks and the network
-    between them.
+    Check the network between the servers, and their disks. {{ $value }} servers report a leader, and this has lasted
+    longer than a failover. Running tasks keep running. Until there is a leader, Nomad cannot schedule work or accept
+    changes.
     """,
     dashboard=CLUSTER,
     panels=(
@@ -133,14 +134,14 @@ NO_LEADER = AlertSpec(
         "Elections started",
     ),
     see_also=(
-        Also(CLUSTER, ("Recent elections",), "whether leaders come and go, or none is elected"),
+        Also(CLUSTER, ("Recent elections",), "whether the leader keeps changing, or no election succeeds"),
         Also(
             FLEET,
             (
                 "Regions without a leader",
                 "Leader availability by region",
             ),
-            "whether other regions lost theirs at the same time",
+            "whether other regions lost their leader at the same time",
         ),
     ),
     silenced_by=("NomadQuorumLost",),
@@ -154,20 +155,21 @@ TWO_LEADERS = AlertSpec(
     expr=f"count by (cluster, region) {current('outrider:leader')} > 1",
     onset=budget.SCRAPE,
     hold_seconds=20.0,
-    hold_why="Longer than the counters of a deposed leader look alive: two scrapes and a lease.",
+    hold_why="The counters of a former leader can look active for two scrapes and a lease.",
     severity=Severity.CRITICAL,
     summary="Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.",
     description="""
-    {{ $value }} servers act as the leader, for longer than any fail-over takes. Both accept changes, and one side
-    will lose its own. Either two clusters were bootstrapped instead of one, or an old leader does not step down.
+    Compare `nomad operator raft list-peers` on each server. {{ $value }} servers have acted as leader for longer than a
+    failover takes. Either two clusters were bootstrapped instead of one, or an old leader has not stepped down. Both
+    accept changes, and the changes of one side will be lost.
     """,
     dashboard=RAFT,
     panels=(
         "Server state",
         "Raft term",
     ),
-    see_also=(Also(FLEET, ("Leader by region",), "both names"),),
-    no_fault="Two leaders cannot be made: one of ours steps down within its lease.",
+    see_also=(Also(FLEET, ("Leader by region",), "the names of both leaders"),),
+    no_fault="The drill cannot produce two leaders: the old leader steps down within its lease.",
 )
 
 AT_RISK = AlertSpec(
@@ -205,7 +207,7 @@ AT_RISK = AlertSpec(
     """,
     onset=budget.JUDGED,
     hold_seconds=40.0,
-    hold_why="Longer than a restart, and than the 20 to 33 s in which a server that left and came back has no vote.",
+    hold_why="Longer than a restart. A server that left and rejoined also has no vote for 20 to 33 s.",
     keep_firing_seconds=KEPT_SECONDS,
     numbers=(
         Number(
@@ -221,8 +223,8 @@ AT_RISK = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.",
     description="""
-    {{ $value }} servers answer. If one more fails there is no majority: no leader, no scheduling, no changes. Bring
-    a server back, or lower expected_servers if one was removed on purpose.
+    Bring the missing server back, or lower expected_servers if it was removed on purpose. {{ $value }} servers answer.
+    If one more fails, the quorum is lost, and Nomad cannot schedule work or accept changes.
     """,
     dashboard=CLUSTER,
     panels=(
@@ -230,7 +232,7 @@ AT_RISK = AlertSpec(
         "Servers alive",
         "Server state",
     ),
-    see_also=(Also(FLEET, ("Regions at risk",), "whether it is this one alone"),),
+    see_also=(Also(FLEET, ("Regions at risk",), "whether other regions are at risk too"),),
     silenced_by=(*OUTAGE, "NomadZoneDown"),
     fault="kill-leader",
 )
@@ -246,14 +248,13 @@ SHRUNK = AlertSpec(
     """,
     onset=Onset(scrapes=1, seconds=budget.AUTOPILOT_SECONDS),
     hold_seconds=45.0,
-    hold_why="Longer than a restart of servers that left the cluster properly.",
+    hold_why="Longer than a restart of servers that left the cluster gracefully.",
     keep_firing_seconds=KEPT_SECONDS,
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.",
     description="""
-    Autopilot removed servers that were dead. {{ $value }} servers are now a majority, fewer than at the expected
-    size, so the cluster tolerates fewer failures. Bring the servers back, or lower expected_servers if they were
-    removed on purpose.
+    Bring the dead servers back, or lower expected_servers if they were removed on purpose. Autopilot has removed them,
+    so the cluster tolerates fewer failures. Servers now needed for a quorum: {{ $value }}.
     """,
     dashboard=CLUSTER,
     panels=(
@@ -274,15 +275,14 @@ SERVER_DOWN = AlertSpec(
     """,
     onset=budget.GONE,
     hold_seconds=130.0,
-    hold_why="Longer than NomadQuorumAtRisk takes to fire, and than autopilot takes to remove dead servers (up to 67 s) and"
-    " NomadClusterShrunk to fire.",
+    hold_why="Lets NomadQuorumAtRisk or NomadClusterShrunk fire first. Autopilot takes up to 67 s to remove a dead server.",
     keep_firing_seconds=KEPT_SECONDS,
     severity=Severity.WARNING,
     unit=UP.unit,
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.",
     description="""
-    Prometheus cannot scrape this server in region {{ $labels.region }} (up is {{ $value }}). The other servers
-    still have a majority. Bring it back before another one fails.
+    Bring this server back before another one fails. Prometheus cannot scrape it (up is {{ $value }}). The other servers
+    of region {{ $labels.region }} still have a quorum.
     """,
     dashboard=CLUSTER,
     panels=(
@@ -290,8 +290,8 @@ SERVER_DOWN = AlertSpec(
         On(TELEMETRY, "Target availability"),
     ),
     see_also=(
-        Also(CLUSTER, ("Server memory usage",), "whether it had grown until the kernel ended it"),
-        Also(CLUSTER, ("Clients down",), "whether clients went with it: a rack, or a network"),
+        Also(CLUSTER, ("Server memory usage",), "whether the server ran out of memory"),
+        Also(CLUSTER, ("Clients down",), "whether clients failed too, as when a rack or a network fails"),
     ),
     silenced_by=(*OUTAGE, "NomadZoneDown", "NomadQuorumAtRisk", "NomadMetricsMissing", "NomadClusterShrunk"),
     fault="kill-leader",
@@ -315,14 +315,14 @@ SERVER_UNHEALTHY = AlertSpec(
     """,
     onset=budget.JUDGED,
     hold_seconds=215.0,
-    hold_why="Longer than its causes take to fire: a dead server, or followers that answer late. A new server has no vote"
-    " until it was stable for ten seconds.",
+    hold_why="Lets the alerts about a dead server or slow followers fire first. A new server also has no vote until"
+    " it has been stable for ten seconds.",
     keep_firing_seconds=KEPT_SECONDS,
     severity=Severity.WARNING,
     summary="A server of Nomad cluster {{ $labels.cluster }} is unhealthy or has no vote in region {{ $labels.region }}.",
     description="""
-    The region tolerates the failure of {{ $value }} servers, fewer than it should. One server answers too slowly,
-    lags behind or does not vote. `nomad operator autopilot health` shows which one.
+    Run `nomad operator autopilot health` to find the server. It answers too slowly, lags behind or is not a voter, so
+    the region tolerates fewer failures than it should. Failures tolerated: {{ $value }}.
     """,
     dashboard=RAFT,
     panels=(
@@ -330,7 +330,7 @@ SERVER_UNHEALTHY = AlertSpec(
         "Replication lag",
         "Time since last leader contact",
     ),
-    see_also=(Also(RAFT, ("Elections started",), "a server that campaigns in vain, for it reaches no majority"),),
+    see_also=(Also(RAFT, ("Elections started",), "whether a server keeps starting elections that it cannot win"),),
     silenced_by=(
         *OUTAGE,
         "NomadZoneDown",
@@ -349,13 +349,13 @@ EXPECTED_OUTDATED = AlertSpec(
     """,
     onset=budget.SCRAPE,
     hold_seconds=600.0,
-    hold_why="A new server runs beside the one that it replaces for a while.",
+    hold_why="A new server runs for a while beside the server that it replaces.",
     hold_is_stated=True,
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} has more servers than expected in region {{ $labels.region }}.",
     description="""
-    {{ $value }} servers have answered for longer than $hold, more than outrider.yaml expects. Alerts about the
-    quorum rely on the expected number and would fire too late. Raise expected_servers and run `outrider build`.
+    Raise expected_servers in outrider.yaml and run `outrider build`. {{ $value }} servers have answered for longer than
+    $hold, which is more than expected. The quorum alerts rely on the expected number and would fire too late.
     """,
     dashboard=FLEET,
     panels=(
@@ -374,7 +374,7 @@ COUNT_UNWISE = AlertSpec(
     outrider:servers_expected > $most
     """,
     onset=budget.NOTHING,
-    hold_why="It follows from the settings alone.",
+    hold_why="The alert depends only on the settings.",
     numbers=(
         Number(
             name="most",
@@ -387,8 +387,8 @@ COUNT_UNWISE = AlertSpec(
     severity=Severity.INFO,
     summary="Nomad cluster {{ $labels.cluster }} expects an even number of servers, or too many.",
     description="""
-    {{ $value }} servers are expected in region {{ $labels.region }}. An even number tolerates no more failures than
-    one server fewer. With more than $most, each write waits for more answers. Use three or five.
+    Run three or five servers. Region {{ $labels.region }} expects {{ $value }}. Four servers tolerate one failure, as
+    three do, and the same holds for every even number. With more than $most servers, writes are slower.
     """,
     dashboard=FLEET,
     panels=(

@@ -19,7 +19,7 @@ FLAPPING = AlertSpec(
     expr="outrider:elections > clamp_min(outrider:servers_expected, $elections)",
     onset=budget.EVENT,
     hold_seconds=90.0,
-    hold_why="Longer than its causes take to fire: an outage, or leases that are lost again and again.",
+    hold_why="Lets the alerts about an outage or lost leases fire first.",
     keep_firing_seconds=KEPT_SECONDS,
     counts_events=True,
     numbers=(
@@ -28,15 +28,15 @@ FLAPPING = AlertSpec(
             default=3.0,
             unit=Unit.COUNT,
             least=1.0,
-            why="Within windows.events. It also takes more elections than there are servers, because restarting every"
-            " server causes one each.",
+            why="Counted within windows.events. The count must also exceed the number of servers, because a rolling"
+            " restart can cause one election per server.",
         ),
     ),
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} keeps changing its leader in region {{ $labels.region }}.",
     description="""
-    {{ $value }} elections within $events, more than restarting every server causes. Each one stops writes and
-    scheduling for seconds. Look for slow disks, a busy host or packet loss between the servers.
+    Look for slow disks, a busy host or packet loss between the servers. There were {{ $value }} elections within
+    $events, more than a rolling restart causes. Each election stops writes and scheduling for some seconds.
     """,
     dashboard=REVIEW,
     panels=(
@@ -51,10 +51,10 @@ FLAPPING = AlertSpec(
                 "Leader last contact",
                 "Commit latency",
             ),
-            "whether a slow network or slow disks are behind it",
+            "whether the cause is a slow network or slow disks",
         ),
-        Also(REVIEW, ("Pending and firing alerts",), "what came first"),
-        Also(CLUSTER, ("Leader uptime",), "whether it is over"),
+        Also(REVIEW, ("Pending and firing alerts",), "which alert fired first"),
+        Also(CLUSTER, ("Leader uptime",), "whether the leader is stable again"),
     ),
     silenced_by=(*OUTAGE, "NomadLeaseLost"),
     fault="leader-flapping",
@@ -65,7 +65,7 @@ LEASE_LOST = AlertSpec(
     expr="outrider:lease_losses >= $losses",
     onset=budget.EVENT,
     hold_seconds=60.0,
-    hold_why="Longer than an outage takes to fire, in which the leader loses its lease as well.",
+    hold_why="Lets the alerts about an outage fire first. The leader also loses its lease in an outage.",
     keep_firing_seconds=KEPT_SECONDS,
     counts_events=True,
     numbers=(
@@ -74,15 +74,15 @@ LEASE_LOST = AlertSpec(
             default=3.0,
             unit=Unit.COUNT,
             least=1.0,
-            why="Within windows.events. A single pause of a host or of the network costs one lease, and another server"
-            " takes over.",
+            why="Counted within windows.events. One pause of a host or of the network costs one lease, and another"
+            " server takes over.",
         ),
     ),
     severity=Severity.WARNING,
     summary="The leader of Nomad cluster {{ $labels.cluster }} keeps losing its lease in region {{ $labels.region }}.",
     description="""
-    {{ $value }} times within $events, a leader did not reach a majority in time and stepped down. Either its host
-    pauses, or the network between the servers does not work reliably.
+    Check the network between the servers, and whether the leader's host pauses. A leader stepped down {{ $value }}
+    times within $events because it did not reach a majority in time.
     """,
     dashboard=REVIEW,
     panels=(
@@ -99,7 +99,8 @@ FOLLOWERS_SLOW = AlertSpec(
     expr="outrider:contact_milliseconds > $limit < $away * $limit",
     onset=_mean,
     hold_seconds=150.0,
-    hold_why="A dead server counts until autopilot removes it (up to 67 s), and its own alert needs 150 s.",
+    hold_why="A dead server raises the mean until autopilot removes it (up to 67 s). NomadServerDown needs 150 s to"
+    " report it.",
     keep_firing_seconds=KEPT_SECONDS,
     unit=Unit.MILLISECONDS,
     numbers=(
@@ -109,30 +110,31 @@ FOLLOWERS_SLOW = AlertSpec(
             unit=Unit.MILLISECONDS,
             least=50.0,
             most=60_000.0,
-            why="Half of the lease of 500 ms. Healthy clusters had means of 69 to 130 ms on a busy machine. Multiply it by"
-            " raft_multiplier.",
+            why="Half of the leader's lease of 500 ms. Healthy clusters had means of 69 to 130 ms on a busy machine."
+            " If you set raft_multiplier, multiply this limit by it.",
         ),
         Number(
             name="away",
             default=20.0,
             unit=Unit.COUNT,
             least=4.0,
-            why="As a multiple of the limit. Beyond it a follower is not slow but gone: it would have called an election"
-            " after a second or two. One dead follower of four reaches it within 50 s.",
+            why="A multiple of `limit`. Above it a follower counts as dead, not slow: a live follower would have"
+            " started an election after a second or two. One dead follower out of four reaches this value within"
+            " 50 s.",
         ),
     ),
     severity=Severity.WARNING,
-    summary="The leader of Nomad cluster {{ $labels.cluster }} hears from its followers late in region {{ $labels.region }}.",
+    summary="Followers in Nomad cluster {{ $labels.cluster }} answer their leader slowly in region {{ $labels.region }}.",
     description="""
-    On average, a follower answered {{ $value | printf "%.0f" }} ms ago (limit $limit). At 500 ms the leader steps
-    down. Check the network between the servers and the load on their hosts.
+    Check the network between the servers and the load on their hosts. The leader's last contact with a follower is
+    {{ $value | printf "%.0f" }} ms old on average (limit $limit). At 500 ms the leader steps down.
     """,
     dashboard=RAFT,
     panels=(
         "Leader last contact",
         "Heartbeat latency by follower",
     ),
-    see_also=(Also(RAFT, ("Leader leases lost",), "whether it has cost a leader its lead"),),
+    see_also=(Also(RAFT, ("Leader leases lost",), "whether a leader has already stepped down"),),
     silenced_by=(*OUTAGE, "NomadZoneDown", "NomadQuorumAtRisk", "NomadServerDown", "NomadRaftSaturated"),
     same_onset_as="NomadRaftSaturated",
     no_fault="Needs latency between the servers, which takes privileges on one machine.",
@@ -143,7 +145,7 @@ COMMIT_SLOW = AlertSpec(
     expr="outrider:commit_milliseconds > $limit",
     onset=_mean,
     hold_seconds=120.0,
-    hold_why="Longer than a snapshot or a burst of registrations.",
+    hold_why="Longer than a snapshot or a burst of job registrations.",
     keep_firing_seconds=KEPT_SECONDS,
     unit=Unit.MILLISECONDS,
     numbers=(
@@ -158,10 +160,10 @@ COMMIT_SLOW = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary="Nomad cluster {{ $labels.cluster }} commits slowly in region {{ $labels.region }}.",
+    summary="Raft commits of Nomad cluster {{ $labels.cluster }} are slow in region {{ $labels.region }}.",
     description="""
-    On average, a write takes {{ $value | printf "%.0f" }} ms until a majority of servers has stored it (limit
-    $limit). Every change waits that long. The usual cause is a slow disk: the leader's, or those of most followers.
+    Check the disks of the leader and of the followers: a slow disk is the usual cause. A commit takes
+    {{ $value | printf "%.0f" }} ms on average (limit $limit). Every change to the cluster waits that long.
     """,
     dashboard=RAFT,
     panels=(
@@ -201,8 +203,8 @@ LOG_GROWING = AlertSpec(
             default=40_000.0,
             unit=Unit.INDEX,
             least=10_000.0,
-            why="Nomad takes a snapshot after 8,192 entries and keeps 10,240 older ones. Four times as many"
-            " mean that snapshots fail.",
+            why="Nomad takes a snapshot after 8,192 entries and keeps 10,240 older ones. A log four times that long"
+            " means that snapshots fail.",
         ),
         Number(
             name="span",
@@ -210,15 +212,15 @@ LOG_GROWING = AlertSpec(
             unit=Unit.SECONDS,
             least=600.0,
             is_window=True,
-            why="Within this time Nomad must have taken a snapshot if its log grew by `entries`.",
+            why="The alert fires if the log grows by `entries` within this time and Nomad takes no snapshot.",
         ),
     ),
     severity=Severity.WARNING,
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} takes no snapshots of its Raft log.",
     description="""
-    The log has grown by {{ $value | printf "%.0f" }} entries without a snapshot, in region {{ $labels.region }}. It
-    fills the disk, and a restart has to read all of it. Check the server's log for snapshot errors, and the free
-    space on its disk.
+    Check the server's log for snapshot errors, and the free space on its disk. Its Raft log in region
+    {{ $labels.region }} has grown by {{ $value | printf "%.0f" }} entries without a snapshot. The log fills the disk,
+    and a restart has to replay all of it.
     """,
     dashboard=RAFT,
     panels=(
@@ -237,7 +239,7 @@ LAGGING = AlertSpec(
     """,
     onset=Onset(scrapes=3, seconds=10.0),
     hold_seconds=150.0,
-    hold_why="A server that comes back first reads what it missed. A dead server has its own alert after 150 s.",
+    hold_why="A restarted server needs time to catch up. NomadServerDown reports a dead server after 150 s.",
     keep_firing_seconds=KEPT_SECONDS,
     unit=Unit.INDEX,
     numbers=(
@@ -246,15 +248,15 @@ LAGGING = AlertSpec(
             default=1_000.0,
             unit=Unit.INDEX,
             least=250.0,
-            why="Four times the lag at which autopilot calls a server unhealthy. Nomad's gauges are exact to 8 entries at an"
-            " index of 100 million.",
+            why="Four times the lag at which autopilot marks a server unhealthy. At an index of 100 million, Nomad's"
+            " gauges are accurate to 8 entries.",
         ),
     ),
     severity=Severity.WARNING,
-    summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} lags behind the Raft log.",
+    summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} lags behind its leader.",
     description="""
-    It is {{ $value | printf "%.0f" }} entries behind in region {{ $labels.region }} (limit $entries) and does not
-    catch up. Its schedulers work with old state, and it would be a slow leader.
+    Check this server's disk and its network to the leader. It is {{ $value | printf "%.0f" }} Raft entries behind in
+    region {{ $labels.region }} (limit $entries) and is not catching up. Its schedulers work with stale state.
     """,
     dashboard=RAFT,
     panels=(
@@ -262,7 +264,7 @@ LAGGING = AlertSpec(
         "Replication latency by follower",
     ),
     silenced_by=(*OUTAGE, "NomadZoneDown", "NomadQuorumAtRisk", "NomadServerDown"),
-    no_fault="A follower of ours is either down or behind by less than a scrape.",
+    no_fault="In the drill, a follower is either down or less than one scrape behind.",
 )
 
 SATURATED = AlertSpec(
@@ -270,7 +272,7 @@ SATURATED = AlertSpec(
     expr="outrider:raft_busy_ratio > $share",
     onset=_mean,
     hold_seconds=120.0,
-    hold_why="Longer than a burst of registrations.",
+    hold_why="Longer than a burst of job registrations.",
     keep_firing_seconds=KEPT_SECONDS,
     unit=Unit.RATIO,
     numbers=(
@@ -280,15 +282,15 @@ SATURATED = AlertSpec(
             unit=Unit.RATIO,
             least=0.1,
             most=1.0,
-            why="Beyond it, new work has to wait, including heartbeats and votes.",
+            why="Above this share, new work has to wait, including heartbeats and votes.",
         ),
     ),
     severity=Severity.WARNING,
-    summary="A Raft thread of Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is always busy.",
+    summary="A Raft thread of Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is saturated.",
     description="""
-    It was busy for {{ $value | humanizePercentage }} of the last $mean (limit $share) in region
-    {{ $labels.region }}. Commits are slow, and heartbeats and elections will be next. Give the server a faster disk
-    or more CPU, or write less.
+    Give this server a faster disk or more CPU, or reduce the writes in region {{ $labels.region }}. The thread was busy
+    for {{ $value | humanizePercentage }} of the last $mean (limit $share). Commits are slow, and heartbeats and
+    elections may soon be delayed.
     """,
     dashboard=RAFT,
     panels=(
@@ -297,8 +299,8 @@ SATURATED = AlertSpec(
         "Raft thread delay",
     ),
     see_also=(
-        Also(RAFT, ("Elections won",), "whether the leader loses its lead over it"),
-        Also(CLUSTER, ("RPC requests",), "whether it is flooded"),
+        Also(RAFT, ("Elections won",), "whether the load causes elections"),
+        Also(CLUSTER, ("RPC requests",), "whether the server is flooded with requests"),
     ),
     fault="disk-slow",
 )

@@ -25,14 +25,15 @@ ZONE_DOWN = AlertSpec(
     """,
     onset=budget.GONE,
     hold_seconds=15.0,
-    hold_why="One scrape shorter than the hold of NomadManyClientsDown, so that this alert comes first.",
+    hold_why="One scrape shorter than the `for` of NomadManyClientsDown, so that this alert fires first.",
     keep_firing_seconds=KEPT_SECONDS,
     lengthens_holds=False,
     severity=Severity.CRITICAL,
     summary="Zone {{ $labels.datacenter }} of Nomad cluster {{ $labels.cluster }} is down in region {{ $labels.region }}.",
     description="""
-    None of its {{ $value }} servers and clients answers. Nomad restarts their work in the other zones, as far as there
-    is room. The cluster may not survive the loss of another server.
+    Check the power and network of this zone, or your provider's status page. None of its {{ $value }} servers and
+    clients answers. Nomad reschedules their allocations in the other zones if there is capacity. The cluster may not
+    tolerate the loss of another server.
     """,
     dashboard=CLUSTER,
     panels=("Failures tolerated", "Server state", On(CLIENTS, "Client availability")),
@@ -59,14 +60,15 @@ CUT_OFF = AlertSpec(
     """,
     onset=budget.EVENT.plus(seconds=LISTS_SECONDS),
     hold_seconds=160.0,
-    hold_why="A region that returns is found within 30 s, and is on the lists up to two minutes later.",
+    hold_why="Gossip finds a returning region within 30 s, and the member counts show it up to two minutes later.",
     keep_firing_seconds=KEPT_SECONDS,
     numbers=(lists_number(),),
     severity=Severity.WARNING,
     summary="Region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} is cut off from the other regions.",
     description="""
-    Its gossip has {{ $value }} live members, all its own, although another region works. Each region still runs and
-    accepts jobs. Requests between them fail, and ACL changes are not replicated. Check ports 4647 and 4648 between them.
+    Check ports 4647 and 4648 between the regions. The servers of this region see only each other in gossip (live
+    members: {{ $value }}), although another region is running. Each region still runs and accepts jobs. Requests
+    between regions fail, and ACL changes are not replicated.
     """,
     dashboard=RAFT,
     panels=("Gossip members", On(FLEET, "Region status")),
@@ -88,15 +90,15 @@ REPLICATION_STALLED = AlertSpec(
     """,
     onset=lambda context: budget.SCRAPE.plus(seconds=context.numbers["age"]),
     hold_seconds=180.0,
-    hold_why="Longer than gossip takes to show that the regions are cut apart.",
+    hold_why="Lets NomadRegionCutOff fire first.",
     keep_firing_seconds=60.0,  # a new leader counts from zero
-    numbers=(Number(name="age", default=30.0, unit=Unit.SECONDS, least=10.0, why="The leader compares every 5 s."),),
+    numbers=(Number(name="age", default=30.0, unit=Unit.SECONDS, least=10.0, why="The leader replicates every 5 s."),),
     unit=Unit.SECONDS,
     severity=Severity.WARNING,
-    summary="Region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} gets no ACL changes.",
+    summary="ACL replication to region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} has stalled.",
     description="""
-    Its leader last reached the authoritative region {{ $value | humanizeDuration }} ago. Tokens that were revoked there
-    still work here. Check acl.replication_token and port 4647; the leader's log has the reason.
+    Read the error in the leader's log, and check acl.replication_token and port 4647. The leader last reached the
+    authoritative region {{ $value | humanizeDuration }} ago. Tokens that were revoked there still work here.
     """,
     dashboard=FLEET,
     panels=("Region status", "Leader by region"),
@@ -125,8 +127,9 @@ CONSUL_FAILING = AlertSpec(
     severity=Severity.WARNING,
     summary="Agents of Nomad cluster {{ $labels.cluster }} cannot update Consul in region {{ $labels.region }}.",
     description="""
-    {{ $value }} agents keep failing to register or remove services. Tasks keep running, but Consul may list the wrong
-    ones, and deployments wait for their checks. Check the Consul agent on those machines, and Nomad's token for it.
+    Check the Consul agents on the Nomad hosts, and Nomad's Consul token. Nomad keeps failing to register or deregister
+    services. Tasks keep running, but Consul's catalog may be out of date, and deployments wait for their checks. Agents
+    affected: {{ $value }}.
     """,
     dashboard=TELEMETRY,
     panels=("Target availability",),

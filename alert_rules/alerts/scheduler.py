@@ -25,7 +25,7 @@ SCHEDULING_SLOW = AlertSpec(
     expr="outrider:scheduling_milliseconds > $limit",
     onset=_mean,
     hold_seconds=120.0,
-    hold_why="Longer than the scheduling of one very large job.",
+    hold_why="Longer than it takes to schedule one very large job.",
     keep_firing_seconds=KEPT_SECONDS,
     unit=Unit.MILLISECONDS,
     numbers=(
@@ -35,15 +35,15 @@ SCHEDULING_SLOW = AlertSpec(
             unit=Unit.MILLISECONDS,
             least=10.0,
             most=600_000.0,
-            why="Nomad places two to five thousand allocations a second, so two seconds are ten thousand placements, or"
-            " spreads over thousands of clients.",
+            why="Nomad places 2,000 to 5,000 allocations a second. An evaluation of two seconds means up to 10,000"
+            " placements, or `spread` over thousands of clients.",
         ),
     ),
     severity=Severity.WARNING,
     summary="The {{ $labels.scheduler }} scheduler of Nomad cluster {{ $labels.cluster }} is slow in region {{ $labels.region }}.",
     description="""
-    One run takes {{ $value | printf "%.0f" }} ms on average (limit $limit). New and lost work waits to be placed.
-    Look for very large jobs, spreads over many clients, servers short of CPU, and slow commits.
+    Look for very large jobs, `spread` over many clients, servers short of CPU, and slow commits. One evaluation takes
+    {{ $value | printf "%.0f" }} ms on average (limit $limit). New allocations and replacements are placed late.
     """,
     dashboard=SCHEDULER,
     panels=(
@@ -74,14 +74,14 @@ STUCK = AlertSpec(
             least=30.0,
             most=600.0,
             is_window=True,
-            why="The largest jobs take less, and a worker that hangs loses its evaluation after a minute.",
+            why="Even the largest jobs are scheduled faster, and a worker that hangs loses its evaluation after a minute.",
         ),
     ),
     severity=Severity.WARNING,
     summary="Evaluations of Nomad cluster {{ $labels.cluster }} do not finish in region {{ $labels.region }}.",
     description="""
-    Workers hold {{ $value }} evaluations and have finished none for $patience. Nothing new is placed. The workers
-    hang in the plan queue, in a write to the log or in the scheduler: check the servers' logs.
+    Check the servers' logs for scheduler workers that hang on the plan queue, a Raft write or an evaluation. No
+    evaluation has finished for $patience, so nothing new is placed. Evaluations in progress: {{ $value }}.
     """,
     dashboard=SCHEDULER,
     panels=(
@@ -96,7 +96,7 @@ PLAN_QUEUE = AlertSpec(
     expr="outrider:plan_queue > $plans",
     onset=budget.SCRAPE,
     hold_seconds=190.0,
-    hold_why="Longer than its causes take to fire: slow commits and slow schedulers.",
+    hold_why="Lets NomadCommitSlow and NomadSchedulingSlow fire first.",
     keep_firing_seconds=KEPT_SECONDS,
     numbers=(
         Number(
@@ -104,14 +104,14 @@ PLAN_QUEUE = AlertSpec(
             default=10.0,
             unit=Unit.COUNT,
             least=1.0,
-            why="Each worker submits one plan at a time, so this is more than one for each worker of a server.",
+            why="Each worker submits one plan at a time, so this is more than all workers of one server can submit.",
         ),
     ),
     severity=Severity.WARNING,
     summary="Plans pile up on the leader of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
     description="""
-    {{ $value }} plans wait to be applied (limit $plans). The leader applies them one after the other and writes
-    each to the log. Its CPU or the disks are too slow for this load.
+    Check the leader's CPU and the servers' disks. {{ $value }} plans are waiting in the plan queue (limit $plans). The
+    leader applies plans one at a time and commits each through Raft, and it cannot keep up.
     """,
     dashboard=SCHEDULER,
     panels=(
@@ -130,7 +130,7 @@ BACKLOG = AlertSpec(
     expr="outrider:evaluations_ready > $evaluations",
     onset=budget.SCRAPE,
     hold_seconds=200.0,
-    hold_why="Longer than its causes take to fire. Nomad needed 20 s for two thousand jobs that were registered at once.",
+    hold_why="Lets the alerts about its causes fire first. Nomad needed 20 s for 2,000 jobs that were registered at once.",
     keep_firing_seconds=KEPT_SECONDS,
     numbers=(
         Number(
@@ -138,14 +138,14 @@ BACKLOG = AlertSpec(
             default=100.0,
             unit=Unit.COUNT,
             least=1.0,
-            why="A cluster with six workers finishes about as many in a second.",
+            why="A cluster with six workers finishes about this many evaluations in a second.",
         ),
     ),
     severity=Severity.WARNING,
     summary="Evaluations pile up in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
     description="""
-    {{ $value }} evaluations wait for a worker (limit $evaluations). New, stopped and lost work waits with them.
-    Look for a flood of registrations, jobs that crash in a loop, and slow schedulers.
+    Look for a flood of job registrations, jobs in a crash loop, and slow schedulers. {{ $value }} evaluations are
+    waiting for a worker (limit $evaluations). Starting, stopping and replacing allocations is delayed.
     """,
     dashboard=SCHEDULER,
     panels=(
@@ -153,8 +153,8 @@ BACKLOG = AlertSpec(
         "Evaluation latency by type",
     ),
     see_also=(
-        Also(JOBS, ("Task restarts by job",), "the jobs that crash in a loop, and come again each time"),
-        Also(REVIEW, ("Evaluation and plan queues",), "whether it began with a lost client or leader"),
+        Also(JOBS, ("Task restarts by job",), "which jobs crash in a loop and create new evaluations"),
+        Also(REVIEW, ("Evaluation and plan queues",), "whether the backlog began with a lost client or leader"),
     ),
     silenced_by=(
         "NomadCommitSlow",
@@ -174,10 +174,10 @@ BLOCKED = AlertSpec(
     hold_why="Long enough for an autoscaler to add clients.",
     hold_is_stated=True,
     severity=Severity.WARNING,
-    summary="Nomad cluster {{ $labels.cluster }} has no room for some jobs in region {{ $labels.region }}.",
+    summary="Nomad cluster {{ $labels.cluster }} cannot place some jobs in region {{ $labels.region }}.",
     description="""
-    {{ $value }} evaluations have been blocked for longer than $hold: no client has enough free resources or meets
-    the constraints. `nomad eval list -status blocked` lists the jobs, and `nomad job status` shows what is missing.
+    Run `nomad eval list -status blocked` to find the jobs, and `nomad job status` to see what each needs. No client has
+    enough free resources or meets their constraints. Evaluations blocked for longer than $hold: {{ $value }}.
     """,
     dashboard=JOBS,
     panels=(
@@ -204,16 +204,16 @@ REJECTED = AlertSpec(
             default=15.0,
             unit=Unit.COUNT,
             least=1.0,
-            why="Now and then two schedulers choose the same resources. Nomad's own tracker, if enabled, marks a client"
-            " ineligible after 100 rejections in five minutes.",
+            why="A few rejections are normal: two schedulers sometimes choose the same resources. Nomad's plan"
+            " rejection tracker, if enabled, marks a client ineligible after 100 rejections in five minutes.",
         ),
     ),
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} keeps rejecting plans for one client.",
     description="""
-    {{ $value | printf "%.0f" }} plans for client {{ $labels.node_id }} in region {{ $labels.region }} were rejected
-    within $events (limit $rejections). The servers' view of this client differs from its real state. Drain it, and
-    see whether the rejections stop.
+    Drain client {{ $labels.node_id }} in region {{ $labels.region }}, and see whether the rejections stop. The leader
+    rejected {{ $value | printf "%.0f" }} plans for it within $events (limit $rejections). The servers' view of this
+    client differs from its real state.
     """,
     dashboard=SCHEDULER,
     panels=("Plan rejections by client",),
@@ -238,14 +238,14 @@ FAILING = AlertSpec(
             default=3.0,
             unit=Unit.COUNT,
             least=1.0,
-            why="Each of them has already failed three times.",
+            why="Nomad marks an evaluation failed only after three attempts.",
         ),
     ),
     severity=Severity.WARNING,
     summary="Evaluations of Nomad cluster {{ $labels.cluster }} fail in region {{ $labels.region }}.",
     description="""
-    {{ $value | printf "%.0f" }} evaluations failed within $events, each after several attempts. Their jobs are not
-    placed until one succeeds. Check the servers' logs for scheduler errors.
+    Check the servers' logs for scheduler errors. {{ $value | printf "%.0f" }} evaluations failed within $events, each
+    after several attempts. Their jobs are not placed until an evaluation succeeds.
     """,
     dashboard=SCHEDULER,
     panels=(

@@ -17,15 +17,16 @@ CSI_UNHEALTHY = AlertSpec(
     """,
     onset=Onset(scrapes=1, seconds=LIST_SECONDS),
     hold_seconds=600.0,
-    hold_why="A plugin is away for a while when it is updated, or its client is drained or restarted.",
+    hold_why="A plugin is unavailable for a while when it is updated, or when its client is drained or restarted.",
     hold_is_stated=True,
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
     summary="CSI plugin {{ $labels.plugin }} of Nomad cluster {{ $labels.cluster }} is unhealthy, in region {{ $labels.region }}.",
     description=f"""
-    For longer than $hold it has had fewer healthy controllers or nodes than its jobs ask for; missing: {{{{ $value }}}}.
-    {VOLUMES} Tasks that need its volumes may not start. `nomad plugin status {{{{ $labels.plugin }}}}` shows its allocations: read their logs.
+    Run `nomad plugin status {{{{ $labels.plugin }}}}`, and read the logs of the allocations that it lists. The plugin
+    has had too few healthy controllers or nodes for longer than $hold ({{{{ $value }}}} missing). {VOLUMES} Tasks that
+    need its volumes may not start.
     """,
     dashboard=JOBS,
     panels=("Jobs", "Blocked placements"),

@@ -29,7 +29,7 @@ TEXTS = {
     "the cause": (
         "NomadJobDown",
         SEES | DOWN | CAUSE | {FAILURES: ALWAYS},
-        "The group stopped serving. Task shop failed: exit code 1. `nomad",
+        "Task shop failed: exit code 1. `nomad alloc logs -stderr -task shop -namespace default -job web`",
     ),
     "not the cause of an earlier outage that has no stale marker": (
         "NomadJobDown",
@@ -37,17 +37,17 @@ TEXTS = {
         | DOWN
         | CAUSE
         | {f'outrider_job_state_seconds{{{GROUP},state="down",cause="Its client was lost."}}': "900x18"},
-        "The group stopped serving. Task shop failed: exit code 1. `nomad",
+        "serving. Task shop failed: exit code 1. `nomad",
     ),
     "the last failure from an older exporter": (
         "NomadJobDown",
         SEES | DOWN | {FAILURES: ALWAYS},
-        "The group stopped serving. Task shop failed last: exit code 1. `nomad",
+        "task shop: exit code 1. `nomad",
     ),
     "the last known cause while blind": (
         "NomadJobDown",
         SEES | DOWN | CAUSE | DENIED,
-        f"The group stopped serving. Task shop failed: exit code 1. {UNSEEN}",
+        f"exit code 1. {UNSEEN}",
     ),
     "a page with a dead exporter": (
         "NomadJobDown",
@@ -56,9 +56,9 @@ TEXTS = {
             f"outrider_job_outage_seen_seconds{{{GROUP}}}": UNTIL_IT_DIES,
             'outrider_namespace_seen_seconds{instance="e",namespace="default"}': UNTIL_IT_DIES,
         },
-        f"The group stopped serving. {UNSEEN}",
+        f"serving. {UNSEEN}",
     ),
-    "a warning": ("NomadJobCrashLooping", SEES | {FAILURES: "4x20"}, "An allocation failed 4 times"),
+    "a warning": ("NomadJobCrashLooping", SEES | {FAILURES: "4x20"}, "4 times … shop … exit code 1"),
     "a warning with a dead exporter": (
         "NomadJobCrashLooping",
         {FAILURES: "4x10 stale", 'outrider_jobs_left_out{instance="e"}': "0x10 stale"},
@@ -67,12 +67,12 @@ TEXTS = {
     "a sidecar": (
         "NomadJobSidecarDown",
         {f'outrider_job_sidecars_down{{{GROUP},task="proxy"}}': ALWAYS},
-        "Sidecar proxy does not run. The main tasks still run.",
+        "Sidecar proxy … `nomad alloc logs -stderr -task proxy -namespace default -job web`",
     ),
     "a service": (
         "NomadJobServiceFailing",
         {f'outrider_job_service_failing{{{GROUP},service="api"}}': ALWAYS},
-        "The checks of service api pass on no allocation. They have failed for 5m,",
+        "service api … 5m",
     ),
     "no client": (
         "NomadJobAllocationsMissing",
@@ -80,39 +80,39 @@ TEXTS = {
             f'outrider_job_unplaced{{{GROUP},reason="memory exhausted on 3 nodes"}}': ALWAYS,
             f'outrider_job_deployment_seconds{{{JOB},status="running"}}': ALWAYS,
         },
-        "Allocations that the job asks for and that do not run: 1. Nomad cannot place group g: memory exhausted on 3 nodes.",
+        ": 1. … group g: memory exhausted on 3 nodes.",
     ),
     "an automatic revert": (
         "NomadDeploymentFailed",
         {f'outrider_job_deployment_seconds{{{JOB},status="failed",reverted_to="0"}}': "60x20"},
-        "Nomad gave it up 1m 0s ago: the new version did not become healthy. Nomad automatically reverted the job to version 0.",
+        "1m 0s ago … reverted … version 0.",
     ),
     "an odd name in a command": (
         "NomadJobDown",
         SEES | {f"outrider_job_down{{{GROUP.replace('web', 'a;b$(c)/d-1')}}}": ALWAYS},
-        r"The group stopped serving. `nomad alloc logs -stderr -namespace default -job a\;b\$\(c\)/d-1` shows",
+        r"`nomad alloc logs -stderr -namespace default -job a\;b\$\(c\)/d-1`",
     ),
     "a run that waits": (
         "NomadBatchJobNotStarting",
         SEES | {f'outrider_job_run_waiting_seconds{{{GROUP},run="web/a;b",reason="no client found"}}': "900x20"},
-        r"It has waited for 15m 0s. Run web/a;b, group g: no client found. `nomad job status -namespace default web/a\;b`",
+        r"15m 0s … web/a;b, group g: no client found. `nomad job status -namespace default web/a\;b`",
     ),
-    "a denied token": ("OutriderJobsUnwatched", UP | DENIED, "Reason: denied. Its token expired"),
+    "a denied token": ("OutriderJobsUnwatched", UP | DENIED, "policy.hcl … Reason: denied."),
     "a denied token of an older exporter": (
         "OutriderJobsUnwatched",
         UP | {'outrider_exporter_source_denied{instance="e",source="workload"}': ALWAYS},
-        "Reason: denied. Its token expired",
+        "policy.hcl … Reason: denied.",
     ),
-    "blind for long": ("OutriderBlind", UP | DENIED, "No exporter has seen them for 15m. Reason: denied."),
+    "blind for long": ("OutriderBlind", UP | DENIED, "policy.hcl … Reason: denied. … 15m"),
     "dead for long": (
         "OutriderBlind",
         {'up{role="exporter",instance="e"}': "0x20"},
-        "No exporter has seen them for 15m. The exporter is down",
+        "exporter runs … 15m",
     ),
     "a denied source": (
         "OutriderExporterDenied",
         {'outrider_exporter_source_denied{instance="e",source="nodes"}': ALWAYS},
-        "Nomad refuses 1 of the sources that it reads. Denied: nodes.",
+        "policy.hcl … 1 of … Denied: nodes.",
     ),
 }
 
@@ -136,13 +136,13 @@ def description(promtool, folder, alert, series):
 @pytest.mark.integration
 @pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)
 @pytest.mark.parametrize("name", TEXTS)
-def test_a_description_begins_with_what_is_known(name, tmp_path):
-    """The cause comes first, and the text stays true when no exporter sees. Versions of promtool take turns."""
-    alert, series, beginning = TEXTS[name]
+def test_a_description_says_what_is_known(name, tmp_path):
+    """The facts come in order, with any words in place of "…". Versions of promtool take turns."""
+    alert, series, facts = TEXTS[name]
 
     text = description(PROMTOOLS[list(TEXTS).index(name) % len(PROMTOOLS)], tmp_path, alert, series)
 
-    assert beginning == text[: len(beginning)]
+    assert re.search(".*".join(map(re.escape, facts.split(" … "))), text), text
 
 
 @pytest.mark.parametrize("reason", Blindness)

@@ -3,6 +3,8 @@
 import math
 from dataclasses import replace
 
+import re
+
 import pytest
 
 from alert_rules import budget
@@ -20,6 +22,10 @@ ALERTS = rule_set(SHIPPED).alerts
 BY_NAME = {rule.alert: rule for rule in ALERTS}
 WITHOUT_A_VALUE = {"NomadJobDown", "OutriderJobsUnwatched", "OutriderBlind"}
 """Their value says nothing; their description looks up the cause."""
+ACTIONS = {
+    "Add", "Bring", "Check", "Compare", "Do", "Drain", "Drop", "Free", "Give", "Look", "Make", "Open", "Raise", "Read",
+    "Renew", "Run", "Start", "Upgrade",
+}  # fmt: skip
 
 
 def alert(**changes):
@@ -75,6 +81,18 @@ def test_every_alert_says_what_an_operator_needs(rule):
     assert f"https://runbooks.example/{rule.alert}.md" == said(rule, annotations["runbook_url"])
     assert "https://grafana.example/d/x" == annotations["dashboard"]
     assert rule.severity.value == said(rule, document["labels"]["severity"])
+
+
+@pytest.mark.parametrize("rule", ALERTS, ids=lambda rule: rule.alert)
+def test_what_to_do_begins_with_an_action(rule):
+    """A notification shows the description under "What to do": all of it, or for a job from its first command on."""
+    text = " ".join(rule.document(Links())["annotations"]["description"].split())
+
+    if "exported_job" in rule.surely_labelled:
+        assert "`nomad " in text
+    else:
+        first = re.sub(r"\{\{.*?\}\}", "", text).split()[0]
+        assert first in ACTIONS, "begin the description with an imperative, and add a new verb to ACTIONS"
 
 
 @pytest.mark.parametrize(

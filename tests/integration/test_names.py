@@ -168,7 +168,7 @@ def as_go_reads(words):
     if "--" in words:
         return [word for word in words if word != "--"]
     return [
-        None if word == DASHED and before != "-namespace" else word
+        None if word == DASHED and before not in {"-namespace", "-task"} else word
         for before, word in zip(["", *words], words, strict=False)
     ]
 

@@ -465,10 +465,10 @@ groups:
         1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has lost its quorum in region {{ $labels.region }}.
-      description: 'Servers that answer: {{ $value }}. That is no majority, and none of them has a leader. Running tasks keep
-        running. Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
-        | urlquery }}
+      description: 'Start the servers that are down, or restore the network to them. Servers that answer: {{ $value }}. That
+        is not a majority, and none of them has a leader. Running tasks keep running. Until a majority of servers is back,
+        Nomad cannot schedule work, replace lost clients or accept changes.'
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadQuorumLost.md
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-cluster
@@ -518,11 +518,10 @@ groups:
         $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has no leader in region {{ $labels.region }}.
-      description: '{{ $value }} servers report a leader, for longer than any fail-over takes. Running tasks keep running.
-        Until there is a leader, Nomad cannot schedule work or accept changes. Check the servers'' disks and the network between
-        them.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadNoLeader.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
-        | urlquery }}
+      description: Check the network between the servers, and their disks. {{ $value }} servers report a leader, and this
+        has lasted longer than a failover. Running tasks keep running. Until there is a leader, Nomad cannot schedule work
+        or accept changes.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadNoLeader.md
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-cluster
@@ -537,10 +536,10 @@ groups:
         1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.
-      description: '{{ $value }} servers act as the leader, for longer than any fail-over takes. Both accept changes, and
-        one side will lose its own. Either two clusters were bootstrapped instead of one, or an old leader does not step down.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadTwoLeaders.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
-        | urlquery }}
+      description: Compare `nomad operator raft list-peers` on each server. {{ $value }} servers have acted as leader for
+        longer than a failover takes. Either two clusters were bootstrapped instead of one, or an old leader has not stepped
+        down. Both accept changes, and the changes of one side will be lost.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadTwoLeaders.md
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=62430
       __dashboardUid__: outrider-raft
@@ -552,10 +551,9 @@ groups:
       severity: warning
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has more servers than expected in region {{ $labels.region }}.
-      description: '{{ $value }} servers have answered for longer than 10m, more than outrider.yaml expects. Alerts about
-        the quorum rely on the expected number and would fire too late. Raise expected_servers and run `outrider build`.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadExpectedServersOutdated.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      description: Raise expected_servers in outrider.yaml and run `outrider build`. {{ $value }} servers have answered for
+        longer than 10m, which is more than expected. The quorum alerts rely on the expected number and would fire too late.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadExpectedServersOutdated.md
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
       __dashboardUid__: outrider-fleet
       __panelId__: '846591'
@@ -568,10 +566,9 @@ groups:
       severity: info
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} expects an even number of servers, or too many.
-      description: '{{ $value }} servers are expected in region {{ $labels.region }}. An even number tolerates no more failures
-        than one server fewer. With more than 7, each write waits for more answers. Use three or five.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadServerCountUnwise.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      description: Run three or five servers. Region {{ $labels.region }} expects {{ $value }}. Four servers tolerate one
+        failure, as three do, and the same holds for every even number. With more than 7 servers, writes are slower.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadServerCountUnwise.md
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
       __dashboardUid__: outrider-fleet
       __panelId__: '846591'
@@ -584,12 +581,11 @@ groups:
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadRaftSaturated'', cluster=%q, region=%q,
         instance=%q}) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: A Raft thread of Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is always busy.
-      description: It was busy for {{ $value | humanizePercentage }} of the last 1m (limit 80 %) in region {{ $labels.region
-        }}. Commits are slow, and heartbeats and elections will be next. Give the server a faster disk or more CPU, or write
-        less.
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadRaftSaturated.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      summary: A Raft thread of Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is saturated.
+      description: Give this server a faster disk or more CPU, or reduce the writes in region {{ $labels.region }}. The thread
+        was busy for {{ $value | humanizePercentage }} of the last 1m (limit 80 %). Commits are slow, and heartbeats and elections
+        may soon be delayed.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadRaftSaturated.md
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=473465
       __dashboardUid__: outrider-raft
@@ -620,10 +616,9 @@ groups:
         $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: The leader of Nomad cluster {{ $labels.cluster }} keeps losing its lease in region {{ $labels.region }}.
-      description: '{{ $value }} times within 10m, a leader did not reach a majority in time and stepped down. Either its
-        host pauses, or the network between the servers does not work reliably.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadLeaseLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
-        | urlquery }}
+      description: Check the network between the servers, and whether the leader's host pauses. A leader stepped down {{ $value
+        }} times within 10m because it did not reach a majority in time.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadLeaseLost.md
       dashboard: http://127.0.0.1:3000/d/outrider-review?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=12275
       __dashboardUid__: outrider-review
@@ -654,10 +649,9 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} keeps changing its leader in region {{ $labels.region }}.
-      description: '{{ $value }} elections within 10m, more than restarting every server causes. Each one stops writes and
-        scheduling for seconds. Look for slow disks, a busy host or packet loss between the servers.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadLeaderFlapping.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      description: Look for slow disks, a busy host or packet loss between the servers. There were {{ $value }} elections
+        within 10m, more than a rolling restart causes. Each election stops writes and scheduling for some seconds.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadLeaderFlapping.md
       dashboard: http://127.0.0.1:3000/d/outrider-review?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=813787
       __dashboardUid__: outrider-review
@@ -684,11 +678,10 @@ groups:
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadCommitSlow'', cluster=%q, region=%q}) >
         1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Nomad cluster {{ $labels.cluster }} commits slowly in region {{ $labels.region }}.
-      description: 'On average, a write takes {{ $value | printf "%.0f" }} ms until a majority of servers has stored it (limit
-        100 ms). Every change waits that long. The usual cause is a slow disk: the leader''s, or those of most followers.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadCommitSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
-        | urlquery }}
+      summary: Raft commits of Nomad cluster {{ $labels.cluster }} are slow in region {{ $labels.region }}.
+      description: 'Check the disks of the leader and of the followers: a slow disk is the usual cause. A commit takes {{
+        $value | printf "%.0f" }} ms on average (limit 100 ms). Every change to the cluster waits that long.'
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadCommitSlow.md
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=403519
       __dashboardUid__: outrider-raft
@@ -717,11 +710,10 @@ groups:
         instance=%q}) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} takes no snapshots of its Raft log.
-      description: The log has grown by {{ $value | printf "%.0f" }} entries without a snapshot, in region {{ $labels.region
-        }}. It fills the disk, and a restart has to read all of it. Check the server's log for snapshot errors, and the free
-        space on its disk.
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadRaftLogGrowing.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      description: Check the server's log for snapshot errors, and the free space on its disk. Its Raft log in region {{ $labels.region
+        }} has grown by {{ $value | printf "%.0f" }} entries without a snapshot. The log fills the disk, and a restart has
+        to replay all of it.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadRaftLogGrowing.md
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=822565
       __dashboardUid__: outrider-raft
@@ -740,11 +732,10 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Clients of Nomad cluster {{ $labels.cluster }} run but miss heartbeats in region {{ $labels.region }}.
-      description: '{{ $value }} clients missed their heartbeat within 5m, and Prometheus did not see them fail. Nomad starts
-        their work on other clients while it may still run on these. Check the network between clients and servers, and the
-        load on the clients.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsMissed.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      description: 'Check the network between clients and servers, and the load on the clients. Prometheus can scrape these
+        clients, but the servers mark them down. Nomad reschedules their allocations, which may then run twice. Clients that
+        missed a heartbeat within 5m: {{ $value }}.'
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadHeartbeatsMissed.md
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=893715
       __dashboardUid__: outrider-scheduler
@@ -757,10 +748,10 @@ groups:
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has too many clients for its heartbeat limit in region {{ $labels.region
         }}.
-      description: At 50 heartbeats a second for all, each client sends one only every {{ $value | printf "%.0f" }} s (limit
-        1m), for longer than 10m. Nomad notices lost clients that much later. Raise max_heartbeats_per_second.
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsStretched.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      description: Raise max_heartbeats_per_second on the servers. To stay below 50 heartbeats a second, Nomad has stretched
+        the heartbeat interval to {{ $value | printf "%.0f" }} s (limit 1m) for longer than 10m. Lost clients are detected
+        that much later.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadHeartbeatsStretched.md
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=214276
       __dashboardUid__: outrider-scheduler
@@ -772,10 +763,9 @@ groups:
       severity: warning
     annotations:
       summary: A drain in Nomad cluster {{ $labels.cluster }} does not finish in region {{ $labels.region }}.
-      description: '{{ $value }} clients have been draining for longer than 1h. Their last allocations have no place to go,
-        or the job''s migrate block moves too few at a time.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadDrainStuck.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
-        | urlquery }}
+      description: 'Check which allocations are left on the draining clients. Either no other client has room for them, or
+        their job''s migrate block moves too few at a time. Clients draining for longer than 1h: {{ $value }}.'
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadDrainStuck.md
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=642719
       __dashboardUid__: outrider-clients
@@ -802,11 +792,10 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} has accepted no new work for a long time.
-      description: It has been ineligible or draining for longer than 1h, in region {{ $labels.region }}, and still runs {{
-        $value }} allocations. The cluster lacks its capacity. Make it eligible again, or remove it.
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadClientIneligible.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} has been ineligible for a long time.
+      description: 'Make this client eligible again, or remove it. It has been ineligible or draining for longer than 1h,
+        so region {{ $labels.region }} cannot use its capacity. Allocations still running on it: {{ $value }}.'
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadClientIneligible.md
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=642719
       __dashboardUid__: outrider-clients
@@ -835,10 +824,9 @@ groups:
     annotations:
       summary: The {{ $labels.scheduler }} scheduler of Nomad cluster {{ $labels.cluster }} is slow in region {{ $labels.region
         }}.
-      description: One run takes {{ $value | printf "%.0f" }} ms on average (limit 2000 ms). New and lost work waits to be
-        placed. Look for very large jobs, spreads over many clients, servers short of CPU, and slow commits.
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadSchedulingSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      description: Look for very large jobs, `spread` over many clients, servers short of CPU, and slow commits. One evaluation
+        takes {{ $value | printf "%.0f" }} ms on average (limit 2000 ms). New allocations and replacements are placed late.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadSchedulingSlow.md
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=563244
       __dashboardUid__: outrider-scheduler
@@ -855,10 +843,9 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Evaluations of Nomad cluster {{ $labels.cluster }} do not finish in region {{ $labels.region }}.
-      description: 'Workers hold {{ $value }} evaluations and have finished none for 2m. Nothing new is placed. The workers
-        hang in the plan queue, in a write to the log or in the scheduler: check the servers'' logs.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsStuck.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      description: 'Check the servers'' logs for scheduler workers that hang on the plan queue, a Raft write or an evaluation.
+        No evaluation has finished for 2m, so nothing new is placed. Evaluations in progress: {{ $value }}.'
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadEvaluationsStuck.md
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=108733
       __dashboardUid__: outrider-scheduler
@@ -886,10 +873,9 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Plans pile up on the leader of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
-      description: '{{ $value }} plans wait to be applied (limit 10). The leader applies them one after the other and writes
-        each to the log. Its CPU or the disks are too slow for this load.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanQueueBacklog.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      description: Check the leader's CPU and the servers' disks. {{ $value }} plans are waiting in the plan queue (limit
+        10). The leader applies plans one at a time and commits each through Raft, and it cannot keep up.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadPlanQueueBacklog.md
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=74418
       __dashboardUid__: outrider-scheduler
@@ -917,10 +903,9 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Evaluations pile up in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
-      description: '{{ $value }} evaluations wait for a worker (limit 100). New, stopped and lost work waits with them. Look
-        for a flood of registrations, jobs that crash in a loop, and slow schedulers.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationBacklog.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      description: Look for a flood of job registrations, jobs in a crash loop, and slow schedulers. {{ $value }} evaluations
+        are waiting for a worker (limit 100). Starting, stopping and replacing allocations is delayed.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadEvaluationBacklog.md
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=710482
       __dashboardUid__: outrider-scheduler
@@ -931,11 +916,11 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: Nomad cluster {{ $labels.cluster }} has no room for some jobs in region {{ $labels.region }}.
-      description: '{{ $value }} evaluations have been blocked for longer than 15m: no client has enough free resources or
-        meets the constraints. `nomad eval list -status blocked` lists the jobs, and `nomad job status` shows what is missing.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsBlocked.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      summary: Nomad cluster {{ $labels.cluster }} cannot place some jobs in region {{ $labels.region }}.
+      description: 'Run `nomad eval list -status blocked` to find the jobs, and `nomad job status` to see what each needs.
+        No client has enough free resources or meets their constraints. Evaluations blocked for longer than 15m: {{ $value
+        }}.'
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadEvaluationsBlocked.md
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-jobs
@@ -957,11 +942,10 @@ groups:
         node_id=%q}) > 1" $labels.cluster $labels.region $labels.node_id) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} keeps rejecting plans for one client.
-      description: '{{ $value | printf "%.0f" }} plans for client {{ $labels.node_id | reReplaceAll "[`\\pC]" "?" }} in region
-        {{ $labels.region }} were rejected within 10m (limit 15). The servers'' view of this client differs from its real
-        state. Drain it, and see whether the rejections stop.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanRejections.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}
+      description: Drain client {{ $labels.node_id | reReplaceAll "[`\\pC]" "?" }} in region {{ $labels.region }}, and see
+        whether the rejections stop. The leader rejected {{ $value | printf "%.0f" }} plans for it within 10m (limit 15).
+        The servers' view of this client differs from its real state.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadPlanRejections.md
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=303348
       __dashboardUid__: outrider-scheduler
@@ -985,10 +969,9 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Evaluations of Nomad cluster {{ $labels.cluster }} fail in region {{ $labels.region }}.
-      description: '{{ $value | printf "%.0f" }} evaluations failed within 10m, each after several attempts. Their jobs are
-        not placed until one succeeds. Check the servers'' logs for scheduler errors.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      description: Check the servers' logs for scheduler errors. {{ $value | printf "%.0f" }} evaluations failed within 10m,
+        each after several attempts. Their jobs are not placed until an evaluation succeeds.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadEvaluationsFailing.md
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=703281
       __dashboardUid__: outrider-scheduler
@@ -1010,10 +993,10 @@ groups:
         $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Zone {{ $labels.datacenter }} of Nomad cluster {{ $labels.cluster }} is down in region {{ $labels.region }}.
-      description: None of its {{ $value }} servers and clients answers. Nomad restarts their work in the other zones, as
-        far as there is room. The cluster may not survive the loss of another server.
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadZoneDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
-        | urlquery }}&datacenter={{ $labels.datacenter | urlquery }}
+      description: Check the power and network of this zone, or your provider's status page. None of its {{ $value }} servers
+        and clients answers. Nomad reschedules their allocations in the other zones if there is capacity. The cluster may
+        not tolerate the loss of another server.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadZoneDown.md
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-cluster
@@ -1062,10 +1045,9 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.
-      description: '{{ $value }} servers answer. If one more fails there is no majority: no leader, no scheduling, no changes.
-        Bring a server back, or lower expected_servers if one was removed on purpose.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumAtRisk.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      description: Bring the missing server back, or lower expected_servers if it was removed on purpose. {{ $value }} servers
+        answer. If one more fails, the quorum is lost, and Nomad cannot schedule work or accept changes.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadQuorumAtRisk.md
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-cluster
@@ -1095,11 +1077,9 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.
-      description: Autopilot removed servers that were dead. {{ $value }} servers are now a majority, fewer than at the expected
-        size, so the cluster tolerates fewer failures. Bring the servers back, or lower expected_servers if they were removed
-        on purpose.
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadClusterShrunk.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      description: 'Bring the dead servers back, or lower expected_servers if they were removed on purpose. Autopilot has
+        removed them, so the cluster tolerates fewer failures. Servers now needed for a quorum: {{ $value }}.'
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadClusterShrunk.md
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-cluster
@@ -1129,10 +1109,9 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Many clients of Nomad cluster {{ $labels.cluster }} are down in region {{ $labels.region }}.
-      description: '{{ $value }} clients, at least 20 % of all, failed at the same time. Look for what they share: a rack,
-        a network, an update. Nomad restarts their work on other clients as far as there is room.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadManyClientsDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      description: Look for a common cause, such as a rack, a network or an update. {{ $value }} clients are down at the same
+        time, which is at least 20 % of all clients. Nomad reschedules their allocations on other clients if there is capacity.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadManyClientsDown.md
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=491490
       __dashboardUid__: outrider-clients
@@ -1162,10 +1141,10 @@ groups:
         }}'
     annotations:
       summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
-      description: Prometheus cannot scrape this client in region {{ $labels.region }} (up is {{ $value }}). Nomad reschedules
-        its work after the missed heartbeat. If only the agent died, the tasks on it still run.
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
-        | urlquery }}&instance={{ $labels.instance | urlquery }}
+      description: Check this client's host and its Nomad agent. Prometheus cannot scrape it in region {{ $labels.region }}
+        (up is {{ $value }}). Nomad reschedules its allocations once it misses its heartbeat. If only the agent died, its
+        tasks are still running.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadClientDown.md
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=491490
       __dashboardUid__: outrider-clients
@@ -1208,10 +1187,9 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Servers of Nomad cluster {{ $labels.cluster }} keep failing and coming back in region {{ $labels.region }}.
-      description: '{{ $value | printf "%.0f" }} times within 10m, gossip declared a server failed that was back soon after
-        and answered scrapes all the time. Either its host pauses, or UDP packets between the servers are lost.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadMemberFlapping.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      description: Look for UDP packet loss between the servers, and for a host that pauses. Gossip marked a server failed
+        and soon alive again {{ $value | printf "%.0f" }} times within 10m. Prometheus could scrape the servers all that time.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadMemberFlapping.md
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=191202
       __dashboardUid__: outrider-raft
@@ -1249,11 +1227,10 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} is cut off from the other regions.
-      description: Its gossip has {{ $value }} live members, all its own, although another region works. Each region still
-        runs and accepts jobs. Requests between them fail, and ACL changes are not replicated. Check ports 4647 and 4648 between
-        them.
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadRegionCutOff.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      description: 'Check ports 4647 and 4648 between the regions. The servers of this region see only each other in gossip
+        (live members: {{ $value }}), although another region is running. Each region still runs and accepts jobs. Requests
+        between regions fail, and ACL changes are not replicated.'
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadRegionCutOff.md
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=574770
       __dashboardUid__: outrider-raft
@@ -1273,11 +1250,10 @@ groups:
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadAclReplicationStalled'', cluster=%q, region=%q})
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} gets no ACL changes.
-      description: Its leader last reached the authoritative region {{ $value | humanizeDuration }} ago. Tokens that were
-        revoked there still work here. Check acl.replication_token and port 4647; the leader's log has the reason.
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadAclReplicationStalled.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      summary: ACL replication to region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} has stalled.
+      description: Read the error in the leader's log, and check acl.replication_token and port 4647. The leader last reached
+        the authoritative region {{ $value | humanizeDuration }} ago. Tokens that were revoked there still work here.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadAclReplicationStalled.md
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
       __dashboardUid__: outrider-fleet
       __panelId__: '846591'
@@ -1292,11 +1268,10 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Agents of Nomad cluster {{ $labels.cluster }} cannot update Consul in region {{ $labels.region }}.
-      description: '{{ $value }} agents keep failing to register or remove services. Tasks keep running, but Consul may list
-        the wrong ones, and deployments wait for their checks. Check the Consul agent on those machines, and Nomad''s token
-        for it.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadConsulSyncFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      description: 'Check the Consul agents on the Nomad hosts, and Nomad''s Consul token. Nomad keeps failing to register
+        or deregister services. Tasks keep running, but Consul''s catalog may be out of date, and deployments wait for their
+        checks. Agents affected: {{ $value }}.'
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadConsulSyncFailing.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=256574
       __dashboardUid__: outrider-telemetry
       __panelId__: '256574'
@@ -1326,10 +1301,10 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Metrics of Nomad cluster {{ $labels.cluster }} are missing in region {{ $labels.region }}.
-      description: '{{ $value }} servers deliver the metrics that show a leader. Prometheus does not scrape the others, or
-        a filter drops these metrics. The cluster may be healthy, but an outage would be noticed late or not at all.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadMetricsMissing.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      description: 'Run `outrider check`. Prometheus does not scrape some servers, or a filter drops their Raft metrics. The
+        cluster may be healthy, but an outage would be detected late or not at all. Servers whose Raft metrics arrive: {{
+        $value }}.'
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadMetricsMissing.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=256574
       __dashboardUid__: outrider-telemetry
       __panelId__: '256574'
@@ -1358,10 +1333,9 @@ groups:
         }}'
     annotations:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
-      description: Prometheus cannot scrape this server in region {{ $labels.region }} (up is {{ $value }}). The other servers
-        still have a majority. Bring it back before another one fails.
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadServerDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
-        | urlquery }}&instance={{ $labels.instance | urlquery }}
+      description: Bring this server back before another one fails. Prometheus cannot scrape it (up is {{ $value }}). The
+        other servers of region {{ $labels.region }} still have a quorum.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadServerDown.md
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-cluster
@@ -1388,12 +1362,10 @@ groups:
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadFollowersSlow'', cluster=%q, region=%q})
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: The leader of Nomad cluster {{ $labels.cluster }} hears from its followers late in region {{ $labels.region
-        }}.
-      description: On average, a follower answered {{ $value | printf "%.0f" }} ms ago (limit 250 ms). At 500 ms the leader
-        steps down. Check the network between the servers and the load on their hosts.
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadFollowersSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      summary: Followers in Nomad cluster {{ $labels.cluster }} answer their leader slowly in region {{ $labels.region }}.
+      description: Check the network between the servers and the load on their hosts. The leader's last contact with a follower
+        is {{ $value | printf "%.0f" }} ms old on average (limit 250 ms). At 500 ms the leader steps down.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadFollowersSlow.md
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=230874
       __dashboardUid__: outrider-raft
@@ -1430,10 +1402,9 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: A server of Nomad cluster {{ $labels.cluster }} is unhealthy or has no vote in region {{ $labels.region }}.
-      description: The region tolerates the failure of {{ $value }} servers, fewer than it should. One server answers too
-        slowly, lags behind or does not vote. `nomad operator autopilot health` shows which one.
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadServerUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      description: 'Run `nomad operator autopilot health` to find the server. It answers too slowly, lags behind or is not
+        a voter, so the region tolerates fewer failures than it should. Failures tolerated: {{ $value }}.'
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadServerUnhealthy.md
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=350998
       __dashboardUid__: outrider-raft
@@ -1461,11 +1432,10 @@ groups:
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadFollowerLagging'', cluster=%q, region=%q,
         instance=%q}) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} lags behind the Raft log.
-      description: It is {{ $value | printf "%.0f" }} entries behind in region {{ $labels.region }} (limit 1000) and does
-        not catch up. Its schedulers work with old state, and it would be a slow leader.
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadFollowerLagging.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} lags behind its leader.
+      description: Check this server's disk and its network to the leader. It is {{ $value | printf "%.0f" }} Raft entries
+        behind in region {{ $labels.region }} (limit 1000) and is not catching up. Its schedulers work with stale state.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadFollowerLagging.md
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=570953
       __dashboardUid__: outrider-raft
@@ -1520,12 +1490,11 @@ groups:
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadMemberFailed'', cluster=%q, region=%q})
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: A server of Nomad cluster {{ $labels.cluster }} works, but gossip calls it failed in region {{ $labels.region
+      summary: Gossip marks a running server of Nomad cluster {{ $labels.cluster }} as failed in region {{ $labels.region
         }}.
-      description: '{{ $value | printf "%.0f" }} failures within 10m, while Prometheus reaches every server. Gossip between
-        the servers is blocked, and autopilot will remove the one that is called failed. Check port 4648, TCP and UDP.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadMemberFailed.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      description: 'Check port 4648 between the servers, TCP and UDP. Prometheus reaches every server, but gossip is blocked.
+        Autopilot will remove the server that is marked failed. Gossip failures within 10m: {{ $value | printf "%.0f" }}.'
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadMemberFailed.md
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=191202
       __dashboardUid__: outrider-raft
@@ -1552,11 +1521,10 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: Servers of Nomad cluster {{ $labels.cluster }} disagree on who is alive in region {{ $labels.region }}.
-      description: For longer than 10m, one server has counted {{ $value }} more live members than another. Compare `nomad
-        server members` on each server, and check port 4648 between those that differ.
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadMembersDisagree.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+      summary: Servers of Nomad cluster {{ $labels.cluster }} see different gossip members in region {{ $labels.region }}.
+      description: Compare `nomad server members` on each server, and check port 4648 between the servers that differ. Their
+        counts of live members have differed by {{ $value }} for longer than 10m.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadMembersDisagree.md
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=574770
       __dashboardUid__: outrider-raft
@@ -1577,11 +1545,10 @@ groups:
         }}'
     annotations:
       summary: Scrapes of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} are slow.
-      description: They take {{ $value | printf "%.1f" }} s, more than 50 % of the interval, in region {{ $labels.region }}.
-        An agent whose scrape takes the whole interval looks dead. Drop series with prefix_filter, as a leader exports ten
-        for each job, or scrape less often.
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadScrapeSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
-        | urlquery }}&instance={{ $labels.instance | urlquery }}
+      description: Drop series with prefix_filter, or scrape less often. A leader exports ten series for each job. Scrapes
+        of this agent in region {{ $labels.region }} take {{ $value | printf "%.1f" }} s, more than 50 % of the scrape interval.
+        If a scrape times out, the agent looks dead.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadScrapeSlow.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=409389
       __dashboardUid__: outrider-telemetry
@@ -1620,10 +1587,9 @@ groups:
         instance=%q}) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Metrics of Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} do not change.
-      description: The server answers in region {{ $labels.region }} (up is {{ $value }}), but always with the same values.
-        Alerts about it cannot fire. Restart the agent, or look for a proxy or cache in front of it.
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadMetricsFrozen.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      description: Look for a proxy or cache in front of this server, or restart its agent. Scrapes in region {{ $labels.region
+        }} succeed (up is {{ $value }}), but always return the same values. Alerts about this server cannot fire.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadMetricsFrozen.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=970548
       __dashboardUid__: outrider-telemetry
@@ -1655,10 +1621,10 @@ groups:
         region=%q, instance=%q}) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
       summary: A certificate of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is about to expire.
-      description: It expires in {{ $value | humanizeDuration }}, in region {{ $labels.region }}. A negative time means that
-        it has expired. Servers with expired certificates lose each other, and with them the quorum. Renew it now.
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadCertificateAlmostExpired.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      description: Renew this agent's certificate or its CA certificate now, and reload the agent. The certificate expires
+        in {{ $value | humanizeDuration }}; a negative time means that it has expired. Servers with expired certificates cannot
+        connect to each other, so region {{ $labels.region }} can lose its quorum.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadCertificateAlmostExpired.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=307734
       __dashboardUid__: outrider-telemetry
@@ -1702,10 +1668,9 @@ groups:
         instance=%q}) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
       summary: A certificate of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} expires soon.
-      description: It expires in {{ $value | humanizeDuration }}, in region {{ $labels.region }}. After that nobody can connect
-        to this agent. Renew its certificate, or the authority's, and reload the agent.
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadCertificateExpiring.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      description: Renew this agent's certificate or its CA certificate, and reload the agent. The certificate expires in
+        {{ $value | humanizeDuration }}. After that, TLS connections to this agent in region {{ $labels.region }} fail.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadCertificateExpiring.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=307734
       __dashboardUid__: outrider-telemetry
@@ -1724,10 +1689,10 @@ groups:
         }}{{ end }}'
     annotations:
       summary: Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is running out of file descriptors.
-      description: It uses {{ $value | humanizePercentage }} of them (limit 80 %) in region {{ $labels.region }}. When none
-        is left it accepts no more connections. Raise LimitNOFILE, and look for clients that leave connections open.
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadFileDescriptorsLow.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      description: Raise LimitNOFILE for this agent in region {{ $labels.region }}, and look for programs that leave connections
+        to it open. It uses {{ $value | humanizePercentage }} of its file descriptors (limit 80 %). When they run out, it
+        accepts no new connections.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadFileDescriptorsLow.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=581939
       __dashboardUid__: outrider-telemetry
@@ -1745,10 +1710,9 @@ groups:
       severity: warning
     annotations:
       summary: Servers of Nomad cluster {{ $labels.cluster }} run different versions in region {{ $labels.region }}.
-      description: '{{ $value }} versions have run for longer than 1h. An upgrade may have stopped half-way. Older servers
-        may not understand what newer ones write: bring all to the same version.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadVersionSkew.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
-        | urlquery }}
+      description: Upgrade all servers to the same version. They have run {{ $value }} different versions for longer than
+        1h, so an upgrade may have stopped halfway. Older servers may not understand what newer servers write.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadVersionSkew.md
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
       __dashboardUid__: outrider-fleet
       __panelId__: '242714'
@@ -1765,10 +1729,10 @@ groups:
         }}{{ end }}'
     annotations:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is down.
-      description: 'Prometheus cannot scrape it, or has lost its target (up is {{ $value }}). Unless a second exporter runs,
-        the jobs of region {{ $labels.region }} are not watched: a job that goes down now pages nobody. Open alerts about
-        jobs stay open. Start the exporter.'
-      runbook_url: runbooks/OutriderExporterDown.md
+      description: Start the exporter. Prometheus cannot scrape it, or no longer has it as a target (up is {{ $value }}).
+        Unless a second exporter runs, no page is sent when a job in region {{ $labels.region }} goes down. Alerts about jobs
+        that are already firing do not resolve.
+      runbook_url: http://127.0.0.1:9095/runbooks/OutriderExporterDown.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=256574
       __dashboardUid__: outrider-telemetry
@@ -1791,19 +1755,19 @@ groups:
         {{ $labels.region }}.
       description: '{{ range query (printf "max by (reason) (outrider_jobs_blind{cluster=%q, region=%q, instance=%q} or label_replace(outrider_exporter_source_denied{cluster=%q,
         region=%q, instance=%q, source=''workload''} == 1, ''reason'', ''denied'', '''', ''''))" $labels.cluster $labels.region
-        $labels.instance $labels.cluster $labels.region $labels.instance) }}Reason: {{ .Labels.reason | reReplaceAll "[`\\pC]"
-        "?" }}. {{ if eq .Labels.reason "starting" }}It has not finished reading the jobs. Its log says what it waits for.
-        {{ end }}{{ if eq .Labels.reason "denied" }}Its token expired, was revoked or lacks rights. Give it a token with the
-        exporter''s policy.hcl. {{ end }}{{ if eq .Labels.reason "unreachable" }}No Nomad server answers it. Check the addresses,
-        the firewall and the TLS settings. {{ end }}{{ if eq .Labels.reason "no leader" }}The servers that it asks have no
-        leader. {{ end }}{{ if eq .Labels.reason "unreadable" }}It cannot understand Nomad''s answers. Its log names the request.
-        {{ end }}{{ if eq .Labels.reason "too many jobs" }}There are more jobs than it follows. Purge dead jobs with `nomad
-        system gc`. {{ end }}{{ if eq .Labels.reason "checks" }}It cannot read the results of Nomad''s checks. Check its token,
-        and that the servers reach the clients. {{ end }}{{ if eq .Labels.reason "consul" }}It cannot read the checks in Consul.
-        Check Consul''s address and token in outrider.yaml. {{ end }}{{ else }}It is restarting.{{ end }} A job that goes
-        down now may page nobody. Open alerts about jobs stay open.'
-      runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+        $labels.instance $labels.cluster $labels.region $labels.instance) }}{{ if eq .Labels.reason "starting" }}Read the
+        exporter''s log: it has not finished reading the jobs. {{ end }}{{ if eq .Labels.reason "denied" }}Give the exporter
+        a token with its policy.hcl. The current token expired, was revoked or lacks permissions. {{ end }}{{ if eq .Labels.reason
+        "unreachable" }}Check the server addresses, the firewall and the TLS settings: the exporter reaches no Nomad server.
+        {{ end }}{{ if eq .Labels.reason "no leader" }}Check the Nomad servers: they report no leader to the exporter. {{
+        end }}{{ if eq .Labels.reason "unreadable" }}Read the exporter''s log: it names a response from Nomad that the exporter
+        cannot parse. {{ end }}{{ if eq .Labels.reason "too many jobs" }}Purge dead jobs with `nomad system gc`: there are
+        more jobs than the exporter can follow. {{ end }}{{ if eq .Labels.reason "checks" }}Check the exporter''s token, and
+        that the servers reach the clients: it cannot read Nomad''s check results. {{ end }}{{ if eq .Labels.reason "consul"
+        }}Check Consul''s address and token in outrider.yaml: the exporter cannot read Consul''s checks. {{ end }}Reason:
+        {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. {{ else }}Check why the exporter is restarting.{{ end }} If a job
+        goes down now, the page may be missed. Alerts about jobs that are already firing do not resolve.'
+      runbook_url: http://127.0.0.1:9095/runbooks/OutriderJobsUnwatched.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=628172
       __dashboardUid__: outrider-telemetry
@@ -1820,21 +1784,21 @@ groups:
       severity: critical
     annotations:
       summary: The jobs of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }} are not watched.
-      description: 'No exporter has seen them for 15m. {{ range query (printf "max by (reason) (outrider_jobs_blind{cluster=%q,
-        region=%q} or label_replace(outrider_exporter_source_denied{cluster=%q, region=%q, source=''workload''} == 1, ''reason'',
-        ''denied'', '''', ''''))" $labels.cluster $labels.region $labels.cluster $labels.region) }}Reason: {{ .Labels.reason
-        | reReplaceAll "[`\\pC]" "?" }}. {{ if eq .Labels.reason "starting" }}It has not finished reading the jobs. Its log
-        says what it waits for. {{ end }}{{ if eq .Labels.reason "denied" }}Its token expired, was revoked or lacks rights.
-        Give it a token with the exporter''s policy.hcl. {{ end }}{{ if eq .Labels.reason "unreachable" }}No Nomad server
-        answers it. Check the addresses, the firewall and the TLS settings. {{ end }}{{ if eq .Labels.reason "no leader" }}The
-        servers that it asks have no leader. {{ end }}{{ if eq .Labels.reason "unreadable" }}It cannot understand Nomad''s
-        answers. Its log names the request. {{ end }}{{ if eq .Labels.reason "too many jobs" }}There are more jobs than it
-        follows. Purge dead jobs with `nomad system gc`. {{ end }}{{ if eq .Labels.reason "checks" }}It cannot read the results
-        of Nomad''s checks. Check its token, and that the servers reach the clients. {{ end }}{{ if eq .Labels.reason "consul"
-        }}It cannot read the checks in Consul. Check Consul''s address and token in outrider.yaml. {{ end }}{{ else }}The
-        exporter is down, missing from the targets of Prometheus, or cannot reach Nomad.{{ end }} Jobs may be down without
-        a page. Open alerts about jobs stay open.'
-      runbook_url: runbooks/OutriderBlind.md
+      description: '{{ range query (printf "max by (reason) (outrider_jobs_blind{cluster=%q, region=%q} or label_replace(outrider_exporter_source_denied{cluster=%q,
+        region=%q, source=''workload''} == 1, ''reason'', ''denied'', '''', ''''))" $labels.cluster $labels.region $labels.cluster
+        $labels.region) }}{{ if eq .Labels.reason "starting" }}Read the exporter''s log: it has not finished reading the jobs.
+        {{ end }}{{ if eq .Labels.reason "denied" }}Give the exporter a token with its policy.hcl. The current token expired,
+        was revoked or lacks permissions. {{ end }}{{ if eq .Labels.reason "unreachable" }}Check the server addresses, the
+        firewall and the TLS settings: the exporter reaches no Nomad server. {{ end }}{{ if eq .Labels.reason "no leader"
+        }}Check the Nomad servers: they report no leader to the exporter. {{ end }}{{ if eq .Labels.reason "unreadable" }}Read
+        the exporter''s log: it names a response from Nomad that the exporter cannot parse. {{ end }}{{ if eq .Labels.reason
+        "too many jobs" }}Purge dead jobs with `nomad system gc`: there are more jobs than the exporter can follow. {{ end
+        }}{{ if eq .Labels.reason "checks" }}Check the exporter''s token, and that the servers reach the clients: it cannot
+        read Nomad''s check results. {{ end }}{{ if eq .Labels.reason "consul" }}Check Consul''s address and token in outrider.yaml:
+        the exporter cannot read Consul''s checks. {{ end }}Reason: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. {{
+        else }}Check that the exporter runs, is a target of Prometheus and can reach Nomad.{{ end }} No exporter has seen
+        the jobs for 15m, so jobs may be down without a page. Alerts about jobs that are already firing do not resolve.'
+      runbook_url: http://127.0.0.1:9095/runbooks/OutriderBlind.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=628172
       __dashboardUid__: outrider-telemetry
       __panelId__: '628172'
@@ -1848,11 +1812,10 @@ groups:
         instance=%q}) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} watches only some namespaces.
-      description: Its token allows {{ $value }} of them. Jobs in other namespaces of region {{ $labels.region }} page nobody.
-        Give it a token with the exporter's policy.hcl. If this is intended, set `rules.OutriderNamespacesUnwatched.enabled`
-        to `false` in outrider.yaml.
-      runbook_url: http://127.0.0.1:4650/runbooks/OutriderNamespacesUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      description: 'Give the exporter a token with its policy.hcl. Namespaces that its token can read: {{ $value }}. Jobs
+        in the other namespaces of region {{ $labels.region }} get no alerts. If this is intended, set `rules.OutriderNamespacesUnwatched.enabled`
+        to `false` in outrider.yaml.'
+      runbook_url: http://127.0.0.1:9095/runbooks/OutriderNamespacesUnwatched.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=628172
       __dashboardUid__: outrider-telemetry
@@ -1869,12 +1832,12 @@ groups:
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''OutriderExporterDenied'', cluster=%q, region=%q,
         instance=%q}) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: The token of the exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} lacks rights.
-      description: 'Nomad refuses {{ $value }} of the sources that it reads. {{ range query (printf "outrider_exporter_source_denied{cluster=%q,
-        region=%q, instance=%q} == 1" $labels.cluster $labels.region $labels.instance) }}Denied: {{ .Labels.source | reReplaceAll
-        "[`\\pC]" "?" }}. {{ end }} Alerts that need them are late or cannot fire. Give it a token with the exporter''s policy.hcl.'
-      runbook_url: http://127.0.0.1:4650/runbooks/OutriderExporterDenied.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      summary: The token of the exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is missing permissions.
+      description: 'Give the exporter a token with its policy.hcl. Nomad denies access to {{ $value }} of the sources that
+        the exporter reads. {{ range query (printf "outrider_exporter_source_denied{cluster=%q, region=%q, instance=%q} ==
+        1" $labels.cluster $labels.region $labels.instance) }}Denied: {{ .Labels.source | reReplaceAll "[`\\pC]" "?" }}. {{
+        end }} Alerts that need these sources fire late or not at all.'
+      runbook_url: http://127.0.0.1:9095/runbooks/OutriderExporterDenied.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=994930
       __dashboardUid__: outrider-telemetry
@@ -1903,21 +1866,21 @@ groups:
         region=%q, namespace=%q, exported_job=%q, task_group=%q}))" $labels.cluster $labels.region $labels.namespace $labels.exported_job
         $labels.task_group) }}{{ .Labels.cause | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
         region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }}Task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }} failed last: {{ .Labels.reason | reReplaceAll
+        $labels.task_group) }}Last failure of task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll
         "[`\\pC]" "?" }}.{{ end }}{{ end }} {{ range query (printf "absent(outrider_jobs_left_out{cluster=%q, region=%q} unless
         ignoring (reason) outrider_jobs_blind{cluster=%q, region=%q, reason=~''starting|denied|unreachable|no leader|unreadable''})"
         $labels.cluster $labels.region $labels.cluster $labels.region) }}No exporter sees the jobs of this region now. The
-        alert stays open until one sees the group serve again.{{ end }} {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q,
+        alert keeps firing until an exporter sees the group serve again.{{ end }} {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q,
         region=%q, namespace=%q, exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
         }}Nomad automatically reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
-        `nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows its logs, and `nomad job status -namespace {{ template
-        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` its allocations.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
-        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobDown.md?cluster={{ $labels.cluster
-        | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
+        `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
+        }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if
+        match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job
+        status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
+        "word" $labels.exported_job }}` lists the allocations.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf
+        "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobDown.md{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -1945,22 +1908,23 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} keeps failing (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
-        true. The alert stays open until an exporter sees the job again.{{ else }}An allocation failed {{ $value }} times
-        in a row; restarts and replacements count together. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
-        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }}Task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }} failed last: {{ .Labels.reason | reReplaceAll
-        "[`\\pC]" "?" }}.{{ end }} {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q, region=%q,
-        namespace=%q, exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
-        }}Nomad automatically reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
-        `nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows its logs, and `nomad job status -namespace {{ template
-        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` its allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".."
-        "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobCrashLooping.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
+        It keeps firing until an exporter sees the job again.{{ else }}An allocation failed {{ $value }} times in a row, counting
+        both restarts and reschedules. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
+        }}Last failure of task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]"
+        "?" }}.{{ end }} {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad
+        automatically reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `nomad
+        alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q,
+        task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task
+        {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-"
+        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace
+        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
+        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobCrashLooping.md{{ end
+        }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -1988,17 +1952,18 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} ran out of memory (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
-        true. The alert stays open until an exporter sees the job again.{{ else }}The kernel killed at least {{ $value }}
-        of its tasks within the last hour, because they reached the `memory` of their `resources`. Give them more, or find
-        the leak. `nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows its logs, and `nomad job status -namespace {{ template
-        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` its allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".."
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
+        It keeps firing until an exporter sees the job again.{{ else }}The kernel killed at least {{ $value }} of its tasks
+        within the last hour for reaching their memory limit. `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
+        $labels.task_group) }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace
+        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the
+        logs. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}--
+        {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations. Raise `memory` in the task''s `resources`,
+        or fix the leak.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".."
         "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobOutOfMemory.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobOutOfMemory.md{{ end
+        }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2026,23 +1991,24 @@ groups:
     annotations:
       summary: The last deployment of Nomad job {{ $labels.exported_job }} failed (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
-        true. The alert stays open until an exporter sees the job again.{{ else }}Nomad gave it up {{ $value | humanizeDuration
-        }} ago: the new version did not become healthy. {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q,
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
+        It keeps firing until an exporter sees the job again.{{ else }}Nomad marked it failed {{ $value | humanizeDuration
+        }} ago, because the new version did not become healthy. {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q,
         region=%q, namespace=%q, exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
         }}Nomad automatically reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
         {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster
         $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group | reReplaceAll
         "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} Without `auto_revert`, old and new allocations
-        run side by side until the next deployment. `nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace
-        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows its
-        logs, and `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` its allocations.{{ end }}{{ define "word" }}{{ if match
+        run side by side until the next deployment. `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
+        $labels.task_group) }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace
+        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the
+        logs. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}--
+        {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match
         "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0"
         . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadDeploymentFailed.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadDeploymentFailed.md{{ end
+        }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2074,20 +2040,21 @@ groups:
     annotations:
       summary: The deployment of Nomad job {{ $labels.exported_job }} is stuck (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
-        true. The alert stays open until an exporter sees the job again.{{ else }}It has made no progress for {{ $value |
-        humanizeDuration }}: nothing finds a place, it is paused, or healthy canaries wait for `nomad deployment promote`.
-        {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster
-        $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group | reReplaceAll
-        "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `nomad alloc logs -stderr -namespace
-        {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word"
-        $labels.exported_job }}` shows its logs, and `nomad job status -namespace {{ template "word" $labels.namespace }}
-        {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` its allocations.{{
-        end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else
-        }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadDeploymentStuck.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}{{ end }}'
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
+        It keeps firing until an exporter sees the job again.{{ else }}It has made no progress for {{ $value | humanizeDuration
+        }}. Either its allocations cannot be placed, or it is paused, or healthy canaries are waiting for `nomad deployment
+        promote`. {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})"
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group
+        | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `nomad alloc logs -stderr{{
+        range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task {{ template "word"
+        .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace {{ template
+        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
+        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadDeploymentStuck.md{{ end
+        }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2115,16 +2082,15 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} does not start (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
-        true. The alert stays open until an exporter sees the job again.{{ else }}An allocation was placed {{ $value | humanizeDuration
-        }} ago, and a main task has not started. A prestart task hangs, or an image, artifact, template, secret or volume
-        is missing. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` names the allocation, and `nomad alloc status ID` says what
-        it waits for.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
-        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadAllocationNotStarting.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
+        It keeps firing until an exporter sees the job again.{{ else }}An allocation was placed {{ $value | humanizeDuration
+        }} ago, and a main task has not started. Either a prestart task hangs, or an image, artifact, template, secret or
+        volume is missing. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations, and `nomad alloc status ID` shows
+        what one is waiting for.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
+        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadAllocationNotStarting.md{{
+        end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2160,23 +2126,23 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} runs too few allocations (namespace
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
-        true. The alert stays open until an exporter sees the job again.{{ else }}Allocations that the job asks for and that
-        do not run: {{ $value }}. {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q,
-        exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group
-        {{ .Labels.task_group | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
-        {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
-        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Task {{ .Labels.task |
-        reReplaceAll "[`\\pC]" "?" }} failed last: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} Nomad finds
-        no client for them, or waits before it tries again. `nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace
-        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows its
-        logs, and `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` its allocations.{{ end }}{{ define "word" }}{{ if match
-        "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0"
-        . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAllocationsMissing.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
+        It keeps firing until an exporter sees the job again.{{ else }}Missing allocations: {{ $value }}. {{ range query (printf
+        "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region
+        $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group | reReplaceAll "[`\\pC]"
+        "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} {{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
+        $labels.task_group) }}Last failure of task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll
+        "[`\\pC]" "?" }}.{{ end }} Either no client can take them, or Nomad is waiting to reschedule them. `nomad alloc logs
+        -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q,
+        task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task
+        {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-"
+        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace
+        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
+        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobAllocationsMissing.md{{
+        end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2205,22 +2171,24 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is missing on clients (namespace {{
         $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
-        true. The alert stays open until an exporter sees the job again.{{ else }}It should run on every client, and does
-        not on {{ $value }}: they lack the room, or its allocation failed there, which Nomad does not replace by itself. {{
-        range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster
-        $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group | reReplaceAll
-        "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} {{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
-        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }}Task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }} failed last: {{ .Labels.reason | reReplaceAll
-        "[`\\pC]" "?" }}.{{ end }} `nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace }} -job {{ if
-        match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows its logs, and `nomad
-        job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{
-        template "word" $labels.exported_job }}` its allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
-        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadSystemJobMissing.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
+        It keeps firing until an exporter sees the job again.{{ else }}It should run on every client, but is missing on {{
+        $value }} of them. Either they have no capacity, or the allocation failed there. Nomad does not reschedule failed
+        system allocations. {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})"
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group
+        | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} {{ range query (printf
+        "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster
+        $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Last failure of task {{ .Labels.task |
+        reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `nomad alloc logs -stderr{{
+        range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task {{ template "word"
+        .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace {{ template
+        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
+        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadSystemJobMissing.md{{ end
+        }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2242,17 +2210,18 @@ groups:
         $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ range query (printf "max by (task) (outrider_job_sidecars_down{cluster=%q, region=%q, namespace=%q,
         exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }}Sidecar {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }} does not run. {{ end }} The main tasks still run. Allocations
+        }}Sidecar {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }} is not running. {{ end }} The main tasks still run. Allocations
         affected: {{ $value }}. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
         exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }}Task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }} failed last: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?"
-        }}.{{ end }} `nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }} TASK` shows the logs of a task.{{ define "word" }}{{ if match
-        "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0"
-        . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobSidecarDown.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
+        }}Last failure of task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]"
+        "?" }}.{{ end }} `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_sidecars_down{cluster=%q, region=%q,
+        namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
+        $labels.task_group) }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace
+        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the
+        sidecar''s logs.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{
+        else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobSidecarDown.md{{ end
+        }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2273,16 +2242,18 @@ groups:
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ range query (printf "max by (service) (outrider_job_service_failing{cluster=%q, region=%q, namespace=%q,
         exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }}The checks of service {{ .Labels.service | reReplaceAll "[`\\pC]" "?" }} pass on no allocation. {{ end }} They have
-        failed for 5m, and are not known to have ever passed. Allocations affected: {{ $value }}. Check the port and path
-        of the check. `nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows its logs, and `nomad job status -namespace {{ template
+        }}The checks of service {{ .Labels.service | reReplaceAll "[`\\pC]" "?" }} fail on every allocation. {{ end }} They
+        have failed for 5m, and Outrider has never seen them pass. Allocations affected: {{ $value }}. `nomad alloc logs -stderr{{
+        range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task {{ template "word"
+        .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace {{ template
         "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` its allocations.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
-        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobServiceFailing.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
+        }}` lists the allocations. Compare the port and path of the check with what the task serves.{{ define "word" }}{{
+        if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]"
+        "\\$0" . }}{{ end }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobServiceFailing.md{{
+        end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2301,14 +2272,13 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has unknown allocations (namespace {{
         $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: 'Allocations on disconnected clients: {{ $value }}. They may still run, but Nomad cannot tell, and NomadJobDown
+      description: 'Allocations on disconnected clients: {{ $value }}. Nomad cannot tell whether they still run, so NomadJobDown
         does not fire for them. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` names their clients.{{ define "word" }}{{ if match "[`\\pC\\pZ]"
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows their clients.{{ define "word" }}{{ if match "[`\\pC\\pZ]"
         . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
         end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAllocationsUnknown.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobAllocationsUnknown.md{{
+        end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2331,17 +2301,16 @@ groups:
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} failed (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster
         }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
-        true. The alert stays open until an exporter sees the job again.{{ else }}Recent runs that failed: {{ $value }}. Nomad
-        does not try them again. {{ range query (printf "topk(1, outrider_job_runs_failed{cluster=%q, region=%q, namespace=%q,
-        exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Last failure: {{ .Labels.reason
-        | reReplaceAll "[`\\pC]" "?" }} in group {{ .Labels.task_group | reReplaceAll "[`\\pC]" "?" }}. `nomad alloc logs
-        -stderr -namespace {{ template "word" .Labels.namespace }} -job {{ if match "^-" .Labels.run }}-- {{ end }}{{ template
-        "word" .Labels.run }}` shows its logs.{{ end }}{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf
-        "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobFailed.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}{{ end }}'
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
+        It keeps firing until an exporter sees the job again.{{ else }}Recent runs that failed: {{ $value }}. Nomad does not
+        retry them. {{ range query (printf "topk(1, outrider_job_runs_failed{cluster=%q, region=%q, namespace=%q, exported_job=%q})"
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Last failure: {{ .Labels.reason | reReplaceAll
+        "[`\\pC]" "?" }} in group {{ .Labels.task_group | reReplaceAll "[`\\pC]" "?" }}. `nomad alloc logs -stderr -namespace
+        {{ template "word" .Labels.namespace }} -job {{ if match "^-" .Labels.run }}-- {{ end }}{{ template "word" .Labels.run
+        }}` shows its logs.{{ end }}{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
+        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadBatchJobFailed.md{{ end
+        }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2364,8 +2333,8 @@ groups:
     annotations:
       summary: Nomad job {{ $labels.exported_job }} did not start when it was due (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
-        true. The alert stays open until an exporter sees the job again.{{ else }}It should have started {{ $value | humanizeDuration
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
+        It keeps firing until an exporter sees the job again.{{ else }}It should have started {{ $value | humanizeDuration
         }} ago. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q, region=%q, namespace=%q, exported_job=%q})"
         $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Run {{ .Labels.run | reReplaceAll "[`\\pC]"
         "?" }}{{ with .Labels.task_group }}, group {{ . | reReplaceAll "[`\\pC]" "?" }}{{ end }}: {{ .Labels.reason | reReplaceAll
@@ -2373,11 +2342,10 @@ groups:
         }}-- {{ end }}{{ template "word" .Labels.run }}` shows the details.{{ end }} `nomad job status -namespace {{ template
         "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` lists its runs, and `nomad alloc logs -namespace {{ template "word" $labels.namespace }} -job RUN` shows the logs
-        of one.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{
-        else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadPeriodicJobMissed.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}{{ end }}'
+        of a run.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
+        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadPeriodicJobMissed.md{{
+        end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2402,16 +2370,14 @@ groups:
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} takes far longer than usual (namespace {{ $labels.namespace }},
         cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
-        true. The alert stays open until an exporter sees the job again.{{ else }}It has been running for {{ $value | humanizeDuration
-        }}, more than 3 times as long as the longest of its last ten good runs. `nomad job status -namespace {{ template "word"
-        $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}`
-        lists its runs, and `nomad alloc logs -namespace {{ template "word" $labels.namespace }} -job RUN` shows the logs
-        of one.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{
-        else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobSlow.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}{{ end }}'
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
+        It keeps firing until an exporter sees the job again.{{ else }}It has been running for {{ $value | humanizeDuration
+        }}. That is more than 3 times the longest of the last ten successful runs. `nomad job status -namespace {{ template
+        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` lists its runs, and `nomad alloc logs -namespace {{ template "word" $labels.namespace }} -job RUN` shows the logs
+        of a run.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
+        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadBatchJobSlow.md{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2435,9 +2401,8 @@ groups:
         .Labels.namespace }} {{ if match "^-" .Labels.run }}-- {{ end }}{{ template "word" .Labels.run }}` shows the details.{{
         end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else
         }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobNotStarting.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadBatchJobNotStarting.md{{
+        end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2455,15 +2420,14 @@ groups:
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} blocks all later runs (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Nomad has skipped every start for {{ $value | humanizeDuration }}, because a run has not ended and the
-        job has `prohibit_overlap`. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-"
-        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists its runs, and `nomad alloc logs
-        -namespace {{ template "word" $labels.namespace }} -job RUN` shows the logs of one.{{ define "word" }}{{ if match
-        "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" .
-        }}{{ end }}{{ end }}
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadPeriodicJobBlocked.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}{{ end }}'
+      description: Nomad has skipped every launch for {{ $value | humanizeDuration }}, because an earlier run has not finished
+        and the job sets `prohibit_overlap`. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match
+        "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists its runs, and `nomad alloc
+        logs -namespace {{ template "word" $labels.namespace }} -job RUN` shows the logs of a run.{{ define "word" }}{{ if
+        match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0"
+        . }}{{ end }}{{ end }}
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadPeriodicJobBlocked.md{{
+        end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2474,13 +2438,13 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: The work of one client of Nomad cluster {{ $labels.cluster }} would find no room if it died, in region {{ $labels.region
+      summary: Nomad cluster {{ $labels.cluster }} has too little spare capacity to lose a client in region {{ $labels.region
         }}.
-      description: 'For longer than 15m the other clients{{ with $labels.node_pool }} of node pool {{ . | reReplaceAll "[`\\pC]"
-        "?" }}{{ end }} have had too little free memory or CPU for its work: it has {{ $value | printf "%.1f" }} times what
-        is free on all clients. If it dies, some jobs stay down. Add a client, or reserve less.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadNoRoomForLostClient.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&node_pool={{ $labels.node_pool | urlquery }}
+      description: Add a client{{ with $labels.node_pool }} to node pool {{ . | reReplaceAll "[`\\pC]" "?" }}{{ end }}, or
+        lower the `resources` of jobs. For longer than 15m, the allocations of the largest client would not have fit on the
+        other clients. If it fails, some jobs stay down. Its memory or CPU is {{ $value | printf "%.1f" }} times the free
+        capacity of all clients.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadNoRoomForLostClient.md
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=667112
       __dashboardUid__: outrider-clients
@@ -2494,12 +2458,11 @@ groups:
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadClientDiskFilling'', cluster=%q, region=%q,
         instance=%q, disk=%q}) > 1" $labels.cluster $labels.region $labels.instance $labels.disk) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Disk {{ $labels.disk }} of {{ $labels.instance }} in Nomad cluster {{ $labels.cluster }} fills within four
-        hours, in region {{ $labels.region }}.
-      description: 'It is {{ $value | printf "%.0f" }} % full and grows as in the last half hour. Allocations on it fail when
-        it is full: look for logs, old allocations and images.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDiskFilling.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      summary: Disk {{ $labels.disk }} of {{ $labels.instance }} in Nomad cluster {{ $labels.cluster }} will be full within
+        four hours, in region {{ $labels.region }}.
+      description: 'Free space on this disk: look for logs, old allocations and images. It is {{ $value | printf "%.0f" }}
+        % full, and the forecast uses its growth in the last half hour. Allocations fail when the disk is full.'
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadClientDiskFilling.md
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=230639
       __dashboardUid__: outrider-clients
@@ -2513,12 +2476,12 @@ groups:
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''NomadClientExhausted'', cluster=%q, region=%q,
         instance=%q}) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Memory or inodes of {{ $labels.instance }} in Nomad cluster {{ $labels.cluster }} run out, in region {{ $labels.region
-        }}.
-      description: '{{ $value | printf "%.0f" }} % are used (limit 95 %). The kernel kills tasks when memory runs out, and
-        no file can be made without inodes.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadClientExhausted.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      summary: Client {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is running out of memory or inodes in
+        region {{ $labels.region }}.
+      description: Run `free -m` and `df -i` on this client, then stop tasks or delete files. {{ $value | printf "%.0f" }}
+        % of its memory or inodes are in use (limit 95 %). Without memory the kernel kills tasks, and without inodes no file
+        can be created.
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadClientExhausted.md
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=210323
       __dashboardUid__: outrider-clients
@@ -2531,17 +2494,16 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: Task {{ $labels.task }} of Nomad job {{ $labels.exported_job }} reaches its memory limit within four hours
+      summary: Task {{ $labels.task }} of Nomad job {{ $labels.exported_job }} will reach its memory limit within four hours
         (group {{ $labels.task_group }}, namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region
         }}).
-      description: It uses {{ $value | printf "%.0f" }} % of the limit and has grown for longer than 30m. At the limit the
-        kernel kills it. Raise its `memory`, or restart it if it leaks. `nomad job status -namespace {{ template "word" $labels.namespace
-        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows its allocations,
-        and `nomad alloc status -stats ID` what each of them uses.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf
-        "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadTaskMemoryFilling.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
-        }}&task_group={{ $labels.task_group | urlquery }}&task={{ $labels.task | urlquery }}
+      description: The task uses {{ $value | printf "%.0f" }} % of its memory limit, and its usage has grown for longer than
+        30m. At the limit the kernel kills it. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if
+        match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations, and
+        `nomad alloc status -stats ID` shows the usage of one. Raise the task's `memory`, or restart it if it leaks.{{ define
+        "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll
+        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadTaskMemoryFilling.md
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=990092
       __dashboardUid__: outrider-clients
@@ -2552,16 +2514,14 @@ groups:
     labels:
       severity: info
     annotations:
-      summary: Task {{ $labels.task }} of Nomad job {{ $labels.exported_job }} is slowed down by its CPU limit (group {{ $labels.task_group
+      summary: Task {{ $labels.task }} of Nomad job {{ $labels.exported_job }} is throttled by its CPU limit (group {{ $labels.task_group
         }}, namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: 'It needs more than its `cpu`: for longer than 10m the kernel has stopped it in most periods of 100 ms,
-        now in {{ $value | printf "%.0f" }} %. Raise `cpu`, or allow it to use idle CPU: `cpu_hard_limit = false`. `nomad
-        job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{
-        template "word" $labels.exported_job }}` shows its allocations.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
-        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadTaskThrottled.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
-        }}&task_group={{ $labels.task_group | urlquery }}&task={{ $labels.task | urlquery }}
+      description: The kernel has throttled the task for longer than 10m, now in {{ $value | printf "%.0f" }} % of its CPU
+        periods. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations. Raise the task's `cpu`, or set `cpu_hard_limit
+        = false` to let it use idle CPU.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll
+        ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadTaskThrottled.md
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=206879
       __dashboardUid__: outrider-clients
@@ -2584,17 +2544,14 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has reached its autoscaling maximum
         (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so it is unknown whether this is still
-        true. The alert stays open until an exporter sees the job again.{{ else }}For {{ $value | humanizeDuration }} its
-        autoscaler could not have added an allocation. Raise `max` in its `scaling` block if there is room. `nomad job status
-        -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
-        "word" $labels.exported_job }}` shows its allocations, and `nomad alloc logs -namespace {{ template "word" $labels.namespace
-        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` the logs.{{
-        end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else
-        }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAtMaximum.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
+        It keeps firing until an exporter sees the job again.{{ else }}The group has been at its maximum count for {{ $value
+        | humanizeDuration }}, so the autoscaler cannot add allocations. `nomad job status -namespace {{ template "word" $labels.namespace
+        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations.
+        Raise `max` in the group''s `scaling` block if the cluster has capacity.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]"
+        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
+        end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobAtMaximum.md{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2610,15 +2567,14 @@ groups:
     annotations:
       summary: CSI plugin {{ $labels.plugin }} of Nomad cluster {{ $labels.cluster }} is unhealthy, in region {{ $labels.region
         }}.
-      description: 'For longer than 10m it has had fewer healthy controllers or nodes than its jobs ask for; missing: {{ $value
-        }}. {{ range query (printf "topk(1, outrider_csi_volumes_unschedulable{cluster=%q, region=%q, plugin=%q})" $labels.cluster
-        $labels.region $labels.plugin) }}Unusable volumes: {{ .Value }}, such as {{ .Labels.volume | reReplaceAll "[`\\pC]"
-        "?" }} in namespace {{ .Labels.namespace | reReplaceAll "[`\\pC]" "?" }}.{{ end }} Tasks that need its volumes may
-        not start. `nomad plugin status {{ if match "^-" $labels.plugin }}-- {{ end }}{{ template "word" $labels.plugin }}`
-        shows its allocations: read their logs.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
-        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadCsiUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&plugin={{ $labels.plugin | urlquery }}
+      description: 'Run `nomad plugin status {{ if match "^-" $labels.plugin }}-- {{ end }}{{ template "word" $labels.plugin
+        }}`, and read the logs of the allocations that it lists. The plugin has had too few healthy controllers or nodes for
+        longer than 10m ({{ $value }} missing). {{ range query (printf "topk(1, outrider_csi_volumes_unschedulable{cluster=%q,
+        region=%q, plugin=%q})" $labels.cluster $labels.region $labels.plugin) }}Unusable volumes: {{ .Value }}, such as {{
+        .Labels.volume | reReplaceAll "[`\\pC]" "?" }} in namespace {{ .Labels.namespace | reReplaceAll "[`\\pC]" "?" }}.{{
+        end }} Tasks that need its volumes may not start.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x"
+        . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      runbook_url: http://127.0.0.1:9095/runbooks/NomadCsiUnhealthy.md
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-jobs
@@ -2633,9 +2589,9 @@ groups:
         }}{{ end }}'
     annotations:
       summary: Prometheus {{ $labels.instance }} is down.
-      description: The other Prometheus of the pair cannot scrape it (up is {{ $value }}) and watches alone.
-      runbook_url: http://127.0.0.1:4650/runbooks/OutriderPrometheusDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      description: Start this Prometheus. The other Prometheus of the pair cannot scrape it (up is {{ $value }}), and is now
+        the only one that evaluates alerts.
+      runbook_url: http://127.0.0.1:9095/runbooks/OutriderPrometheusDown.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=256574
       __dashboardUid__: outrider-telemetry
@@ -2653,10 +2609,10 @@ groups:
         }}{{ end }}'
     annotations:
       summary: 'An Alertmanager is down, or missing from Prometheus: {{ $labels.instance }}.'
-      description: It does not answer, or Prometheus finds fewer of them than there should be (the value is {{ $value }}).
-        Without any Alertmanager no notification is sent, and only the dead-man's switch tells.
-      runbook_url: http://127.0.0.1:4650/runbooks/OutriderAlertmanagerDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      description: 'Start this Alertmanager, or check `alerting` in the configuration of Prometheus. Either the scrape fails,
+        or Prometheus has discovered too few Alertmanagers (value: {{ $value }}). If none is left, no notification is sent,
+        and only the dead-man''s switch shows it.'
+      runbook_url: http://127.0.0.1:9095/runbooks/OutriderAlertmanagerDown.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=594582
       __dashboardUid__: outrider-telemetry
@@ -2674,10 +2630,9 @@ groups:
         }}{{ end }}'
     annotations:
       summary: '{{ $labels.instance }} rejected its new configuration and runs with the old one.'
-      description: Its last reload failed (successful is {{ $value }}). Recent changes have no effect, and a restart would
-        fail. Its log has the reason. So do `promtool check config` and `amtool check-config`.
-      runbook_url: http://127.0.0.1:4650/runbooks/OutriderConfigRejected.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      description: Read the error in its log, or run `promtool check config` or `amtool check-config`. The last reload failed
+        (config_last_reload_successful is {{ $value }}). Recent changes have no effect, and a restart would fail.
+      runbook_url: http://127.0.0.1:9095/runbooks/OutriderConfigRejected.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=768210
       __dashboardUid__: outrider-telemetry
@@ -2700,9 +2655,9 @@ groups:
         }}{{ .Value }}{{ end }}'
     annotations:
       summary: Prometheus {{ $labels.instance }} does not evaluate all of its rules.
-      description: '{{ $value | printf "%.0f" }} evaluations failed or were skipped within 5m. Alerts that rest on these rules
-        are late or silent. The page "Rules" of Prometheus names the rules and the errors.'
-      runbook_url: http://127.0.0.1:4650/runbooks/OutriderRulesFailing.md?instance={{ $labels.instance | urlquery }}
+      description: Open the page "Rules" of this Prometheus to see the rules and their errors. {{ $value | printf "%.0f" }}
+        rule evaluations failed or were skipped within 5m. Alerts that depend on these rules fire late or not at all.
+      runbook_url: http://127.0.0.1:9095/runbooks/OutriderRulesFailing.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-instance={{ $labels.instance | urlquery }}&viewPanel=189485
       __dashboardUid__: outrider-telemetry
       __panelId__: '189485'
@@ -2723,10 +2678,10 @@ groups:
         > 1" $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
       summary: '{{ $labels.instance }} cannot deliver notifications.'
-      description: '{{ $value | printf "%.0f" }} notifications failed within 5m, from Prometheus to Alertmanager or from there
-        to a receiver. Alerts may reach nobody. Its log names the receiver, and `outrider alert test` tests the whole chain.'
-      runbook_url: http://127.0.0.1:4650/runbooks/OutriderNotificationsFailing.md?instance={{ $labels.instance | urlquery
-        }}
+      description: Read its log to find the receiver that fails, then test with `outrider alert test`. {{ $value | printf
+        "%.0f" }} notifications failed within 5m, between Prometheus and Alertmanager or between Alertmanager and a receiver.
+        Alerts may not reach anyone.
+      runbook_url: http://127.0.0.1:9095/runbooks/OutriderNotificationsFailing.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-instance={{ $labels.instance | urlquery }}&viewPanel=977050
       __dashboardUid__: outrider-telemetry
       __panelId__: '977050'
@@ -2736,9 +2691,9 @@ groups:
       severity: none
     annotations:
       summary: Alerting for Nomad cluster {{ $labels.cluster }} works.
-      description: This alert always fires (the value is {{ $value }}). When it stops arriving, Prometheus, Alertmanager or
-        the way to the receiver is broken, and no other alert would arrive either.
-      runbook_url: http://127.0.0.1:4650/runbooks/Watchdog.md?cluster={{ $labels.cluster | urlquery }}
+      description: 'Do nothing while this alert keeps arriving: it always fires, with the value {{ $value }}. If it stops,
+        check Prometheus, Alertmanager and the connection to the receiver, because no other alert would arrive either.'
+      runbook_url: http://127.0.0.1:9095/runbooks/Watchdog.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=594582
       __dashboardUid__: outrider-telemetry
       __panelId__: '594582'
