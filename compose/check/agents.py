@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
-from compose.check.check import Check, Seen, some
+from compose.check.check import Check, Seen, counted, some
 from compose.check.facts import AgentFacts, Facts, go_seconds
 from compose.check.targets import target_of
 from telemetry.catalogue import CATALOGUE, Metric, Presence, Role
@@ -18,10 +18,10 @@ _CLOCK_SECONDS_MAX = 2.0
 _METRICS_OFF = "415"
 
 _SIGNS_OF_TLS = ("tls: ", "client certificate", "HTTPS server", ": EOF", "connection reset")
-"""Of a certificate that is not believed, and of who was asked in plain http: a Nomad says so, ours ends the connection."""
+"""Parts of errors about an untrusted certificate, or about plain HTTP sent to a TLS port."""
 _REACH_BY_TLS = (
-    "if it speaks TLS, say how: scheme, ca_file, cert_file, key_file and server_name under scrape in outrider.yaml, or an https "
-    "URL after --address with --ca-cert, --client-cert, --client-key and --tls-server-name"
+    "If the agent uses TLS, set scheme, ca_file, cert_file, key_file and server_name under scrape in outrider.yaml. "
+    "With --address, use an https URL and --ca-cert, --client-cert, --client-key and --tls-server-name."
 )
 
 
@@ -55,8 +55,8 @@ def _answers(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
             Weight.WARNING,
             agent.place,
             f"/v1/agent/self was refused: {agent.self_error}",
-            why="its settings and its role cannot be checked",
-            remedy="set token_file under scrape in outrider.yaml, or give --token",
+            why="Without this endpoint, the agent's settings and role cannot be checked.",
+            remedy="Set token_file under scrape in outrider.yaml, or pass --token.",
         )
 
 
@@ -71,7 +71,7 @@ def _prometheus_metrics(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
             Weight.ERROR,
             f"{agent.place}, /v1/metrics",
             f"it cannot be scraped: {agent.scrape_error}",
-            remedy="make /v1/metrics?format=prometheus reachable from Prometheus",
+            remedy="Make /v1/metrics?format=prometheus reachable from Prometheus.",
         )
 
 
@@ -81,10 +81,10 @@ def _collection_interval(agent: AgentFacts, facts: Facts) -> Iterator[Seen]:
         return
     place = f"{agent.place}, telemetry.collection_interval"
     if seconds >= PROMETHEUS_EXPIRY_SECONDS:
-        seen = f"it is {seconds:g} s, and series are forgotten {PROMETHEUS_EXPIRY_SECONDS:g} s after their last update"
-        yield Seen(Weight.ERROR, place, seen, why="gauges come and go, and rules on them with them")
+        seen = f"it is {seconds:g} s, but series expire {PROMETHEUS_EXPIRY_SECONDS:g} s after their last update"
+        yield Seen(Weight.ERROR, place, seen, why="Gauges disappear between updates, so the alerts that use them flap.")
     else:
-        yield Seen(Weight.WARNING, place, f"it is {seconds:g} s, and the agent is scraped every {scraped:g} s")
+        yield Seen(Weight.WARNING, place, f"it is {seconds:g} s, but the agent is scraped every {scraped:g} s")
 
 
 def _scrape_seconds(agent: AgentFacts, facts: Facts) -> float:
@@ -107,8 +107,8 @@ def _publish(agent: AgentFacts, facts: Facts) -> Iterator[Seen]:
             yield Seen(
                 Weight.WARNING,
                 f"{agent.place}, telemetry.{field}",
-                f"{field} is false, and {some(lost)} stand on it",
-                remedy=f"set {field} = true in the client's telemetry block",
+                f"{field} is false, so the agent does not export {some(lost)}",
+                remedy=f"Set {field} = true in the client's telemetry block.",
             )
 
 
@@ -153,7 +153,7 @@ def _needed(agent: AgentFacts, facts: Facts) -> Iterator[Seen]:
             yield Seen(
                 Weight.ERROR,
                 agent.place,
-                f"{name} is not there: {metric.present.value}, says the catalogue",
+                f"{name} is missing (the catalogue expects it: {metric.present.value})",
                 metric=name,
             )
 
@@ -167,7 +167,7 @@ def needed_metrics(facts: Facts) -> list[Metric]:
 def _room(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
     left_out = agent.scrape.value("outrider_jobs_without_series") if agent.scrape is not None else None
     if left_out:
-        yield Seen(Weight.WARNING, agent.place, f"{left_out:.0f} jobs have no series of their own")
+        yield Seen(Weight.WARNING, agent.place, f"the agent exports no series for {counted(int(left_out), 'job')}")
 
 
 def _clock(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
@@ -195,33 +195,33 @@ def _versions(region: str, facts: Facts) -> Iterator[Seen]:
             yield Seen(
                 Weight.WARNING,
                 agent.place,
-                f"it runs {agent.version}, newer than a server",
-                why="a client may only be as new as the servers it talks to",
-                remedy="upgrade the servers first",
+                f"it runs {agent.version}, which is newer than the oldest server",
+                why="Nomad does not support clients that are newer than their servers.",
+                remedy="Upgrade the servers first.",
             )
 
 
 AGENT_CHECKS = (
     Check(
         name="answers",
-        what="Each agent that is named answers.",
-        why="What does not answer cannot be scraped either.",
-        remedy="Start it, or correct its address in outrider.yaml or after --address.",
+        what="Each configured agent answers.",
+        why="Prometheus cannot scrape an agent that does not answer.",
+        remedy="Start the agent, or correct its address in outrider.yaml or in --address.",
         subjects=_asked,
         look=_answers,
     ),
     Check(
         name="prometheus-metrics",
         what="Each agent has prometheus_metrics on and can be scraped.",
-        why="Without it the agent is a target that is always down.",
+        why="Every scrape of this agent fails, so Prometheus reports it as down.",
         remedy="Set telemetry { prometheus_metrics = true } in the agent's configuration and restart it.",
         subjects=_asked,
         look=_prometheus_metrics,
     ),
     Check(
         name="collection-interval",
-        what="The collection_interval of each agent is no longer than the interval at which it is scraped.",
-        why="Several scrapes see the same gauges, which rules take for news, and detect as much later.",
+        what="Each agent's collection_interval is at most its scrape interval.",
+        why="Gauges update less often than they are scraped, so alerts fire later.",
         remedy='Set telemetry { collection_interval = "1s" }, which is the default.',
         subjects=_configured,
         look=_collection_interval,
@@ -229,7 +229,7 @@ AGENT_CHECKS = (
     Check(
         name="publish-metrics",
         what="Clients publish node and allocation metrics where rules or panels use them.",
-        why="Those rules never fire and those panels stay empty.",
+        why="Alerts that use these metrics never fire, and their panels stay empty.",
         remedy="Set publish_node_metrics and publish_allocation_metrics to true.",
         subjects=_configured,
         look=_publish,
@@ -237,47 +237,47 @@ AGENT_CHECKS = (
     Check(
         name="hostname",
         what="Each agent has disable_hostname on.",
-        why="Else each series carries the label host, and is another one after a host is renamed.",
+        why="Without disable_hostname, every series has the label host, so renaming a host starts new series.",
         remedy="Set telemetry { disable_hostname = true }.",
         subjects=_configured,
         look=_hostname,
     ),
     Check(
         name="filters",
-        what="prefix_filter and filter_default let through what rules and panels use.",
-        why="What is filtered out cannot fire.",
-        remedy="Remove the entry that drops it, or add a longer one that allows it.",
+        what="prefix_filter and filter_default allow every metric that rules and panels use.",
+        why="An alert cannot fire if its metrics are filtered out.",
+        remedy="Remove the prefix that blocks these metrics, or add a longer prefix that allows them.",
         subjects=_configured,
         look=_filters,
     ),
     Check(
         name="needed-metrics",
-        what="Every metric of a rule or panel that must be there, by role and state of the agent, is there.",
-        why="Rules and panels that use it stay silent and empty.",
-        remedy="Look at the agent's telemetry block, and compare all of it with `outrider check catalogue`.",
+        what="Each agent exports the metrics that rules and panels need from an agent of its role and state.",
+        why="Alerts that use this metric never fire, and its panels stay empty.",
+        remedy="Check the agent's telemetry block. `outrider check catalogue` lists every missing metric.",
         subjects=_scraped,
         look=_needed,
     ),
     Check(
         name="jobs-with-series",
-        what="Every job has series of its own.",
-        why="An agent keeps at most 100,000 series, and those of the cluster come first.",
-        remedy="Use the exporter, which says the same of 10,000 task groups, or set disable_dispatched_job_summary_metrics.",
+        what="The agent exports series for every job.",
+        why="An agent keeps at most 100,000 series, and drops job series first.",
+        remedy="Use the exporter, which covers up to 10,000 task groups, or set disable_dispatched_job_summary_metrics.",
         subjects=_scraped,
         look=_room,
     ),
     Check(
         name="clocks",
         what="The clock of each agent is within 2 s of this machine's.",
-        why="Certificates, leases of tokens and the times in alerts go wrong with the clock.",
-        remedy="Let NTP or chrony set the host's clock; where all agents differ alike, look at this machine's.",
+        why="A wrong clock breaks certificate checks, token expiry and the times in alerts.",
+        remedy="Sync the host's clock with NTP or chrony. If all agents are off by the same amount, check this machine's clock.",
         subjects=_timed,
         look=_clock,
     ),
     Check(
         name="versions",
-        what="All servers of a region run one version, and no client a newer one.",
-        why="A new server's writes may be unknown to an old one.",
+        what="All servers of a region run the same version, and no client is newer.",
+        why="Older servers may not understand what newer servers write.",
         remedy="Finish the upgrade: servers first, the leader last, then clients.",
         subjects=_answering_regions,
         look=_versions,

@@ -17,7 +17,7 @@ from compose.check.targets import answering, selector_of, takes
 from telemetry.catalogue import CATALOGUE, Metric, Presence, Role
 from telemetry.catalogue.comparison import is_made_by, required
 
-_RULED_OUT = "its condition cannot hold with the numbers in outrider.yaml"
+_RULED_OUT = "its condition is never true with the settings in outrider.yaml"
 _NOT_RECEIVED, _NOT_EXPORTED = "the rules do not receive ", "nothing exports "
 _EXPORTER = "the exporter "
 
@@ -60,7 +60,7 @@ def verdicts(facts: Facts, settings: RuleSettings) -> Iterator[Verdict]:
                 known = needs.get(rule.alert)
                 reasons |= dict.fromkeys([known] if known else lacking or [_RULED_OUT])
         limits = () if reasons else _limits(rule, strict)
-        yield Verdict(rule.alert, tuple(_together(reasons)) if asked else ("no Prometheus was asked",), limits)
+        yield Verdict(rule.alert, tuple(_together(reasons)) if asked else ("no Prometheus was checked",), limits)
 
 
 def _limits(rule: AlertRule, strict: Iterable[Reach]) -> tuple[str, ...]:
@@ -128,7 +128,7 @@ class _Lacks:
         if not self._gaps or not metric.exporter & Role.EXPORTER or self._is_of_an_agent(metric, name):
             return ""
         if self._prometheus.exporter_views_error:
-            return "Prometheus does not say what the exporter sees"
+            return "the query for the exporter's status failed"
         texts = [
             [gap.text for gap in gaps if metric in gap.metrics and (in_part or gap.is_total)] for gaps in self._gaps
         ]

@@ -58,7 +58,7 @@ def _zones(region: RegionFacts, _: Facts) -> Iterator[Seen]:
     if len(of_clients) == 1:
         yield Seen(
             Weight.WARNING, place, f"all ready clients are in datacenter {of_clients.pop()}",
-            "If it is lost, the jobs have nowhere to run.", "Add clients in another zone, and set their datacenter to it.",
+            "If that datacenter fails, no client can run the jobs.", "Add clients in another zone, and set their datacenter to that zone.",
         )  # fmt: skip
 
 
@@ -86,16 +86,20 @@ def _ports(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
             continue
         if member.get("Status") == "failed":
             yield Seen(
-                Weight.ERROR, name, f"it runs, but gossip does not reach it on port {member.get('Port')}, TCP and UDP"
+                Weight.ERROR,
+                name,
+                f"the server runs, but gossip cannot reach it on port {member.get('Port')}, TCP and UDP",
             )
         elif region.leader and agent.body and not agent.stat("nomad", "leader_addr"):
             port = (agent.config.get("Ports") or {}).get("Raft") or tags.get("port")
-            yield Seen(Weight.ERROR, name, f"it gossips, but the leader does not reach it on port {port}")
+            yield Seen(Weight.ERROR, name, f"gossip works, but the leader cannot reach it on port {port}")
     ready = {each.get("ID") for each in region.nodes if each.get("Status") == "ready"}
     for agent in facts.clients if region.leader and not region.errors else ():
         if agent.region == region.name and agent.body and agent.stat("client", "node_id") not in ready:
             servers = agent.stat("client", "known_servers") or "their RPC port"
-            yield Seen(Weight.ERROR, agent.name, f"it runs, but its heartbeats do not reach the servers at {servers}")
+            yield Seen(
+                Weight.ERROR, agent.name, f"the client runs, but its heartbeats do not reach the servers at {servers}"
+            )
 
 
 def _loopback(agent: AgentFacts) -> str:
@@ -134,14 +138,14 @@ def unmeasured(facts: Facts) -> Iterator[str]:
     for region in facts.regions:
         servers = facts.servers_of(region.name)
         if (lacking := _zones_of(region).total() - len(servers)) > 0:
-            yield f"region {region.name}: {lacking} of its servers were not asked; name each with --address"
+            yield f"region {region.name}: {lacking} of its servers could not be checked; pass each with --address"
         if not any(typical(each.scrape, raft.REPLICATION_HEARTBEAT) for each in servers if each.is_leader):
             yield f"region {region.name}: latency was not measured; it needs the metrics of a leader with followers"
         if idle := [each.name for each in servers if not any(typical(each.scrape, timer) for timer in DISK_TIMERS)]:
             yield f"{some(idle)}: disk speed was not measured; check again within a minute after a write, such as `job run`"
         for what, least in SMALL_SERVER.items():
             if silent := [each.name for each in servers if not _size_of(each)[what]]:
-                yield f"{some(silent)}: the API does not say whether there are {least} {what}; look on the machine"
+                yield f"{some(silent)}: the API does not report the size; check on the host that it has {least} {what}"
 
 
 ARCHITECTURE_CHECKS = (
@@ -149,8 +153,8 @@ ARCHITECTURE_CHECKS = (
     _SHARED["leader"],
     Check(
         name="ports",
-        what="Every running server is reached by gossip and by the leader, and every running client reaches a server.",
-        why="An agent behind a closed port counts as lost.",
+        what="Gossip and the leader reach every running server, and every running client reaches a server.",
+        why="Nomad treats an agent that it cannot reach as failed.",
         remedy="Open that port between the agents, in both directions, and check the advertise block.",
         subjects=_regions,
         look=_ports,
@@ -159,7 +163,7 @@ ARCHITECTURE_CHECKS = (
     replace(_SHARED["size"], look=_number),
     Check(
         name="mutual-tls",
-        what="RPC and HTTP use TLS, and the names of servers are verified.",
+        what="RPC and HTTP use TLS, and verify_server_hostname is on.",
         why="Without TLS, anyone who reaches the ports can read tokens and join as an agent, even with ACLs.",
         remedy="Create certificates with `tls ca create` and `tls cert create`, and set the tls block on every agent.",
         subjects=_regions,
@@ -168,7 +172,7 @@ ARCHITECTURE_CHECKS = (
     Check(
         name="acl",
         what="ACLs are enabled on every agent.",
-        why="Anyone who reaches the API can run any command on every client.",
+        why="Without ACLs, anyone who reaches the API can run any command on every client.",
         remedy="Set `acl { enabled = true }` on every agent, then run `acl bootstrap`.",
         subjects=_regions,
         look=_of_agents(Weight.ERROR, _acl),
@@ -176,24 +180,24 @@ ARCHITECTURE_CHECKS = (
     Check(
         name="gossip-key",
         what="The servers encrypt their gossip.",
-        why="Anyone who reaches the gossip port can pose as a server, or declare one dead.",
+        why="Without encryption, anyone who reaches the gossip port can pose as a server or mark a server failed.",
         remedy="Run `operator gossip keyring generate`, and set server.encrypt to that key on all servers of all regions.",
         subjects=_regions,
         look=_of_agents(Weight.ERROR, _gossip),
     ),
     Check(
         name="zones",
-        what="No datacenter has half of the servers, or all clients.",
-        why="If that datacenter is lost, the quorum is lost.",
-        remedy="Spread the servers over three availability zones, and set each one's datacenter to its zone.",
+        what="No datacenter holds half or more of the servers, or all of the clients.",
+        why="If that datacenter fails, the region loses its quorum.",
+        remedy="Spread the servers over three availability zones, and set each server's datacenter to its zone.",
         subjects=_regions,
         look=_zones,
     ),
     Check(
         name="addresses",
         what="Agents advertise addresses that other machines can reach.",
-        why="Agents on loopback share one machine, and fail with it.",
-        remedy="Give each agent a machine, and set bind_addr or the advertise block to its address.",
+        why="Agents that advertise a loopback address must share one machine, and they all fail with it.",
+        remedy="Run each agent on its own machine, and set bind_addr or the advertise block to its address.",
         subjects=_regions,
         look=_of_agents(Weight.WARNING, _loopback),
     ),
@@ -210,11 +214,11 @@ ARCHITECTURE_CHECKS = (
     Check(
         name="dedicated",
         what="No server is also a client.",
-        why="A busy task can slow a server down until it loses the leadership.",
+        why="A busy task can slow the server down so much that it loses leadership.",
         remedy="Drain these clients, and set `client { enabled = false }` on the servers.",
         subjects=_regions,
         look=_of_agents(
-            Weight.WARNING, lambda agent: "server and client in one" * (agent.roles == Role.SERVER | Role.CLIENT)
+            Weight.WARNING, lambda agent: "runs as both server and client" * (agent.roles == Role.SERVER | Role.CLIENT)
         ),
     ),
 )

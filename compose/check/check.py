@@ -67,6 +67,11 @@ def looked_at(checks: Iterable[Check], facts: Facts) -> tuple[list[Finding], int
     return findings, things
 
 
+def counted(number: int, noun: str) -> str:
+    """Return *number* with *noun*, in the plural unless it is 1."""
+    return f"{number} {noun}{'s' * (number != 1)}"
+
+
 def some(names: Sequence[str], shown: int = 3) -> str:
     """Return the first few of *names*, and how many more there are."""
     more = f" and {len(names) - shown} more" if len(names) > shown else ""

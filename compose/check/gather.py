@@ -137,7 +137,7 @@ def ask_prometheus(url: str, clock: Clock | None = None, series: SeriesQueries |
     except PrometheusFailure as error:
         return PrometheusFacts(url=client.shown, error=str(error))
     except (ValueError, KeyError, TypeError) as error:
-        return PrometheusFacts(url=client.shown, error=f"its answer is none of Prometheus' API: {error!r}")
+        return PrometheusFacts(url=client.shown, error=f"its response is not from the Prometheus API: {error!r}")
 
 
 def _prometheus(url: str, ask: Callable[..., Any], clock: Clock) -> PrometheusFacts:

@@ -20,9 +20,9 @@ def _problems(_: Facts, facts: Facts) -> Iterator[Seen]:
 JOB_CHECKS = (
     Check(
         name="job-settings",
-        what="Every `outrider_*` in the `meta` of a job, and every periodic schedule, can be understood.",
-        why="A setting that cannot be understood is ignored. Missed runs of such a schedule are not reported.",
-        remedy="Correct it in the job file, and run the job again.",
+        what="Every `outrider_*` key in a job's `meta` is valid, and Outrider can parse every periodic schedule.",
+        why="An invalid setting is ignored. If a schedule cannot be parsed, its missed runs are not reported.",
+        remedy="Correct the job file, and run the job again.",
         subjects=_asked,
         look=_problems,
     ),

@@ -23,9 +23,9 @@ def _receivers(_: Facts, facts: Facts) -> Iterator[Seen]:
         where = ", ".join(f"{name}={value}" for name, value in labels.items() if name not in {"alertname", "severity"})
         for alertmanager in loaded:
             if alertmanager.routing is not None and not alertmanager.routing.notified(labels):
-                yield Seen(Weight.ERROR, alertmanager.url, f"its routes send critical alerts to nobody ({where})")
+                yield Seen(Weight.ERROR, alertmanager.url, f"no route sends critical alerts to a receiver ({where})")
     if not loaded and facts.has_unheard_pages:
-        yield Seen(Weight.ERROR, "receivers in outrider.yaml", "no receiver takes critical alerts")
+        yield Seen(Weight.ERROR, "receivers in outrider.yaml", "no receiver gets critical alerts")
 
 
 def _senders(facts: Facts) -> Sequence[str]:
@@ -34,23 +34,23 @@ def _senders(facts: Facts) -> Sequence[str]:
 
 def _sends(url: str, facts: Facts) -> Iterator[Seen]:
     if any(prometheus.url == url and prometheus.alertmanagers == 0 for prometheus in facts.prometheus):
-        yield Seen(Weight.ERROR, url, "it sends alerts to no Alertmanager")
+        yield Seen(Weight.ERROR, url, "it has no Alertmanager to send alerts to")
 
 
 NOTIFICATION_CHECKS = (
     Check(
         name="receivers",
-        what="Somebody is notified of critical alerts.",
-        why="An alert that nobody gets is none.",
-        remedy="Write a receiver into outrider.yaml, then `outrider build` and load alertmanager.yml into Alertmanager.",
+        what="Critical alerts reach a receiver.",
+        why="Nobody is paged when a critical alert fires.",
+        remedy="Add a receiver to outrider.yaml, run `outrider build`, and load alertmanager.yml into Alertmanager.",
         subjects=_asked,
         look=_receivers,
     ),
     Check(
         name="alertmanagers",
         what="Each Prometheus sends its alerts to an Alertmanager.",
-        why="Prometheus itself notifies nobody.",
-        remedy="Name Alertmanager under alerting in the configuration of Prometheus, as generated/prometheus.yml does.",
+        why="Without Alertmanager, no notification is sent.",
+        remedy="Add Alertmanager under `alerting` in the configuration of Prometheus, as generated/prometheus.yml does.",
         subjects=_senders,
         look=_sends,
     ),

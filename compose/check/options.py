@@ -11,7 +11,7 @@ from telemetry.nomad_api import ApiSettings, from_options, with_overrides
 
 _OPTIONS = (
     click.option(
-        "--address", "addresses", metavar="URL", multiple=True, help="Address of an agent; as often as there are. "
+        "--address", "addresses", metavar="URL", multiple=True, help="Address of an agent. Repeat for each agent. "
         "[env: NOMAD_ADDR]"
     ),
     *CREDENTIALS,
@@ -19,7 +19,7 @@ _OPTIONS = (
 )  # fmt: skip
 
 TIMEOUT_SECONDS = 10.0
-"""For one answer: who has to look soon is not helped by waiting half a minute for each agent that hangs."""
+"""For one response. Short, so that agents that hang do not hold up the report."""
 
 
 def asks_agents(command: Callable[..., None]) -> Callable[..., None]:

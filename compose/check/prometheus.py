@@ -48,23 +48,23 @@ def _interval(seconds: float, place: str, facts: Facts) -> Iterator[Seen]:
     expected = facts.longest_scrape_interval_seconds
     said = format_duration(seconds)
     if seconds >= PROMETHEUS_EXPIRY_SECONDS / SCRAPES_OF_AN_EVENT:
-        seen = f"it is {said}, and an event shows for {PROMETHEUS_EXPIRY_SECONDS:g} s"
-        yield Seen(Weight.ERROR, place, seen, why="an event can pass between two scrapes, and is never told")
+        seen = f"it is {said}, but Nomad exports an event's counter for only {PROMETHEUS_EXPIRY_SECONDS:g} s"
+        yield Seen(Weight.ERROR, place, seen, why="Prometheus can miss an event, and its alert then never fires.")
     elif seconds > expected:
         window = format_duration(facts.shortest_window_seconds)
         yield Seen(
             Weight.ERROR,
             place,
-            f"it is {said}, and the rules were built for {format_duration(expected)}: their "
-            f"shortest window is {window} and has to hold {WINDOW_SCRAPES:g} scrapes",
+            f"it is {said}, but the rules were built for {format_duration(expected)}: their "
+            f"shortest range is {window} and must contain {WINDOW_SCRAPES:g} scrapes",
         )
     elif 0 < seconds < expected and facts.settings is not None:
         yield Seen(
             Weight.WARNING,
             place,
-            f"it is {said}, and outrider.yaml says {format_duration(expected)}",
-            why="Alerts come later than they could: the windows of the rules follow scrape_interval in outrider.yaml.",
-            remedy=f"write `scrape_interval: {said}` in outrider.yaml, then `outrider build` and reload Prometheus",
+            f"it is {said}, but outrider.yaml says {format_duration(expected)}",
+            why="Alerts fire later than they could, because the rules are built for the scrape_interval in outrider.yaml.",
+            remedy=f"Set `scrape_interval: {said}` in outrider.yaml. Then run `outrider build` and reload Prometheus.",
         )
 
 
@@ -73,7 +73,7 @@ def _rules(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     wanted = facts.rules if facts.settings is not None else frozenset(_SIGNS_OF_RULES)
     lacking = sorted(wanted - {rule.name for rule in prometheus.rules})
     if lacking:
-        seen = f"{len(lacking)} of {len(wanted)} rules are not loaded, {lacking[0]} among them"
+        seen = f"it has not loaded {len(lacking)} of {len(wanted)} rules, such as {lacking[0]}"
         yield Seen(Weight.ERROR, prometheus.url, seen)
     if facts.settings is not None:
         yield from _as_built(prometheus, facts.settings, lacking)
@@ -83,8 +83,8 @@ def _rules(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
                 Weight.ERROR,
                 f"{prometheus.url}, rule {rule.name}",
                 f"its last evaluation failed: {rule.error}",
-                why="a rule that fails cannot fire",
-                remedy="most often two targets have the same labels: give each target its own `instance`",
+                why="Alerts that depend on this rule cannot fire.",
+                remedy="Give each target a unique `instance` label: the usual cause is two targets with the same labels.",
             )
 
 
@@ -97,9 +97,9 @@ def _as_built(prometheus: PrometheusFacts, settings: RuleSettings, lacking: Sequ
         yield Seen(
             Weight.ERROR,
             prometheus.url,
-            f"{len(old)} of {len(written)} rules are not as outrider.yaml gives them, {old[0]} among them",
-            why="Prometheus still has the rules of other settings, or of another version of Outrider.",
-            remedy="run `outrider build`, copy generated/rules/nomad.yml to where Prometheus reads it, and reload Prometheus",
+            f"it has an outdated version of {len(old)} of {len(written)} rules, such as {old[0]}",
+            why="The loaded rules were built from other settings, or by another version of Outrider.",
+            remedy="Run `outrider build`, copy generated/rules/nomad.yml to where Prometheus reads it, and reload Prometheus.",
         )
     expected = settings.times.evaluation_interval_seconds
     # Some recording rules, whose names have a colon, are evaluated once a minute.
@@ -107,10 +107,10 @@ def _as_built(prometheus: PrometheusFacts, settings: RuleSettings, lacking: Sequ
     for seconds in sorted(of_alerts - {expected}):
         yield Seen(
             Weight.ERROR if seconds > expected else Weight.WARNING,
-            f"{prometheus.url}, interval of the group of rules",
-            f"it is {format_duration(seconds)}, and outrider.yaml says {format_duration(expected)}",
-            why="How soon an alert fires rests on it.",
-            remedy="load generated/rules/nomad.yml as it is, or write the interval under evaluation_interval in outrider.yaml",
+            f"{prometheus.url}, interval of the rule group",
+            f"it is {format_duration(seconds)}, but outrider.yaml says {format_duration(expected)}",
+            why="The detection times of the alerts depend on this interval.",
+            remedy="Load generated/rules/nomad.yml unchanged, or set evaluation_interval in outrider.yaml to this interval.",
         )
 
 
@@ -131,28 +131,28 @@ def _samples(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
         yield Seen(
             Weight.WARNING,
             agent.place,
-            f"a scrape of it has {many} samples, and should have at most {AGENT_SAMPLES_MAX}",
+            f"one scrape returns {many} samples (limit {AGENT_SAMPLES_MAX})",
         )
 
 
 def _head(prometheus: PrometheusFacts, _: Facts) -> Iterator[Seen]:
     if prometheus.head_series is not None and prometheus.head_series > HEAD_SERIES_MAX:
-        seen = f"it holds {prometheus.head_series} series, and should hold at most {HEAD_SERIES_MAX}"
+        seen = f"it holds {prometheus.head_series} series (limit {HEAD_SERIES_MAX})"
         yield Seen(Weight.WARNING, prometheus.url, seen)
 
 
 PROMETHEUS_CHECKS = (
     Check(
         name="prometheus",
-        what="Each Prometheus that is named answers.",
-        why="Without it there is no alert at all.",
-        remedy="Start it, or correct its address in outrider.yaml or after --prometheus.",
+        what="Each configured Prometheus answers.",
+        why="Without Prometheus, no alert fires.",
+        remedy="Start Prometheus, or correct its address in outrider.yaml or in --prometheus.",
         subjects=_asked,
         look=_answers,
     ),
     Check(
         name="token-files",
-        what="Each token file that outrider.yaml names for Prometheus holds only the token, if it can be read here.",
+        what="Each token file for Prometheus contains only the token. Files that cannot be read here are skipped.",
         why="Prometheus sends the whole file as the token, so its scrapes or its discovery fail.",
         remedy="Save only the token in the file, as UTF-8 without a byte order mark.",
         subjects=lambda facts: tuple(facts.token_files),
@@ -160,42 +160,42 @@ PROMETHEUS_CHECKS = (
     ),
     Check(
         name="scrape-intervals",
-        what="Agents are scraped as often as the rules were built for, and at least twice while an event shows.",
-        why="With fewer samples in their windows, rates are wrong or absent.",
-        remedy="Set scrape_interval to what outrider.yaml says, or say there what it is and `outrider build`.",
+        what="The scrape interval is the one that the rules were built for, and is below 30 s.",
+        why="With too few samples in a range, rates are wrong or missing.",
+        remedy="Use the same scrape_interval in Prometheus and in outrider.yaml. If you change outrider.yaml, run `outrider build`.",
         subjects=answering,
         look=_intervals,
     ),
     Check(
         name="rules",
-        what="The rules are loaded as outrider.yaml gives them, at its evaluation_interval, and each evaluates.",
-        why="Without rules there are no alerts.",
-        remedy="Run `outrider build`, name generated/rules/nomad.yml under rule_files, and reload Prometheus.",
+        what="Prometheus has loaded the current rules, and evaluates them at evaluation_interval without errors.",
+        why="An alert cannot fire if its rules are not loaded.",
+        remedy="Run `outrider build`, add generated/rules/nomad.yml to rule_files, and reload Prometheus.",
         subjects=answering,
         look=_rules,
     ),
     Check(
         name="prometheus-clock",
         what="The clock of each Prometheus is within 1 s of this machine's.",
-        why="Certificates and heartbeats are judged by its clock.",
-        remedy="Let NTP or chrony set the host's clock.",
+        why="The rules compare certificate expiry and heartbeat times with the clock of Prometheus.",
+        remedy="Sync the host's clock with NTP or chrony.",
         subjects=answering,
         look=_clock,
     ),
     Check(
         name="samples",
         what="A scrape of an agent has 25,000 samples or fewer.",
-        why="A leader has 37 for each job, and scrapes that take long come too late.",
-        remedy="Purge jobs that are dead (`nomad system gc`), set disable_dispatched_job_summary_metrics and, with ACLs and "
-        "many clients, disable_rpc_rate_metrics_labels, or block nomad.nomad.broker with prefix_filter.",
+        why="Large scrapes are slow and can time out. A leader exports 37 samples for each job.",
+        remedy="Purge dead jobs with `nomad system gc`, set disable_dispatched_job_summary_metrics, or block "
+        "nomad.nomad.broker with prefix_filter. With ACLs and many clients, also set disable_rpc_rate_metrics_labels.",
         subjects=_scraped,
         look=_samples,
     ),
     Check(
         name="head-series",
         what="Prometheus holds 2,000,000 series or fewer.",
-        why="Its memory grows with them, and what ends for want of memory alerts nobody.",
-        remedy="Look at what is scraped most: topk(10, scrape_samples_scraped).",
+        why="Every series uses memory. If Prometheus runs out of memory, no alert fires.",
+        remedy="Find the largest targets with topk(10, scrape_samples_scraped), and drop series that you do not need.",
         subjects=answering,
         look=_head,
     ),

@@ -90,7 +90,7 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             f"they {' and '.join(said)}, which rules need",
             names,
             facts,
-            "let these names through: no rule with `action: drop` or `replace` may match them, each with `keep` has to",
+            "Keep these metrics: exclude them from every `drop` and `replace` action, and include them in every `keep`.",
         )
     explained = {name for names in relabelled.values() for name in names}
     missing = {name: targets for name, targets in _missing(prometheus, facts).items() if name not in explained}
@@ -98,10 +98,10 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     if strays:
         yield _seen(
             f"{prometheus.url}, job {_pools(missing[name] for name in strays)}",
-            f"the rules do not receive {some(strays)}: no target has its {_labels(prometheus.strays[strays[0]], prometheus, facts)}",
+            f"the rules do not receive {some(strays)}, because no target has the same {_labels(prometheus.strays[strays[0]], prometheus, facts)}",
             strays,
             facts,
-            "remove `honor_labels: true` from the job, and metric_relabel_configs that change these labels",
+            "Remove `honor_labels: true` from the job, and any metric_relabel_configs that change these labels.",
         )
     gone = [name for name in missing if name not in prometheus.strays]
     if gone:
@@ -110,17 +110,21 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
         yield _seen(
             f"{prometheus.url}, job {_pools(missing[name] for name in gone)}",
             f"the rules receive {gone[0]} from {has} of {should} agents that export it"
-            + (f", and too little of {some(gone[1:])}" if gone[1:] else ""),
+            + (f"; also incomplete: {some(gone[1:])}" if gone[1:] else ""),
             [name for name in gone if not received.get(name)],
             facts,
-            "look at metric_relabel_configs, params and metrics_path of the job: they must leave these series as they are",
+            "Check that the job's metric_relabel_configs, params and metrics_path do not drop or change these series.",
         )
 
 
 def _seen(place: str, seen: str, lost: Iterable[str], facts: Facts, remedy: str) -> Seen:
     """Return a finding about series of which *lost* do not arrive at all: an error where alerts cannot fire without them."""
     silent = _silenced(frozenset(lost), facts)
-    why = f"Without them {some(silent)} cannot fire." if silent else "Rules that use them see less, and may be wrong."
+    why = (
+        f"Without these series, {some(silent)} cannot fire."
+        if silent
+        else "Rules that use these series may give wrong results."
+    )
     return Seen(Weight.ERROR if silent else Weight.WARNING, place, seen, why=why, remedy=remedy)
 
 
@@ -155,7 +159,7 @@ RECEIVED_CHECKS = (
         name="series",
         what="The series that rules need arrive from every agent that exports them, with the labels of its target.",
         why="Rules join series with `up` by cluster, region and instance.",
-        remedy="Remove honor_labels and metric_relabel_configs that drop, rename or relabel them.",
+        remedy="Remove honor_labels, and any metric_relabel_configs that drop, rename or relabel these series.",
         subjects=with_settings,
         look=_received,
     ),

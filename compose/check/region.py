@@ -4,7 +4,7 @@ import math
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
-from compose.check.check import Check, Seen
+from compose.check.check import Check, Seen, counted
 from compose.check.facts import AgentFacts, Facts, RegionFacts
 from telemetry.catalogue import outrider, raft
 from telemetry.catalogue.metric import Metric
@@ -50,13 +50,13 @@ class Size:
 
 
 SIZES = (
-    Size(1, "For trying things out: its loss is the loss of the cluster.", is_sound=False),
-    Size(2, "Worse than one: the loss of either stops all writes.", is_sound=False),
-    Size(3, "The least for production.", is_sound=True),
-    Size(4, "Survives no more than three, and each write waits for one more.", is_sound=False),
-    Size(5, "For production that has to survive a loss during maintenance.", is_sound=True),
-    Size(6, "Survives no more than five, and each write waits for one more.", is_sound=False),
-    Size(7, "The most that is sensible: each write waits for four.", is_sound=True),
+    Size(1, "One server is only for testing: if it fails, the cluster is down.", is_sound=False),
+    Size(2, "Two servers are worse than one: if either fails, all writes stop.", is_sound=False),
+    Size(3, "The minimum for production.", is_sound=True),
+    Size(4, "Four servers tolerate one failure, as three do, and writes are slower.", is_sound=False),
+    Size(5, "Five servers tolerate a failure even while one is down for maintenance.", is_sound=True),
+    Size(6, "Six servers tolerate two failures, as five do, and writes are slower.", is_sound=False),
+    Size(7, "The recommended maximum: each write waits for four servers.", is_sound=True),
 )
 """How many servers a region may have, and what that means."""
 
@@ -74,12 +74,12 @@ def _size(region: RegionFacts, _: Facts) -> Iterator[Seen]:
     many = sum(member.get("Status") != "left" for member in region.members)
     size = next((each for each in SIZES if each.servers == many), None)
     if size is None:
-        yield Seen(Weight.WARNING, _named(region), f"it has {many} servers, and seven are the most that is sensible")
+        yield Seen(Weight.WARNING, _named(region), f"it has {many} servers; the recommended maximum is 7")
     elif not size.is_sound:
         yield Seen(
             Weight.WARNING,
             _named(region),
-            f"{many} servers need {size.quorum} and survive the loss of {size.tolerance}",
+            f"it has {counted(many, 'server')} and tolerates {counted(size.tolerance, 'failure')}",
             why=size.remark,
         )
 
@@ -88,17 +88,17 @@ def _members(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
     for member in region.members:
         status = member.get("Status")
         if status not in {"alive", "left"}:
-            yield Seen(Weight.ERROR, f"server {member.get('Name')}", f"the other servers say that it is {status}")
+            yield Seen(Weight.ERROR, f"server {member.get('Name')}", f"its gossip status is {status}")
     expected = facts.expected.get(region.name)
     alive = sum(member.get("Status") == "alive" for member in region.members)
     if expected is not None and alive != expected.servers:
         yield Seen(
             Weight.ERROR if alive < expected.servers else Weight.WARNING,
             expected.place,
-            f"{expected.servers} servers are expected, and {alive} are alive in the cluster",
-            why="what is expected decides the quorum that alerts reckon with",
-            remedy="name every server of the cluster, no more and no fewer, or say how many there are in "
-            "expected_servers, then `outrider build`",
+            f"expected {counted(expected.servers, 'server')}, but found {alive} alive",
+            why="The alerts compute the quorum from the expected number of servers.",
+            remedy="Start the servers that are down. If the size of the cluster has changed, correct servers or "
+            "expected_servers in outrider.yaml, then run `outrider build`.",
         )
 
 
@@ -110,7 +110,7 @@ def _autopilot(region: RegionFacts, _: Facts) -> Iterator[Seen]:
             yield Seen(
                 Weight.ERROR,
                 f"server {server.get('Name')}",
-                f"autopilot finds it unhealthy, last contact {contact} ago",
+                f"autopilot reports it unhealthy, last contact {contact} ago",
             )
     voters = len(health.get("Voters") or ())
     tolerance = health.get("FailureTolerance")
@@ -119,16 +119,16 @@ def _autopilot(region: RegionFacts, _: Facts) -> Iterator[Seen]:
         yield Seen(
             Weight.ERROR,
             _named(region),
-            f"{voters} voters, of which {tolerance} may be lost; in health it would be {expected}",
+            f"its {voters} voters tolerate {counted(tolerance, 'failure')}, but should tolerate {expected}",
         )
     others = [server.get("Name") for server in health.get("Servers") or () if not server.get("Voter", True)]
     if others:
         yield Seen(
             Weight.WARNING,
             _named(region),
-            f"{', '.join(map(str, others))} may not vote",
-            why="a server without a vote adds nothing to what the cluster survives",
-            remedy="wait until autopilot finds it stable; a read replica is meant to be so",
+            f"non-voting servers: {', '.join(map(str, others))}",
+            why="A non-voter does not add to the failure tolerance.",
+            remedy="Wait until autopilot promotes the server. For a read replica, ignore this warning.",
         )
 
 
@@ -137,7 +137,7 @@ def _leader(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
     if not region.leader and not leaders:
         yield Seen(Weight.ERROR, _named(region), "it has no leader")
     if len(leaders) > 1:
-        yield Seen(Weight.ERROR, _named(region), f"{', '.join(leaders)} each say that they lead")
+        yield Seen(Weight.ERROR, _named(region), f"{', '.join(leaders)} each claim to be the leader")
 
 
 def _raft_servers(facts: Facts) -> Sequence[AgentFacts]:
@@ -155,20 +155,19 @@ def _round_trip(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
             yield Seen(
                 Weight.WARNING,
                 f"{agent.place} to {peer}",
-                f"a heartbeat takes {milliseconds:.1f} ms there and back, and should take at most "
-                f"{ROUND_TRIP_MILLISECONDS_MAX:g}",
+                f"a heartbeat round trip takes {milliseconds:.1f} ms (limit {ROUND_TRIP_MILLISECONDS_MAX:g} ms)",
                 metric=raft.REPLICATION_HEARTBEAT.name,
             )
 
 
 def _commit(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
-    yield from _slow(agent, raft.COMMIT_TIME, COMMIT_MILLISECONDS_MAX, "a write takes")
+    yield from _slow(agent, raft.COMMIT_TIME, COMMIT_MILLISECONDS_MAX, "a commit takes")
 
 
 def _disk(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
     # They measure the same writes: one finding is enough.
     for metric in DISK_TIMERS:
-        found = list(_slow(agent, metric, DISK_MILLISECONDS_MAX, "writing entries to its log takes"))
+        found = list(_slow(agent, metric, DISK_MILLISECONDS_MAX, "a write to its Raft log takes"))
         if found:
             yield from found
             return
@@ -177,7 +176,7 @@ def _disk(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
 def _slow(agent: AgentFacts, metric: Metric, most: float, what: str) -> Iterator[Seen]:
     for _, milliseconds in typical(agent.scrape, metric):
         if milliseconds > most:
-            seen = f"{what} {milliseconds:.0f} ms, and should take at most {most:g}"
+            seen = f"{what} {milliseconds:.0f} ms (limit {most:g} ms)"
             yield Seen(Weight.WARNING, agent.place, seen, metric=metric.name)
 
 
@@ -213,7 +212,7 @@ def _log(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
         yield Seen(
             Weight.WARNING,
             f"{agent.place}, raft.last_snapshot_index",
-            f"{entries} entries since the last snapshot, of which there should be at most {ENTRIES_MAX}",
+            f"{entries} entries since the last snapshot (limit {ENTRIES_MAX})",
         )
     else:
         yield from _snapshot(agent, entries)
@@ -223,10 +222,10 @@ def _log(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
         yield Seen(
             Weight.ERROR,
             agent.place,
-            f"its log reaches only {age / 1000:.0f} s back",
-            why="a follower that restarts for longer has to load a whole snapshot, and may never catch up",
-            remedy="find what writes so much, such as jobs that fail in a loop, or on a Nomad raise "
-            "server.raft_trailing_logs",
+            f"its Raft log covers only the last {age / 1000:.0f} s",
+            why="A follower that is down for longer must load a whole snapshot, and may never catch up.",
+            remedy="Find the source of the writes, such as jobs in a crash loop. On Nomad, you can also raise "
+            "server.raft_trailing_logs.",
             metric=raft.LEADER_OLDEST_LOG_AGE.name,
         )
 
@@ -239,7 +238,7 @@ def _snapshot(agent: AgentFacts, entries: int) -> Iterator[Seen]:
         yield Seen(
             Weight.WARNING,
             agent.place,
-            f"its last snapshot is {age / 3_600:.1f} h old, and one is due after {due} entries, of which {entries} have come",
+            f"its last snapshot is {age / 3_600:.1f} h and {entries} entries old; a snapshot is due every {due} entries",
             metric=outrider.RAFT_SNAPSHOT_AGE_SECONDS.name,
         )
 
@@ -248,30 +247,30 @@ REGION_CHECKS = (
     Check(
         name="size",
         what="The region has three, five or seven servers.",
-        why="An even number survives no more losses than one less, and more than seven make each write slower.",
-        remedy="Add or remove a server, and name it in outrider.yaml; three or five are best.",
+        why="Every write waits for a majority, so extra servers make writes slower.",
+        remedy="Run three or five servers, and list them in outrider.yaml.",
         subjects=_regions,
         look=_size,
     ),
     Check(
         name="members",
-        what="All servers are alive, and as many as outrider.yaml expects.",
-        why="A lost server is lost redundancy.",
-        remedy="Start it again, or remove it with `server force-leave` and add another.",
+        what="All servers are alive, and their number is the one that outrider.yaml expects.",
+        why="While a server is down, the region tolerates fewer failures.",
+        remedy="Start the server, or remove it with `server force-leave` and add a new one.",
         subjects=_regions,
         look=_members,
     ),
     Check(
         name="autopilot",
-        what="Autopilot finds every server healthy, and as many may be lost as the voters allow.",
-        why="Fewer losses stop all writes than the number of servers promises.",
-        remedy="Look at the server's log and at `operator autopilot health`.",
+        what="Autopilot reports every server healthy, and the failure tolerance matches the number of voters.",
+        why="The region tolerates fewer failures than its size suggests.",
+        remedy="Run `operator autopilot health`, and read the log of the unhealthy server.",
         subjects=_regions,
         look=_autopilot,
     ),
     Check(
         name="leader",
-        what="Exactly one server leads.",
+        what="The region has exactly one leader.",
         why="Without a leader nothing is scheduled and no write succeeds.",
         remedy="Read the runbook: `outrider runbook NomadNoLeader`.",
         subjects=_regions,
@@ -279,33 +278,33 @@ REGION_CHECKS = (
     ),
     Check(
         name="round-trip",
-        what="A heartbeat from the leader to each follower and back takes 10 ms or less.",
-        why="Each write waits for it, and a slow network ends leaderships.",
-        remedy="Put the servers of a region into one place, or look at the network and the load between them.",
+        what="The heartbeat round trip from the leader to each follower takes 10 ms or less.",
+        why="Every write waits for this round trip, and a slow network causes elections.",
+        remedy="Check the network between the servers and their load, or move them closer together.",
         subjects=_leading,
         look=_round_trip,
     ),
     Check(
         name="commit-time",
-        what="A write takes 50 ms or less until a majority has it.",
-        why="Every placement waits for several of them.",
-        remedy="Look at the disks of the servers, then at the network between them.",
+        what="A Raft commit takes 50 ms or less.",
+        why="Every placement waits for several commits.",
+        remedy="Check the servers' disks, then the network between them.",
         subjects=_leading,
         look=_commit,
     ),
     Check(
         name="disk",
         what="Writing to the Raft log takes 25 ms or less.",
-        why="Nothing is acknowledged before it is on disk.",
-        remedy="Give data_dir a fast disk of its own, an SSD with a write cache that survives power cuts.",
+        why="Every write to the cluster waits for this disk.",
+        remedy="Put data_dir on a dedicated SSD with power-loss protection.",
         subjects=_raft_servers,
         look=_disk,
     ),
     Check(
         name="raft-log",
-        what="Snapshots keep the Raft log short and are made when they are due, and it reaches back for a minute.",
+        what="Snapshots are taken on time and keep the Raft log short. The log still covers at least the last minute.",
         why="A long log fills the disk and makes a restart slow.",
-        remedy="Look at the free space of data_dir and at the server's log for snapshots that fail.",
+        remedy="Check the free space in data_dir, and look for snapshot errors in the server's log.",
         subjects=_raft_servers,
         look=_log,
     ),

@@ -4,6 +4,7 @@ import json
 from collections.abc import Iterator, Sequence
 from typing import Any
 
+from compose.check.check import counted
 from telemetry.finding import Finding, Weight
 
 FOUND_NOTHING, FOUND, COULD_NOT_LOOK = 0, 1, 2
@@ -18,8 +19,8 @@ def lines(findings: Sequence[Finding], checked: int, agents: int) -> Iterator[st
         yield f"{finding.weight.value.upper():<8} {finding.place}: {finding.seen}"
         yield f"{'':<8} why: {finding.why}"
         yield f"{'':<8} do:  {finding.remedy}"
-    said = _counted(findings) if findings else "nothing to say" if checked else "nothing could be looked at"
-    yield f"checked {_many(checked, 'thing')} on {_many(agents, 'agent')}: {said}"
+    said = _totals(findings) if findings else "no problems found" if checked else "nothing could be checked"
+    yield f"checked {counted(checked, 'thing')} on {counted(agents, 'agent')}: {said}"
 
 
 def first_change(findings: Sequence[Finding]) -> list[str]:
@@ -37,10 +38,6 @@ def _sorted(findings: Sequence[Finding]) -> list[Finding]:
     return sorted(findings, key=lambda each: _ORDER.index(each.weight))
 
 
-def _counted(findings: Sequence[Finding]) -> str:
+def _totals(findings: Sequence[Finding]) -> str:
     counts = [(sum(each.weight is weight for each in findings), weight.value) for weight in _ORDER]
-    return ", ".join(_many(many, word) for many, word in counts if many)
-
-
-def _many(number: int, word: str) -> str:
-    return f"{number} {word}" if number == 1 else f"{number} {word}s"
+    return ", ".join(counted(many, word) for many, word in counts if many)

@@ -23,8 +23,7 @@ class Silent:
     @property
     def text(self) -> str:
         """As a note."""
-        verb = "needs" if len(self.alerts) == 1 else "need"
-        return f"region {self.region}, Nomad {self.version}: {', '.join(self.alerts)} cannot fire: {verb} {self.needs}"
+        return f"region {self.region}, Nomad {self.version}: {', '.join(self.alerts)} cannot fire without {self.needs}"
 
 
 def silent_alerts(facts: Facts) -> Iterator[Silent]:

@@ -19,7 +19,7 @@ from alert_rules.dialect import (
     holds,
     matchers_of,
 )
-from compose.check.check import Check, Seen, some
+from compose.check.check import Check, Seen, counted, some
 from compose.check.facts import AgentFacts, Facts, PrometheusFacts, ScrapeTarget
 from telemetry.catalogue.metric import Role
 from telemetry.finding import Weight
@@ -28,7 +28,7 @@ from telemetry.scrape.configuration import JOB_ALERTMANAGER, JOB_EXPORTERS, JOB_
 _WATCHERS = (JOB_PROMETHEUS, JOB_ALERTMANAGER, JOB_EXPORTERS)
 _ROLES = {SERVER_ROLE: Role.SERVER, CLIENT_ROLE: Role.CLIENT}
 _JOBS_SHOWN = 10
-_RELOAD = "then `outrider build` and reload Prometheus"
+_RELOAD = "Then run `outrider build` and reload Prometheus."
 
 
 def answering(facts: Facts) -> Sequence[PrometheusFacts]:
@@ -143,7 +143,7 @@ def unscraped_watchers(facts: Facts) -> Iterator[str]:
             if not is_scraped and selector_of(role, facts.dialect) == shipped:
                 yield (
                     f"{prometheus.url} does not scrape {role.capitalize()} ({shipped}), so alerts about it cannot fire; "
-                    "generated/fragments/scrape_configs.yml has a job"
+                    "add its job from generated/fragments/scrape_configs.yml"
                 )
 
 
@@ -156,12 +156,16 @@ def _matches_nothing(roles: Sequence[str], silent: str, prometheus: PrometheusFa
     first, *others = settings
     of_agents = _agents(prometheus, facts) if roles[0] in _ROLES else []
     jobs = sorted({target.labels.get("job", target.pool) for target in of_agents or prometheus.targets})
-    said = [f"its jobs are: {some(jobs, _JOBS_SHOWN)}" if jobs else "it has no targets"]
+    said = [f"its scrape jobs are: {some(jobs, _JOBS_SHOWN)}" if jobs else "it has no targets"]
     for matcher in _matchers(settings[first]):
         if matcher[0] != "job" and of_agents and not any(_holds(matcher, target) for target in of_agents):
             values = sorted({target.labels.get(matcher[0], "") for target in of_agents} - {""})
-            said.append(f"their label {matcher[0]} is {some(values)}" if values else f"they have no label {matcher[0]}")
-    said += [f"none matches {other} either" for other in others]
+            said.append(
+                f"the agents' label {matcher[0]} is {some(values)}"
+                if values
+                else f"the agents have no label {matcher[0]}"
+            )
+    said += [f"no target matches {other} either" for other in others]
     return Seen(
         Weight.ERROR if roles[0] in _ROLES else Weight.WARNING,
         "outrider.yaml, " + " and ".join(f"{setting} ({selector})" for setting, selector in settings.items()),
@@ -174,22 +178,22 @@ def _remedy(role: str, of_agents: Sequence[ScrapeTarget], facts: Facts) -> str:
     """Return what to write: the one job that there is, for both roles where it is one for all agents."""
     if role in _ROLES and not of_agents:
         return (
-            "add the jobs of generated/fragments/scrape_configs.yml to the configuration of Prometheus, and reload it"
+            "Add the jobs of generated/fragments/scrape_configs.yml to the configuration of Prometheus, and reload it."
         )
     if role == CLIENT_ROLE and facts.has_http_discovery:
         return (
-            "start `outrider serve`, or what else `http.url` in outrider.yaml names: Prometheus asks it for the clients"
+            "Start `outrider serve`, or the service at `http.url` in outrider.yaml. Prometheus gets the clients from it."
         )
     jobs = sorted({target.labels.get("job", "") for target in of_agents} - {""})
     if role not in _ROLES or len(jobs) != 1:
-        return f"write under selectors in outrider.yaml how these targets are labelled, or add them to Prometheus, {_RELOAD}"
+        return f"Set selectors in outrider.yaml to match the labels of these targets, or add the targets to Prometheus. {_RELOAD}"
     job = f"""'job="{jobs[0]}"'"""
     both = [agent.place for agent in facts.agents if agent.roles == Role.AGENT]
     return (
-        f"where this job scrapes all agents, write `selectors: {{servers: {job}, clients: {job}}}` and list every server "
-        "under the name or address that its label instance has"
-        + (f", and under clients, too, what is server and client at once: {some(both)}" if both else "")
-        + f"; {_RELOAD}"
+        f"If this job scrapes all agents, set `selectors: {{servers: {job}, clients: {job}}}` in outrider.yaml. "
+        "List every server with the name or address in its `instance` label. "
+        + (f"Also list under clients the agents that are both server and client: {some(both)}. " if both else "")
+        + _RELOAD
     )
 
 
@@ -207,10 +211,10 @@ def _same_targets(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             Weight.ERROR,
             f"outrider.yaml, selectors.servers ({selector_of(SERVER_ROLE, facts.dialect)}) and selectors.clients "
             f"({selector_of(CLIENT_ROLE, facts.dialect)})",
-            f"both match the same targets of {prometheus.url}, and these are not server and client at once: "
+            f"both selectors match these targets of {prometheus.url}, although each has only one role: "
             f"{some([agent.name for agent in halves])}",
-            why="Clients count as servers, so that a lost quorum is not noticed.",
-            remedy=f"list all servers in outrider.yaml, or write selectors that match only servers and only clients, {_RELOAD}",
+            why="Clients are counted as servers, so a lost quorum is not detected.",
+            remedy=f"List all servers in outrider.yaml, or use one selector that matches only servers and one for only clients. {_RELOAD}",
         )
 
 
@@ -235,9 +239,9 @@ def _labels(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
         yield Seen(
             Weight.ERROR,
             f"{prometheus.url}, job {pool}",
-            f'its targets {some(agents)} {has}, and the rules ask for {label}="{value}"',
-            remedy=f"give these targets the label `{label}: {value}`, or name the label that says it under labels.{name} in "
-            f'outrider.yaml ("" where there is one {name} and no such label), {_RELOAD}',
+            f'its targets {some(agents)} {has}, but the rules select {label}="{value}"',
+            remedy=f"Give these targets the label `{label}: {value}`. If another label holds the {name}, set labels.{name} in "
+            f'outrider.yaml to its name. If there is only one {name} and no such label, set it to "". {_RELOAD}',
         )
 
 
@@ -277,12 +281,12 @@ def _numbers(prometheus: PrometheusFacts, facts: Facts, said: Role) -> Iterator[
         (member, "Addr") for region in facts.regions for member in region.members if member.get("Status") == "alive"
     ]
     nodes = [(node, "Address") for region in facts.regions for node in region.nodes if node.get("Status") == "ready"]
-    for role, live, what in ((Role.SERVER, members, "live servers"), (Role.CLIENT, nodes, "ready clients")):
+    for role, live, what in ((Role.SERVER, members, "live server"), (Role.CLIENT, nodes, "ready client")):
         scraped = sum(role in each for each in roles)
         if scraped < len(live) and not role & said:
             names = _unscraped(live, targets, facts.dialect)
-            named = f"; no target is {some(names)}" if len(names) == len(live) - scraped else ""
-            seen = f"the cluster has {len(live)} {what}, and {scraped} are scraped{named}"
+            named = f"; not scraped: {some(names)}" if len(names) == len(live) - scraped else ""
+            seen = f"it scrapes {scraped} of {counted(len(live), what)}{named}"
             yield Seen(Weight.WARNING, prometheus.url, seen)
 
 
@@ -308,8 +312,8 @@ def _target(
         yield Seen(
             Weight.ERROR,
             place,
-            f"{agent.place} answers here, and Prometheus cannot scrape it: {target.error}",
-            remedy="open the way from Prometheus to the agent: address, firewall, TLS settings",
+            f"{agent.place} answers from this machine, but Prometheus cannot scrape it: {target.error}",
+            remedy="Check the target's address, the firewall and the TLS settings between Prometheus and the agent.",
         )
     yield from _role(target, agent, place, facts, said)
 
@@ -324,17 +328,17 @@ def _role(target: ScrapeTarget, agent: AgentFacts, place: str, facts: Facts, sai
         yield Seen(
             Weight.WARNING,
             place,
-            f"the rules take it for a {word}, and it is server and client at once",
-            why="Rules watch only one of the two, or count it twice.",
-            remedy=f"list it under servers and under clients in outrider.yaml, {_RELOAD}",
+            f"the rules treat it as a {word}, but it is both server and client",
+            why="The rules watch only one of its roles, or count the agent twice.",
+            remedy=f"List the agent under both servers and clients in outrider.yaml. {_RELOAD}",
         )
     else:
         yield Seen(
             Weight.ERROR,
             place,
-            f"the rules take it for a {word}, and it is none",
-            why="Servers count as clients, or clients as servers.",
-            remedy=f"move it to the other list in outrider.yaml, or correct selectors there, {_RELOAD}",
+            f"the rules treat it as a {word}, but it is not a {word}",
+            why="The alerts count the wrong number of servers and clients.",
+            remedy=f"In outrider.yaml, move the agent between servers and clients, or correct selectors. {_RELOAD}",
         )
 
 
@@ -348,32 +352,32 @@ def _not_asked(prometheus: PrometheusFacts, facts: Facts, asked: Sequence[Scrape
                 Weight.ERROR,
                 f"{prometheus.url}, target {target.url}",
                 f"it is down: {target.error}",
-                remedy="start it, or remove it from what is scraped",
+                remedy="Start it, or remove it from the targets of Prometheus.",
             )
 
 
 TARGET_CHECKS = (
     Check(
         name="selectors",
-        what="The selectors of the rules match the servers, the clients, and each agent as what it is.",
+        what="The server selector matches the servers, and the client selector matches the clients.",
         why="Rules see only the targets that their selectors match.",
-        remedy="Write selectors in outrider.yaml as the targets are labelled, then `outrider build` and reload Prometheus.",
+        remedy=f"Set selectors in outrider.yaml to match the labels of the targets. {_RELOAD}",
         subjects=with_settings,
         look=_selectors,
     ),
     Check(
         name="labels",
-        what="Targets say the cluster and the region that outrider.yaml puts them in.",
-        why="Rules compare each region with the servers it should have, by these labels.",
-        remedy="Give the targets these labels, or write under labels in outrider.yaml what they are called.",
+        what="The cluster and region labels of each target match outrider.yaml.",
+        why="The rules use these labels to count the servers of each region.",
+        remedy="Give the targets these labels, or set your own label names under labels in outrider.yaml.",
         subjects=with_settings,
         look=_labels,
     ),
     Check(
         name="targets",
-        what="Every agent is a target that is up, under its own role, and as many servers and clients are scraped as live.",
-        why="What is not scraped is not watched.",
-        remedy="Name it in outrider.yaml, then `outrider build` and reload Prometheus.",
+        what="Every live server and ready client is a target, is up, and has the right role.",
+        why="No alert can fire for an agent that is not scraped.",
+        remedy=f"Add the agent to outrider.yaml. {_RELOAD}",
         subjects=answering,
         look=_targets,
     ),
