@@ -37,7 +37,7 @@ class CertificateReload:
             try:
                 found = await asyncio.to_thread(self._read)
             except ConfigError as error:
-                self._logger.error("configuration not reloaded, the agent goes on as it is: reason=%s", error)  # noqa: TRY400 - a sentence, no traceback
+                self._logger.error("configuration not reloaded, the agent keeps the old one: reason=%s", error)  # noqa: TRY400 - a sentence, no traceback
                 return
             self._apply(found)
 
@@ -48,7 +48,7 @@ class CertificateReload:
         )
         if fixed != wanted:
             self._logger.warning(
-                "configuration not reloaded: tls.http, tls.rpc and region change with a restart alone: is=%s wanted=%s",
+                "configuration not reloaded: changing tls.http, tls.rpc or region needs a restart: is=%s wanted=%s",
                 fixed,
                 wanted,
             )

@@ -133,7 +133,7 @@ class Membership:
             trouble = f"{decision.step.name.lower()} {decision.key}: {error}"
             if trouble != self._trouble:
                 self._trouble = trouble
-                self._logger.warning("autopilot: cannot change the servers: %s", trouble)
+                self._logger.warning("autopilot: cannot change the Raft peers: %s", trouble)
 
     async def _carry_out(self, decision: Decision, views: dict[str, MemberView]) -> None:
         key = decision.key
@@ -215,7 +215,9 @@ class Membership:
         if stranger:
             if key not in self._strangers and len(self._strangers) < STRANGERS_MAX:
                 self._strangers.add(key)
-                self._logger.warning("autopilot: not taken in: server=%s id=%s reason=%r", view.name, key, stranger)
+                self._logger.warning(
+                    "autopilot: refused to add a server: server=%s id=%s reason=%r", view.name, key, stranger
+                )
             return False
         return view.status is Status.ALIVE and not view.suspected and not view.tags.get(GROUP_TAG)
 

@@ -120,9 +120,7 @@ class ClientAgent:
         Raises ConfigError if a directory cannot be used. Returns before the servers have answered.
         """
         if os.geteuid() != 0:
-            self._logger.warning(
-                "client is not root: the exec driver and bridge networks will not work, users cannot be changed"
-            )
+            self._logger.warning("client is not root: the exec driver, bridge networks and a task's user will not work")
         who = await asyncio.to_thread(self._prepare)
         self._node = await asyncio.to_thread(self._fingerprint, who)
         self._sync = NodeSync(
@@ -156,7 +154,7 @@ class ClientAgent:
                 if leave:
                     await self._sync.leave(LEAVE_SECONDS)
         except OutriderError as error:
-            self._logger.warning("servers not told of the end: reason=%s", error)
+            self._logger.warning("cannot notify the servers of the shutdown: reason=%s", error)
         self._allocs.detach()
         await self._background.cancel()
 

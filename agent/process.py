@@ -415,7 +415,7 @@ async def run(loaded: LoadedConfig, read: certificates.Read) -> int:
     await _either(first_signal, process.failed)
     if process.failed.done():
         logger.error(
-            "the agent ends, because it cannot go on; mend the cause and start it: reason=%s", process.failed.result()
+            "the agent stops after a fatal error; fix the cause and start it again: reason=%s", process.failed.result()
         )
         await process.stop(leave=False)
         return 1

@@ -258,7 +258,7 @@ class ServerAgent:
         if self.leadership.term is None:
             return
         if not await self.replicator.transfer_leadership():
-            self._logger.warning("leadership not handed over: no follower has the whole log")
+            self._logger.warning("leadership not handed over: no follower has caught up")
             return
         # Keep running until another server leads: the successor may need this server's vote.
         await self.leadership.until(lambda: self.leadership.term is None)
@@ -266,7 +266,7 @@ class ServerAgent:
     async def _hand_over_surely(self) -> None:
         """Return once this server has stopped leading; raises RequestRefused if it cannot hand over."""
         if self.leadership.term is not None and not await self.replicator.transfer_leadership():
-            raise RequestRefused("the leadership cannot be handed over: no follower has the whole log; try again")
+            raise RequestRefused("the leadership cannot be handed over: no follower has caught up; try again")
         try:
             async with asyncio.timeout(HAND_OVER_SECONDS):
                 # Until the duties have stopped too, a forwarded request would come back here.
@@ -461,7 +461,7 @@ class ServerAgent:
         try:
             await self.replicator.snapshot()
         except OutriderError as error:
-            self._logger.warning("no snapshot of the log after a restore: reason=%s", error)
+            self._logger.warning("cannot take a snapshot after the restore: reason=%s", error)
 
     def _serf_status(self, peer: Peer) -> str:
         """Return the status of *peer* in gossip; empty if gossip does not know it."""

@@ -51,7 +51,7 @@ class Tasks:
         if others:
             _, late = await asyncio.wait(others, timeout=STOP_SECONDS)
             for task in late:
-                self._logger.warning("task does not end: task=%s", task.get_name())
+                self._logger.warning("background task does not stop: task=%s", task.get_name())
 
     async def _guarded(self, name: str, run: Callable[[], Awaitable[None]], *, restart: bool) -> None:
         while True:

@@ -58,7 +58,11 @@ class StateStore:
                 path.rename(path.with_suffix(".damaged"))
                 continue
             if record.version != VERSION:
-                self._logger.error("state of an allocation has version %d: file=%s", record.version, path)
+                self._logger.error(
+                    "state of an allocation is ignored, because this agent cannot read version %d: file=%s",
+                    record.version,
+                    path,
+                )
                 continue
             records.append(record)
         return records

@@ -48,7 +48,12 @@ class Volumes:
             try:
                 await asyncio.to_thread(_change, volume, path)
             except OSError as error:
-                self._logger.warning("volume stays %s: volume=%s reason=%s", volume.state, volume.id, error)
+                self._logger.warning(
+                    "cannot create or delete the volume's directory, so it stays %s: volume=%s reason=%s",
+                    volume.state,
+                    volume.id,
+                    error,
+                )
                 continue
             done = r.Put(
                 self._settings.region, record=msgspec.structs.replace(volume, host_path=str(path)), operation="done"

@@ -89,7 +89,7 @@ class Handshakes:
                 while not self._is_closed:
                     self._turn(selector)
             except Exception:  # the next handshake starts another thread
-                self._logger.exception("raft: the thread of TLS handshakes failed by a bug")
+                self._logger.exception("raft: the TLS handshake thread crashed; this is a bug")
             self._begun.extend(_waiting(selector))
             while self._begun:
                 self._begun.popleft().sock.close()
@@ -119,7 +119,7 @@ class Handshakes:
         except OSError as error:
             self._end(handshake, reason_of(error))
         except Exception:  # one odd connection must not end all the others
-            self._logger.exception("raft: a handshake failed by a bug")
+            self._logger.exception("raft: a TLS handshake crashed; this is a bug")
             self._end(handshake, "a bug, see the log")
 
     def _end(self, handshake: Handshake, outcome: TlsStream | str) -> None:

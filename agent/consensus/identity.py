@@ -41,8 +41,8 @@ def difference(own: str, other: str) -> str:
     if not own or not other or own == other:
         return ""
     return (
-        f"is of cluster {other}, this server of cluster {own}: to move a server, stop it and remove its data "
-        "directory first; else mend retry_join"
+        f"belongs to cluster {other}, but this server to cluster {own}: fix retry_join, or to move a server, "
+        "stop it and remove its data directory first"
     )
 
 
@@ -56,8 +56,8 @@ def trouble_with(own: Hello, other: Hello) -> str:
     if (other.magic, other.version) != (PROTOCOL_MAGIC, PROTOCOL_VERSION):
         return f"it speaks {other.magic!r} version {other.version}, not {PROTOCOL_MAGIC!r} {PROTOCOL_VERSION}"
     if other.region != own.region:
-        return f"{other.name} is of region {other.region!r}, this server of {own.region!r}"
+        return f"{other.name} is in region {other.region!r}, but this server is in {own.region!r}"
     if other.server_id == own.server_id:
-        return "it is this server itself, or one with a copied data directory"
+        return "it has this server's ID: it is this server itself, or its data directory was copied"
     stranger = difference(own.cluster_id, other.cluster_id)
     return f"{other.name} {stranger}" if stranger else ""

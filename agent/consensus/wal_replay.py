@@ -130,7 +130,7 @@ def _cut(log: Replayed, tail: Tail, cut_bytes: int, logger: logging.Logger) -> N
     sync_file(segment.path)  # else a crash during the next write could bring the old bytes back
     logger.warning(
         "raft: cut %s off the log file=%s offset=%d bytes=%d last_index=%d",
-        "a torn write, which nobody was answered for," if torn else "its damaged last record",
+        "a torn write, which was never acknowledged," if torn else "its damaged last record",
         *(segment.path, segment.size_bytes, cut_bytes, log.entries[-1][1] if log.entries else 1),
     )
 

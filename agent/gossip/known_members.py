@@ -65,7 +65,9 @@ class KnownMembers:
             scratch.replace(self._path)
         except OSError as error:
             if not self._failed:
-                self._logger.warning("members are not remembered over a restart: file=%s reason=%s", self._path, error)
+                self._logger.warning(
+                    "cannot save the known members, so a restart will forget them: file=%s reason=%s", self._path, error
+                )
             self._failed = True
         else:
             self._failed = False
@@ -83,7 +85,7 @@ def _read(path: Path, logger: logging.Logger) -> dict[str, str]:
     except FileNotFoundError:
         return {}
     except OSError as error:
-        logger.warning("the members known before are not read: file=%s reason=%s", path, error)
+        logger.warning("cannot read the saved members: file=%s reason=%s", path, error)
         return {}
     header, *lines = content.split("\n")
     found: dict[str, str] = {}
@@ -94,5 +96,5 @@ def _read(path: Path, logger: logging.Logger) -> dict[str, str]:
             found[name] = address
     damaged = sum(bool(line) for line in lines) - len(found)
     if damaged or header != HEADER:
-        logger.warning("lines of the members known before are damaged and passed over: file=%s lines=%d", path, damaged)
+        logger.warning("skipped damaged lines in the file of saved members: file=%s lines=%d", path, damaged)
     return dict(list(found.items())[-KNOWN_MAX:])

@@ -333,8 +333,8 @@ class Gossip:
             # The early attempts do not count: three attempts mean three intervals.
             tries += pause >= settings.retry_interval_seconds
             if settings.join and settings.retry_max and tries >= settings.retry_max:
-                reason = f"joining failed {tries} times at retry_interval, which is retry_max: {'; '.join(errors)}"
-                self._logger.error("join given up: reason=%r", reason)
+                reason = f"joining failed {tries} times, which reaches retry_max: {'; '.join(errors)}"
+                self._logger.error("giving up joining: reason=%r", reason)
                 self._on_given_up(reason)
                 return
             told = "; ".join(errors)

@@ -38,7 +38,7 @@ _LENGTH = struct.Struct(">I")
 
 OnStream = Callable[[bytes], Awaitable[bytes | None]]
 
-_WHERE = "a server's gossip is on its ports.serf, 4648 where none is set"
+_WHERE = "a server gossips on its ports.serf, 4648 by default"
 
 
 class GossipSockets:

@@ -34,7 +34,7 @@ class Collector:
             try:
                 await self.collect(Ages(*(int(each * 1e9) for each in seconds)))
             except OutriderError as error:
-                self._around.logger.warning("garbage not collected: reason=%s", error)
+                self._around.logger.warning("garbage collection failed: reason=%s", error)
 
     async def collect(self, ages: Ages) -> None:
         """Remove what ended longer ago than *ages*; raises as a write."""

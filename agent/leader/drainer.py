@@ -62,7 +62,7 @@ class Drainer:
                     CompleteNodeDrains(request_id=around.new_id(), at=around.now_ns(), drains=step.complete)
                 )
         except OutriderError as error:
-            around.logger.warning("drain not carried on: reason=%s", error)
+            around.logger.warning("drain step failed: reason=%s", error)
             return False
         return True
 

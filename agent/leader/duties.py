@@ -336,13 +336,19 @@ class LeaderDuties:
                 if stored is not None and not stored.terminal:  # otherwise only its acknowledgement was lost
                     await self._fail(evaluation)
             except OutriderError as error:
-                self._around.logger.warning("evaluation not given up: eval=%s reason=%s", evaluation.id, error)
+                self._around.logger.warning(
+                    "cannot mark the evaluation as failed: eval=%s reason=%s", evaluation.id, error
+                )
                 self.broker.nack(evaluation.id, delivery.token, self._now())
                 return
             await self.cancel_superseded(self.broker.ack(evaluation.id, delivery.token, self._now()).superseded)
 
     async def _fail(self, evaluation: Evaluation) -> None:
-        self._around.logger.warning("evaluation given up: eval=%s job=%s", evaluation.id, evaluation.job_id)
+        self._around.logger.warning(
+            "evaluation reached its delivery limit and is marked failed: eval=%s job=%s",
+            evaluation.id,
+            evaluation.job_id,
+        )
         wait_seconds = FOLLOW_UP_SECONDS_MIN + self._around.rng.random() * FOLLOW_UP_SECONDS_SPREAD
         now_ns = self._around.now_ns()
         evals = failed_evals(evaluation, self._around.new_id(), now_ns, wait_seconds)

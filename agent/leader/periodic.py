@@ -108,7 +108,9 @@ class Launcher:
         try:
             due = next_launch(job, after)
         except CronError as error:  # this server lacks a time zone that the last leader had
-            self._around.logger.warning("periodic job not planned: job=%s reason=%s", key[1], error)
+            self._around.logger.warning(
+                "cannot compute the next launch of a periodic job: job=%s reason=%s", key[1], error
+            )
             return
         if due < math.inf:
             self._due[key] = due

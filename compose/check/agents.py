@@ -153,7 +153,7 @@ def _needed(agent: AgentFacts, facts: Facts) -> Iterator[Seen]:
             yield Seen(
                 Weight.ERROR,
                 agent.place,
-                f"{name} is missing (the catalogue expects it: {metric.present.value})",
+                f"{name} is missing",
                 metric=name,
             )
 

@@ -43,7 +43,7 @@ SECOND_LOOK_SECONDS = 5.0
 @click.pass_context
 @click.option("-f", "--file", "file", type=click.Path(path_type=Path), help=f"Settings. [default: {DEFAULT_FILE}]")
 @click.option("--prometheus", metavar="URL", multiple=True, help="A Prometheus, instead of those in the settings.")
-@click.option("--alerts", "with_alerts", is_flag=True, help="Say for each alert whether it can fire here, or why not.")
+@click.option("--alerts", "with_alerts", is_flag=True, help="Also show whether each alert can fire, and why not.")
 @click.option("--architecture", is_flag=True, help="Compare the cluster with Nomad's reference architecture instead.")
 @asks_agents
 def check_group(
@@ -57,15 +57,15 @@ def check_group(
     addresses: tuple[str, ...],
     as_json: bool,
 ) -> None:
-    """Look at a cluster and its Prometheus, and say what would keep alerts from working.
+    """Check a cluster and its Prometheus for problems that keep alerts from working.
 
-    Agents and Prometheus are those of outrider.yaml, or those given. Only reads. Exit code 0: nothing to say,
-    1: findings, 2: nothing could be looked at.
+    Uses the agents and Prometheus in outrider.yaml, unless the options name others. Changes nothing.
+    Exit code 0: no findings, 1: findings, 2: nothing could be checked.
     """
     if ctx.invoked_subcommand is not None:
         if any(ctx.get_parameter_source(name) is ParameterSource.COMMANDLINE for name in ctx.params):
             # The subcommand does not read these options, so it would ask another agent.
-            raise click.UsageError(f"write the options behind `{ctx.invoked_subcommand}`")
+            raise click.UsageError(f"put the options after `{ctx.invoked_subcommand}`")
         return
     if file is None and not addresses and DEFAULT_FILE.exists():
         file = DEFAULT_FILE
@@ -130,7 +130,7 @@ def _discovering(
 def _notes(facts: Facts, silent: Sequence[Silent], file: Path) -> Iterator[str]:
     """Yield what was not checked, and the alerts that cannot fire on this version of Nomad."""
     for region in facts.regions:
-        yield from (f"not looked at: {reason}" for reason in region.errors)
+        yield from (f"not checked: {reason}" for reason in region.errors)
     yield from (each.text for each in silent)
     yield from unscraped_watchers(facts)
     for prometheus in facts.prometheus:
@@ -140,9 +140,9 @@ def _notes(facts: Facts, silent: Sequence[Silent], file: Path) -> Iterator[str]:
         if alertmanager.error:
             yield f"the routes of {alertmanager.url} were not checked: {alertmanager.error}"
     if not facts.prometheus:
-        yield "no Prometheus was looked at; name it with --prometheus"
+        yield "Prometheus was not checked; pass its URL with --prometheus"
     if not facts.agents:
-        yield f"{file} lists no agent, and no Prometheus has found one of its clusters; name one with --address"
+        yield f"{file} lists no agent, and Prometheus has no target in its clusters; pass an agent with --address"
 
 
 def _settings(file: Path | None, api: ApiSettings) -> tuple[Settings | None, ApiSettings]:
@@ -247,14 +247,13 @@ def _shipped(agents: Sequence[AgentFacts]) -> RuleSettings:
 
 
 @check_group.command("catalogue")
-@click.option("-f", "--file", "file", type=click.Path(path_type=Path), help="Settings, whose agents are compared.")
+@click.option("-f", "--file", "file", type=click.Path(path_type=Path), help="Settings file that lists the agents.")
 @asks_agents
 def catalogue_command(*, file: Path | None, api: ApiSettings, addresses: tuple[str, ...], as_json: bool) -> None:
     """Compare what agents export with the catalogue, both ways.
 
-    Says which series are not in the catalogue, or are there with another kind or other labels, and which are missing
-    although an agent like this must have them. Works on any agent with Nomad's API. Exit code 0: nothing, 1: findings,
-    2: an agent could not be looked at.
+    Lists series that the catalogue does not have, series with the wrong type or labels, and series that are missing.
+    Works on any agent with Nomad's API. Exit code 0: no findings, 1: findings, 2: an agent could not be checked.
     """
     settings, api = _settings(file, api)
     wanted = _wanted(settings, file or DEFAULT_FILE, api, addresses, _discovering(settings, addresses))

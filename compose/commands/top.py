@@ -35,7 +35,7 @@ def _seconds(_context: click.Context, option: click.Parameter, text: str | None)
     except ValueError:
         raise click.BadParameter(f"{text!r} is not a duration: write 2, 2s or 1m", param=option) from None
     if seconds < _SHORTEST_SECONDS:
-        raise click.BadParameter(f"{text} is too often: write {_SHORTEST_SECONDS:g}s or more", param=option)
+        raise click.BadParameter(f"{text} is too short: write {_SHORTEST_SECONDS:g}s or more", param=option)
     return seconds
 
 
@@ -48,7 +48,7 @@ def _prometheus(_context: click.Context, option: click.Parameter, url: str | Non
 
 @click.command("top")
 @click.option(
-    "--prometheus", metavar="URL", callback=_prometheus, help="Also show alerts, and how long the leader has led."
+    "--prometheus", metavar="URL", callback=_prometheus, help="Also show firing alerts and the leader's uptime."
 )
 @click.option("--cluster", default="", help="The region's cluster, if that Prometheus watches several.")
 @click.option("--region", default="", metavar="NAME", help="The region to show. [env: NOMAD_REGION]")

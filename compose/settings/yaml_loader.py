@@ -25,6 +25,8 @@ _TAG_DIRECTIVES_MAX = 100
 _NUMBER_LENGTH_MAX = 100
 _TYPED = {f"tag:yaml.org,2002:{kind}" for kind in ("int", "float", "bool", "null")}
 _MERGE = "tag:yaml.org,2002:merge"
+_CLOSING = {"flow mapping": "} or comma", "flow sequence": "] or comma", "a quoted scalar": "closing quote"}
+"""By the construct that the parser was reading."""
 
 
 class YamlError(ValueError):
@@ -63,11 +65,19 @@ def load_nodes(text: str) -> yaml.Node | None:
             return _composed(text, yaml.SafeLoader)
     except yaml.MarkedYAMLError as error:
         line = error.problem_mark.line + 1 if error.problem_mark else 1
-        raise YamlError(line, f"this is not YAML: {error.problem}; check the indentation") from None
+        raise YamlError(line, f"this is not YAML: {error.problem}; {_remedy(error)}") from None
     except (yaml.YAMLError, UnicodeError):
         found = yaml.reader.Reader.NON_PRINTABLE.search(text)
         line = text.count("\n", 0, found.start() if found else 0) + 1
         raise YamlError(line, "this is not YAML: it has a control character or an invalid one; remove it") from None
+
+
+def _remedy(error: yaml.MarkedYAMLError) -> str:
+    """Return what to check. The parser notices an unclosed bracket or quote only later, so name where it opens."""
+    for context, closing in _CLOSING.items():
+        if error.context_mark and context in (error.context or ""):
+            return f"check line {error.context_mark.line + 1} for a missing {closing}"
+    return "check the indentation, and quote values with special characters"
 
 
 def load_values(text: str) -> Any:

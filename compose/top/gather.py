@@ -63,7 +63,7 @@ def look(
         facts = _facts(settings, leader, clock.wall())
         facts = replace(facts, notes=(*((note,) if note else ()), *facts.notes))
         return facts if prometheus is None else _with_prometheus(facts, prometheus, cluster)
-    raise NobodyAnswered(f"no agent answered: {'; '.join(failures)}; name others with --address")
+    raise NobodyAnswered(f"no agent answered: {'; '.join(failures)}; pass other agents with --address")
 
 
 def _reason(error: ApiFailure) -> str:
@@ -85,7 +85,7 @@ def _leader(session: NomadApi) -> tuple[str, str]:
     except ApiError as error:
         if error.status < 500:
             raise
-        return "", f"who leads was refused: {error}"
+        return "", f"cannot read the leader: {error}"
 
 
 def _facts(settings: ApiSettings, leader: str, at: float) -> Facts:
@@ -115,7 +115,7 @@ def _facts(settings: ApiSettings, leader: str, at: float) -> Facts:
         bodies.nodes = _said("nodes", nodes, bodies)
         found = [_said("evaluations", each, bodies) for each in states]
         bodies.evaluations = None if None in found else [each for part in found for each in part or ()]
-        bodies.autopilot = _said("health of servers", autopilot, bodies) if autopilot is not None else None
+        bodies.autopilot = _said("autopilot health", autopilot, bodies) if autopilot is not None else None
     region = settings.region or str((bodies.members or {}).get("ServerRegion") or "global")
     servers = servers_of(bodies, region, leader)
     return Facts(

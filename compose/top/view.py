@@ -94,7 +94,7 @@ def _summary(facts: Facts) -> Table:
 
 def _leader(facts: Facts) -> Text:
     if not facts.leader:
-        return Text("no leader: nothing is scheduled, every write fails", style=_BAD)
+        return Text("no leader: Nomad cannot schedule work or accept changes", style=_BAD)
     text = Text(facts.leader, style=_GOOD)
     if facts.leader_since is not None:
         lasted = spoken(facts.at - facts.leader_since)
@@ -116,9 +116,7 @@ def _quorum(facts: Facts) -> Text:
         text.append(f", {facts.expected} expected")
     if facts.tolerance is not None:
         style = _GOOD if facts.tolerance > 0 else _CAUTION
-        text.append("; ").append(
-            f"{facts.tolerance} may be lost" if facts.tolerance else "none may be lost", style=style
-        )
+        text.append("; ").append(f"failures tolerated: {facts.tolerance}", style=style)
     return text
 
 
@@ -146,9 +144,7 @@ def _evaluations(facts: Facts) -> Text:
 
 def _firing(facts: Facts) -> Text:
     if facts.alerts is None:
-        return (
-            _unknown() if facts.has_prometheus else Text("not asked: name a Prometheus with --prometheus", style=_DIM)
-        )
+        return _unknown() if facts.has_prometheus else Text("not checked: pass --prometheus URL", style=_DIM)
     if not facts.alerts:
         return Text("none firing", style=_GOOD)
     return Text(f"{len(facts.alerts)} firing", style=_BAD)
@@ -196,7 +192,7 @@ def _words(server: Server, facts: Facts) -> Iterator[Text]:
     if server.is_healthy is False:
         yield Text("unhealthy", style=_BAD)
     if not server.is_voter and facts.needed is not None:
-        yield Text("no voter", style=_CAUTION)
+        yield Text("non-voter", style=_CAUTION)
 
 
 def _behind(server: Server) -> Text:

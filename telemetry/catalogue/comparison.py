@@ -156,7 +156,7 @@ def _of_sample(sample: Sample, scrape: Scrape, state: AgentState, catalogue: Cat
     kind = _declared(sample.name, scrape)
     # A kind that is not declared is no wrong one: the format allows it.
     if kind not in {None, metric.kind.value, Kind.UNTYPED.value}:
-        seen = f"is a {kind}, the catalogue says {metric.kind.value}"
+        seen = f"is a {kind}, but the catalogue says {metric.kind.value}"
         yield _difference(Problem.KIND, state, sample.name, seen, metric)
     own = set(sample.labels) - GIVEN_LABELS
     further = own - set(metric.labels)
@@ -166,33 +166,33 @@ def _of_sample(sample: Sample, scrape: Scrape, state: AgentState, catalogue: Cat
         further = set()
     is_short = sample.name.startswith("outrider_") and own != set(metric.labels)
     if further or (is_short and not names_peer):
-        seen = f"has the labels {_words(own)}, the catalogue says {_words(metric.labels)}"
+        seen = f"has the labels {_words(own)}, but the catalogue says {_words(metric.labels)}"
         yield _difference(Problem.LABELS, state, sample.name, seen, metric)
 
 
 def _missing(name: str, metric: Metric, state: AgentState) -> Difference:
-    what = {Presence.LEADER_ONLY: "on a leader", Presence.FOLLOWER_ONLY: "on a follower"}
+    what = {Presence.LEADER_ONLY: "a leader", Presence.FOLLOWER_ONLY: "a follower"}
     return _difference(
-        Problem.MISSING, state, name, f"is not there, and must be {what.get(metric.present, 'always')}", metric
+        Problem.MISSING, state, name, f"is missing, but {what.get(metric.present, 'this agent')} must export it", metric
     )
 
 
 _SAID = {
     Problem.UNKNOWN: (
-        "no rule or panel can use what the catalogue does not know",
-        "add it to telemetry/catalogue, or drop it with metric_relabel_configs where Prometheus scrapes",
+        "Rules and panels can only use metrics that are in the catalogue.",
+        "Add it to telemetry/catalogue, or drop it with metric_relabel_configs in Prometheus.",
     ),
     Problem.KIND: (
-        "a rule made for the one kind is wrong on the other",
-        "correct the kind of {} in telemetry/catalogue, and the rules that use it",
+        "A rule that was written for one metric type gives wrong results on another.",
+        "Correct the kind of {} in telemetry/catalogue, and the rules that use it.",
     ),
     Problem.LABELS: (
-        "rules match and group by the labels of the catalogue",
-        "correct the labels of {} in telemetry/catalogue, or drop the label where Prometheus scrapes",
+        "Rules match and group by the labels in the catalogue.",
+        "Correct the labels of {} in telemetry/catalogue, or drop the label in Prometheus.",
     ),
     Problem.MISSING: (
-        "rules and panels that use it stay silent and empty",
-        "look at prefix_filter and filter_default in the agent's telemetry block; where they let it through, the entry's `present` in telemetry/catalogue is wrong",
+        "Alerts that use this metric never fire, and its panels stay empty.",
+        "Check prefix_filter and filter_default in the agent's telemetry block. If they allow the metric, correct its `present` in telemetry/catalogue.",
     ),
 }
 """By problem, why it matters and what to do."""

@@ -224,7 +224,7 @@ class JobsReader:
         text = ""
         if is_partial:
             names = ",".join(sorted(connection.allowed & connection.listed))
-            text = f"the token allows only some namespaces, jobs in others are not watched watched={names}"
+            text = f"the token allows only some namespaces, so jobs in the others are not watched watched={names}"
         elif connection.stream is None:
             text = "the server sends no event stream, so the lists are read after every change; set enable_event_broker = true"
         if text and text != self._told:

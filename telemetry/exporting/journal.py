@@ -54,7 +54,7 @@ class Journal:
                     return
                 self._denied.add(source)
             log.warning(
-                "the token does not allow a source, its series are missing source=%s path=%s needs=%r",
+                "the token may not read this source, so its series are missing source=%s path=%s needs=%r",
                 source.value,
                 source.path,
                 source.policy,
@@ -64,7 +64,7 @@ class Journal:
                 server,
                 source,
                 "not offered",
-                f"this server does not offer a source, its series are missing server={server} "
+                f"this server does not offer this source, so its series are missing server={server} "
                 f"source={source.value} path={source.path}",
             )
         else:
@@ -88,7 +88,7 @@ class Journal:
         if failed:
             log.info("read again server=%s source=%s", server, source.value)
         if denied:
-            log.info("the token allows a source again source=%s", source.value)
+            log.info("the token may read this source again source=%s", source.value)
 
     def _tell(self, server: str, source: Source | None, kind: str, message: str) -> None:
         with self._lock:

@@ -64,7 +64,7 @@ class StateWriter:
             write_files([File(self._path, content, Way.REPLACE, mode=0o600)])
         except NotWritten as error:
             if not self._has_failed:
-                log.warning("the state is not saved error=%r", str(error))
+                log.warning("cannot write the state file error=%r", str(error))
             self._has_failed = True
             self._reading.board.task_failed(self.task)
         else:

@@ -175,7 +175,7 @@ class Discovery:
         twice = frozenset(name for name, address in targets if times[address] > 1)
         for name in sorted(twice - self._counted_twice):
             _log.warning(
-                "event=counted_twice agent=%s reason='it is server and client at once; list it under servers and under "
+                "event=counted_twice agent=%s reason='it is both server and client; list it under servers and under "
                 "clients in outrider.yaml, with the same address, and run outrider build'",
                 name,
             )

@@ -128,7 +128,7 @@ class Sender:
         try:
             self.turn()
         except Exception:  # the root of the thread: a sink that died would look like one that has nothing to say
-            self._logger.exception("sink failed, tried again in 5 s", extra={"sink": self.name})
+            self._logger.exception("sink failed, retrying in 5 s", extra={"sink": self.name})
             self._pause = RETRY_TURNS
 
     def _failed(self, error: OSError) -> None:
@@ -140,7 +140,7 @@ class Sender:
         if self._reachable:
             self._reachable = False
             self._logger.warning(
-                "telemetry is lost, the receiver cannot be reached; tried again every 5 s: sink=%s reason=%s",
+                "cannot reach the sink, so metrics are dropped; retrying every 5 s: sink=%s reason=%s",
                 self.name, error,
             )  # fmt: skip
 

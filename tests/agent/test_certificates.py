@@ -13,6 +13,7 @@ from agent.tls.contexts import TlsKeeper
 from telemetry.catalogue import tls as catalogue
 from telemetry.clock import ManualClock
 from tests.certificates import DAY_SECONDS
+from tests.facts_in_text import Says
 
 HOST = Host("box", 2, lambda: (("eth0", "10.0.0.5"),))
 SERVER = 'data_dir = "/d"\nserver {\n  enabled = true\n  bootstrap_expect = 1\n}\n'
@@ -79,9 +80,7 @@ def test_where_tls_is_spoken_is_not(session, authority):
         old, new, told = session(before, after)
 
         assert new is old
-        assert told[-1].startswith(
-            "configuration not reloaded: tls.http, tls.rpc and region change with a restart alone: "
-        )
+        assert Says("not reloaded", "tls.http", "restart") == told[-1]
 
 
 def test_a_broken_file_changes_nothing(session, authority):
@@ -91,7 +90,7 @@ def test_a_broken_file_changes_nothing(session, authority):
     old, new, told = session(text, text + "nonsense = 1\n")
 
     assert new is old
-    assert told[0].startswith("configuration not reloaded, the agent goes on as it is: reason=")
+    assert Says("not reloaded", "reason") == told[0]
     assert "a.hcl:14" in told[0]
 
 

@@ -222,7 +222,9 @@ def test_a_trouble_is_logged_once(world, caplog):
         world.look()
 
     assert 2 == len(world.asked)
-    assert ["autopilot: cannot change the servers: add id-s4: not now"] == [record.message for record in caplog.records]
+    assert ["autopilot: cannot change the Raft peers: add id-s4: not now"] == [
+        record.message for record in caplog.records
+    ]
 
 
 def test_a_server_says_that_it_is_of_a_group_and_no_more_when_it_was_removed(world):
@@ -269,6 +271,6 @@ def test_a_server_of_another_cluster_is_not_taken_in(world, caplog):
     assert [("add", "id-s5"), ("add", "id-s6")] == world.asked[:2]
     assert not any(key == "id-s4" for _, key in world.asked)
     assert [world.cluster_id] == world.clusters
-    (line,) = [record.getMessage() for record in caplog.records if "not taken in" in record.getMessage()]
+    (line,) = [record.getMessage() for record in caplog.records if "refused to add" in record.getMessage()]
     assert "server=s4.global id=id-s4 reason='is of cluster 22222222-" in line
     assert "remove its data directory" in line

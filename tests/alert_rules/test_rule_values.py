@@ -1,9 +1,8 @@
 """Rules that cannot be built wrong, and what every shipped rule must have."""
 
 import math
-from dataclasses import replace
-
 import re
+from dataclasses import replace
 
 import pytest
 
@@ -88,7 +87,7 @@ def test_what_to_do_begins_with_an_action(rule):
     """A notification shows the description under "What to do": all of it, or for a job from its first command on."""
     text = " ".join(rule.document(Links())["annotations"]["description"].split())
 
-    if "exported_job" in rule.surely_labelled:
+    if "$labels.exported_job" in rule.summary:
         assert "`nomad " in text
     else:
         first = re.sub(r"\{\{.*?\}\}", "", text).split()[0]

@@ -18,6 +18,7 @@ from telemetry.clock import SystemClock
 from telemetry.nomad_api import ApiSettings
 from tests.compose.check.fakes import Answer, golden, serving
 from tests.compose.top_bodies import LEADER, healthy_paths, leaderless_paths, prometheus_paths
+from tests.facts_in_text import Says
 
 
 @pytest.fixture
@@ -39,10 +40,10 @@ def test_a_healthy_region_of_a_real_nomad_is_told_at_a_glance(serve):
     lines = [" ".join(line.split()) for line in done.output.splitlines()]
     assert lines[0].startswith("Nomad global asked http://127.0.0.1:")
     assert "leader s2.global" in lines
-    assert "servers 3 alive, 2 needed, 3 expected; 1 may be lost" in lines
+    assert "servers 3 alive, 2 needed, 3 expected; failures tolerated: 1" in lines
     assert "nodes 2 ready" in lines
     assert "evaluations 1 waiting, 1 blocked for capacity" in lines
-    assert "alerts not asked: name a Prometheus with --prometheus" in lines
+    assert Says("alerts", "--prometheus") in lines
     assert "s1.global 127.0.0.11:4647 follower 21 ms 0" in lines
     assert "s2.global 127.0.0.12:4647 leader 0 ms 0" in lines
 
@@ -112,7 +113,7 @@ def test_no_leader_is_said_at_once_although_a_nomad_holds_the_question(serve):
     assert [] == held
     assert 1 == done.exit_code, done.output
     lines = [" ".join(line.split()) for line in done.output.splitlines()]
-    assert "leader no leader: nothing is scheduled, every write fails" in lines
+    assert Says("leader no leader") in lines
     assert "servers 1 alive, 2 needed, 3 expected" in lines
     assert "s1.global 127.0.0.11:4647 alive - -" in lines
     assert "s2.global 127.0.0.12:4647 failed - -" in lines
@@ -127,7 +128,7 @@ def test_a_client_that_reaches_no_server_tells_of_no_leader(serve):
 
     assert 1 == done.exit_code
     assert "no leader" in done.output
-    assert f"note: who leads was refused: Unexpected response code: 500 ({said})" in " ".join(done.output.split())
+    assert f"leader: Unexpected response code: 500 ({said})" in " ".join(done.output.split())
 
 
 def test_an_address_where_nobody_listens_is_one_clear_error():
@@ -292,7 +293,7 @@ def test_an_alert_of_many_clients_is_one_line(serve):
         (["--address", "server-1:4646"], "write one such as http://127.0.0.1:4646"),
         (["--prometheus", "9090"], "write one such as http://127.0.0.1:9090"),
         (["--watch", "soon"], "'soon' is not a duration: write 2, 2s or 1m"),
-        (["--watch", "0"], "0 is too often: write 0.5s or more"),
+        (["--watch", "0"], "0 is too short: write 0.5s or more"),
     ],
 )
 def test_an_option_that_cannot_be_is_refused_with_the_remedy(arguments, said):

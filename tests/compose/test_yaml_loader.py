@@ -20,6 +20,23 @@ def test_yaml_beyond_a_limit_is_refused(name):
         load_nodes(make())
 
 
+@pytest.mark.parametrize(
+    ("text", "remedy"),
+    [
+        ("a: 1\nservers:\n  - {name: s1, address: x\n  - {name: s2}\n", "line 3 for a missing }"),
+        ("a: 1\nb: [1, 2\nc: 3\n", "line 2 for a missing ]"),
+        ('a: 1\nb: "x\nc: 3\n', "line 2 for a missing closing quote"),
+        ("a:\n    b: 1\n  c: 2\n", "indentation"),
+    ],
+)
+def test_a_syntax_error_names_its_likely_cause(text, remedy):
+    """An unclosed bracket or quote is reported with the line in which it opens."""
+    with pytest.raises(YamlError) as raised:
+        load_nodes(text)
+
+    assert remedy in raised.value.problem
+
+
 def test_the_limits_are_exact(monkeypatch):
     """An alias counts as all that it stands for, in values and in depth."""
     monkeypatch.setattr(yaml_loader, "VALUES_MAX", 7)

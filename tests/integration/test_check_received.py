@@ -140,15 +140,15 @@ def test_a_healthy_cluster_brings_no_finding(check, name):
 @pytest.mark.parametrize(
     ("name", "check_name", "said"),
     [
-        ("nothing-matches", "selectors", " matches selectors.servers, so no alert can fire; its jobs are: "),
-        ("same-targets", "selectors", "these are not server and client at once: s1, s2, s3 and 2 more"),
+        ("nothing-matches", "selectors", " matches selectors.servers, so no alert can fire; "),
+        ("same-targets", "selectors", ": s1, s2, s3 and 2 more"),
         ("dropped", "series", "they drop nomad_nomad_heartbeat_active"),
         (
             "honoured",
             "series",
             'the rules do not receive nomad_raft_appliedIndex: no target has its instance="elsewhere"',
         ),
-        ("slow", "scrape-intervals", "it is 6s, and the rules were built for 3s"),
+        ("slow", "scrape-intervals", "it is 6s, but the rules were built for 3s"),
     ],
 )
 def test_what_keeps_series_from_the_rules_is_one_finding(check, name, check_name, said):

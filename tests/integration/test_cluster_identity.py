@@ -68,9 +68,9 @@ def test_a_server_of_another_cluster_is_not_taken_in_and_keeps_its_log(two):
 
     south.start().ready()
 
-    refusal = f"is of cluster {ids[1]}, this server of cluster {ids[0]}: to move a server, stop it and remove its data"
+    refusal = f"belongs to cluster {ids[1]}, but this server to cluster {ids[0]}: fix retry_join"
     wait_until(lambda: refusal in north.text(), 30, "the other cluster says so")
-    wait_until(lambda: f"is of cluster {ids[0]}" in south.text(), 30, "and so does the server")
+    wait_until(lambda: f"belongs to cluster {ids[0]}" in south.text(), 30, "and so does the server")
     servers = north.get("/v1/operator/raft/configuration").json()["Servers"]
     assert ["north.global"] == [server["Node"] for server in servers]
     assert (["of-north"], ["of-south"]) == (_jobs(north), _jobs(south))

@@ -121,7 +121,7 @@ def test_a_leader_whose_disk_is_full_hands_over_to_the_rest(disks, cluster):
     assert successor is not leader
     assert passed_on
     assert leader.process.poll() is None
-    assert "raft: no room" in leader.text()
+    assert "raft: disk full" in leader.text()
     assert set() == {*writer.acknowledged, "passed-on"} - found
     for _, text in writer.refused:
         assert "may still be carried out" in text or "No cluster leader" in text, text

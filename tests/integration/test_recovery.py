@@ -112,7 +112,7 @@ def test_a_recovery_with_another_clusters_files_is_refused(group, what):
 
     if what == "all":
         for agent, own_id, other_id in ((ours[0], *ids), (mistaken, *reversed(ids))):
-            refusal = f"is of cluster {other_id}, this server of cluster {own_id}: to move a server, stop it and remove"
+            refusal = f"belongs to cluster {other_id}, but this server to cluster {own_id}: fix retry_join"
             wait_until(lambda: refusal in agent.text(), 30, f"{agent.name} says so")  # noqa: B023 - called at once
         assert (["of-north"], ["of-south"]) == (_jobs(ours[0]), _jobs(mistaken))
     else:

@@ -203,9 +203,7 @@ def test_a_receiver_that_is_away_harms_nobody(started, receivers):
     wait_until(lambda: statsite.connections == 2, SECONDS, "the second connection")
     wait_until(lambda: lost(agent, "statsd"), SECONDS, "values lost")
     assert lost(agent, "statsite") > 0
-    assert 1 == agent.text().count(
-        "telemetry is lost, the receiver cannot be reached; tried again every 5 s: sink=statsd"
-    )
+    assert 1 == agent.text().count("retrying every 5 s: sink=statsd")
     wait_until(lambda: "telemetry is sent again: sink=statsite" in agent.text(), SECONDS, "word of it")
     agent.kill(signal.SIGTERM)
     assert 0 == agent.wait(15)
@@ -223,7 +221,7 @@ def test_a_name_that_nobody_knows_is_an_error_for_dogstatsd_alone(tmp_path):
         assert 1 == len(refused.errors().splitlines())
     tried = dev_agent(tmp_path, 'telemetry { statsd_address = "no.invalid:8125" }\n', name="tried")
     with contextlib.closing(tried.start().ready().leads()):
-        wait_until(lambda: "telemetry is lost" in tried.text(), SECONDS, "the line in the log")
+        wait_until(lambda: "cannot reach the sink" in tried.text(), SECONDS, "the line in the log")
 
 
 def test_gauges_are_collected_as_often_as_was_set(started, receivers):

@@ -198,7 +198,7 @@ class RawExec(Driver):
         try:
             await self._logs.finish(status_file)
         except TimeoutError:
-            self._logger.warning("log writer does not finish, the last output may be missing: run=%s", status_file.name)
+            self._logger.warning("log writer did not finish, the last output may be missing: run=%s", status_file.name)
 
     def _same(self, handle: TaskHandle) -> bool:
         """Return whether the pid is still the task's: pids are reused, start times are not."""

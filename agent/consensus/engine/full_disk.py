@@ -33,8 +33,8 @@ class FullDisk:
         self.trouble = f"the disk of {log.folder} is full ({error.strerror})"
         self.retry_at = self._context.now() + _RETRY_SECONDS
         self._context.logger.error(
-            "raft: no room: this server neither leads nor votes nor acknowledges until there is some folder=%s error=%r "
-            "last_index=%d durable_index=%d",
+            "raft: disk full: this server cannot lead, vote or acknowledge writes until you free space folder=%s "
+            "error=%r last_index=%d durable_index=%d",
             *(log.folder, error.strerror, log.last_index, log.durable_index),
         )
 
@@ -54,7 +54,7 @@ class FullDisk:
         self.retry_at = now + _RETRY_SECONDS
         if _fits(log.resume):
             self.trouble = ""
-            said = "raft: there is room again, and this server takes part as before folder=%s last_index=%d"
+            said = "raft: the disk has space again, and this server has rejoined folder=%s last_index=%d"
             self._context.logger.warning(said, log.folder, log.last_index)
 
     def overhear(self, term: int) -> bool:

@@ -27,11 +27,11 @@ _FIRST_REMINDER_SECONDS = 5.0
 _REMIND_SECONDS = 60.0
 """How often the log says that this server waits."""
 
-_LED = "and the log of the leader does not reach beyond what may be lost: the next writes heal it"
+_LED = "and waiting for the leader's log to grow past the damaged entries: the next writes repair this log"
 _UNLED = (
-    "and no leader is heard: start the other servers; if so many of them say the same or are gone that the rest is no "
-    "majority, nobody can be elected: stop all, copy their data directories away, and name the servers in "
-    "raft/peers.json of each, which gives up what was damaged"
+    "and there is no leader: start the other servers. A leader needs a majority of servers that run and are not "
+    "recovering. If too few are left, stop all servers, back up their data directories, and list the servers in "
+    "raft/peers.json on each. That discards the damaged entries"
 )
 
 
@@ -64,12 +64,12 @@ class Healing:
         if self._held:
             self._log.heal()
             self._held = False
-            said = "raft: healed: the log has again what it lost, and this server votes last_index=%d"
+            said = "raft: healed: the lost entries are restored, and this server votes again last_index=%d"
             self._logger.warning(said, self._log.last_index)
 
     def accept_loss(self) -> None:
         """End the recovery because an operator gives the lost entries up."""
-        self._warn("healed: by peers.json what was damaged is given up")
+        self._warn("healed: recovery with peers.json discarded the damaged entries")
         self._log.heal()
 
     def remind(self, *, led: bool) -> None:
@@ -99,5 +99,5 @@ class Healing:
             raise ConfigError(
                 f"{damage.file}: offset {damage.offset}: the last record of the Raft log was damaged, entry "
                 f"{damage.lost_index} may be lost, and there is no other voter to heal it from; restore the data "
-                "directory, or give the entry up by a peers.json beside the file that names this server alone"
+                "directory, or discard the entry: put a peers.json that lists only this server beside the file"
             )

@@ -128,7 +128,7 @@ class Storage:
             try:
                 self._identify(decode_identity(command))
             except CodecError as error:
-                self._context.logger.error("raft: ignored an id of the cluster index=%d reason=%r", index, str(error))  # noqa: TRY400
+                self._context.logger.error("raft: ignored a cluster ID index=%d reason=%r", index, str(error))  # noqa: TRY400
         return b""
 
     def needs_identity(self) -> bool:
@@ -258,4 +258,4 @@ class Storage:
         self.configurations.restart(index, configuration)
         self.healing.accept_loss()
         servers = len(configuration.servers)
-        self._context.logger.warning("raft: recovered by peers.json index=%d servers=%d", index, servers)
+        self._context.logger.warning("raft: recovered with peers.json index=%d servers=%d", index, servers)

@@ -29,6 +29,7 @@ from telemetry.clock import ManualClock
 from telemetry.recorder import NullRecorder
 from tests.agent.consensus.conftest import free_port, poll_until
 from tests.agent.consensus.test_pysyncobj_engine import Alone
+from tests.facts_in_text import Says
 from tests.sim.crash_points import start
 from tests.sim.raft_world import RaftWorld
 
@@ -148,7 +149,7 @@ def test_an_id_that_is_none_is_ignored(caplog):
     alone.engine.storage._apply(2, bytes([CommandKind.IDENTITY]) + b"short")
 
     assert "" == alone.log.cluster_id
-    assert "ignored an id of the cluster index=2" in caplog.text
+    assert "ignored a cluster ID index=2" in caplog.text
 
 
 # On disk.
@@ -340,7 +341,7 @@ def test_servers_of_two_clusters_do_not_speak(linked, caplog):
 
     assert ([], []) == (a_ear.connected, b_ear.connected)
     for name, its, other in (("b", THEIRS, OURS), ("a", OURS, THEIRS)):
-        assert f"{name} is of cluster {its}, this server of cluster {other}: to move a server" in caplog.text
+        assert Says(f"{name} belongs to cluster {its}", other, "retry_join") == caplog.text
     assert len(caplog.records) <= 4
 
 

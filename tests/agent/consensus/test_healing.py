@@ -21,6 +21,7 @@ from agent.consensus.wal_format import Damage
 from agent.errors import ConfigError
 from telemetry.clock import ManualClock
 from tests.agent.consensus.test_pysyncobj_engine import Alone
+from tests.facts_in_text import Says
 
 ONE = Damage("log-1.wal", 90, 50, 3, 4, 2, True)
 """Entry 4 was lost, of term 2 at most."""
@@ -162,20 +163,18 @@ def test_it_says_now_and_then_what_it_waits_for(caplog):
 
     said = [record.getMessage() for record in caplog.records]
     assert 3 == len(said)
-    assert all("no leader is heard" in line and "raft/peers.json" in line for line in said)
+    assert all("no leader" in line and "raft/peers.json" in line for line in said)
     assert all("file=log-1.wal offset=90 lost_index=4" in line for line in said)
     alone.append(2, 3, 1, [2])
     alone.world.clock.advance(61)
     alone.engine.step()
-    assert ["raft: healed: the log has again what it lost, and this server votes last_index=4"] == [
-        record.getMessage() for record in caplog.records[3:]
-    ]
+    assert [Says("raft: healed", "last_index=4")] == [record.getMessage() for record in caplog.records[3:]]
     caplog.clear()
     several = recovering(SEVERAL)
     for _ in range(70):
         several.world.clock.advance(1)
         several.append(2, 3, 1, [])
-    hint = "the next writes heal it file=log-1.wal offset=90 lost_index=6 last_index=3"
+    hint = "repair this log file=log-1.wal offset=90 lost_index=6 last_index=3"
     assert 2 == sum(hint in record.getMessage() for record in caplog.records)
 
 

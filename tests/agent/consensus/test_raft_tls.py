@@ -240,7 +240,7 @@ def test_a_thread_that_failed_is_replaced(files, monkeypatch, caplog):
     assert told.wait(5)
     making.deliver()
     assert ["the handshake did not end in time"] == outcomes
-    assert any("failed by a bug" in line for line in caplog.messages)
+    assert any("this is a bug" in line for line in caplog.messages)
     making.close()
     first[1].close()
     second[1].close()

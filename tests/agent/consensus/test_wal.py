@@ -14,6 +14,7 @@ from agent.consensus.wal import FileLog
 from agent.consensus.wal_format import RECORD_MARKER, SEGMENT_HEADER_BYTES, Damage
 from agent.errors import ConfigError
 from telemetry.clock import ManualClock
+from tests.facts_in_text import Says
 
 
 def filled(folder, count=5, segment_bytes=wal.SEGMENT_BYTES):
@@ -79,7 +80,7 @@ def test_a_tear_is_one_line_of_the_log(tmp_path, caplog):
     place = f"file={segment(tmp_path)} offset={last} bytes={len(whole) - 5 - last} last_index=3"
     (line,) = caplog.records
     assert ("tear", "WARNING") == (line.name, line.levelname)
-    assert f"raft: cut a torn write, which nobody was answered for, off the log {place}" == line.getMessage()
+    assert Says("torn write", place) == line.getMessage()
 
 
 @pytest.mark.parametrize("torn", [b"", RECORD_MARKER + b"?", bytes(60)], ids=["nothing", "a part", "zeros"])

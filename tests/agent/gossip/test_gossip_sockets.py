@@ -202,7 +202,7 @@ async def test_a_port_that_is_not_that_of_gossip_is_told_with_the_right_one():
         web.close()
         _, refused = await a.join([f"127.0.0.1:{port}"])
 
-        where = "a server's gossip is on its ports.serf, 4648 where none is set"
+        where = "a server gossips on its ports.serf, 4648 by default"
         assert [f"127.0.0.1:{port}: Connection refused: {where}"] == refused
         assert f"127.0.0.1:{port}: no gossip" in spoken[0]
         assert spoken[0].endswith(where)

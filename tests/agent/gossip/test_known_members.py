@@ -57,7 +57,7 @@ def test_a_damaged_line_costs_only_itself(file, caplog):
     file.write_bytes(whole[:-3])
 
     assert ["s1.global", "s2.global"] == list(known(file))
-    assert "damaged and passed over" in caplog.text
+    assert "damaged lines" in caplog.text
 
 
 @pytest.mark.parametrize("content", [b"", b"outrider-members 2\n", b"\xff\x00" * 50, b"00000000 x 10.0.0.1:1\n"])
@@ -103,7 +103,7 @@ def test_a_file_that_cannot_be_written_is_said_once(tmp_path, caplog):
     members.write({"s1": "10.0.0.1:1"})
     members.write({"s1": "10.0.0.1:1"})
 
-    assert 1 == caplog.text.count("members are not remembered over a restart")
+    assert 1 == caplog.text.count("cannot save")
 
 
 async def met(stage, file, **options):

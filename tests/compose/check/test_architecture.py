@@ -53,10 +53,10 @@ def slow(facts, name, metric):
         (lambda f: in_zones(f, "aabbc"), ""),
         (lambda f: changed(f, "s1", "stats", "runtime", memory_bytes="7800000000"), ""),
         (lambda f: in_zones(f, "aab"), "2 of 3 servers are in datacenter a"),
-        (lambda f: in_zones(f, "ab"), "2 servers need 2"),
-        (lambda f: in_zones(f, "abc", "failed"), "s1: it runs, but gossip does not reach it on port 4648"),
-        (lambda f: changed(f, "s1", "stats", "nomad", leader_addr=""), "the leader does not reach it on port 4647"),
-        (lambda f: changed(f, "c1", "stats", "client", node_id="unknown"), "c1: it runs, but its heartbeats"),
+        (lambda f: in_zones(f, "ab"), "2 servers and tolerates 0"),
+        (lambda f: in_zones(f, "abc", "failed"), "port 4648"),
+        (lambda f: changed(f, "s1", "stats", "nomad", leader_addr=""), "port 4647"),
+        (lambda f: changed(f, "c1", "stats", "client", node_id="unknown"), "c1: the client runs"),
         (lambda f: changed(f, "c2", "config", "ACL", Enabled=False), "c2: ACLs are off"),
         (lambda f: changed(f, "s3", "config", "TLSConfig", EnableRPC=False), "s3: tls.rpc is off"),
         (lambda f: changed(f, "s3", "config", "TLSConfig", RPCUpgradeMode=True), "rpc_upgrade_mode"),
@@ -65,8 +65,8 @@ def slow(facts, name, metric):
             lambda f: with_agent(f, "s1", disks={"/": {"DiskMB": 19_000}, "/other": {"DiskMB": 1}}),
             "only 20 of 50 GB of disk",
         ),
-        (lambda f: slow(f, "s2", "nomad_raft_replication_heartbeat"), "a heartbeat takes 40.0 ms"),
-        (lambda f: slow(f, "s1", "nomad_raft_rpc_appendEntries_storeLogs"), "its log takes 40 ms"),
+        (lambda f: slow(f, "s2", "nomad_raft_replication_heartbeat"), "round trip takes 40.0 ms"),
+        (lambda f: slow(f, "s1", "nomad_raft_rpc_appendEntries_storeLogs"), "log takes 40 ms"),
     ],
 )
 def test_each_deviation_is_found(reference, change, expected):
@@ -80,7 +80,7 @@ def test_what_was_not_measured_is_said(reference):
     """One follower cannot speak for the others."""
     notes = " ".join(unmeasured(replace(reference, agents=reference.agents[:1])))
 
-    assert all(each in notes for each in ("2 of its servers were not asked", "latency was not", "8 GB of memory"))
+    assert all(each in notes for each in ("2 of its servers", "latency was not", "8 GB of memory"))
 
 
 @pytest.mark.integration
@@ -96,5 +96,5 @@ def test_a_development_agent_first_needs_more_servers(program):
         each["check"] for each in json.loads(body.stdout)["findings"] if each["check"] not in {"server-size", "disk"}
     ]
     assert ["size", "mutual-tls", "gossip-key", "zones", "addresses", "dedicated"] == found
-    assert text.stdout.splitlines()[-1].startswith("Change first (size, region global): Add")
+    assert text.stdout.splitlines()[-1].startswith("Change first (size, region global): ")
     assert (1, 2) == (text.exit_code, denied.exit_code)

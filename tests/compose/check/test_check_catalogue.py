@@ -43,7 +43,7 @@ def test_what_is_unknown_is_a_finding_with_its_remedy(check):
     assert lines[0].startswith("WARNING  c1 (http://127.0.0.1:")
     assert lines[0].endswith("): nomad_new is not in the catalogue")
     assert lines[1].lstrip().startswith("why: ")
-    assert lines[2].lstrip().startswith("do:  add it to telemetry/catalogue")
+    assert lines[2].lstrip().startswith("do:  Add it to telemetry/catalogue")
     assert lines[3].endswith("on 1 agent: 1 warning")
 
 
@@ -74,7 +74,7 @@ def test_where_nobody_answers_nothing_is_called_well(check):
     done = check({"/v1/metrics": Answer("Prometheus is not enabled", 415)})
 
     assert 2 == done.exit_code
-    assert done.output.endswith("checked 0 things on 0 agents: nothing could be looked at\n")
+    assert done.output.endswith("checked 0 things on 0 agents: nothing could be checked\n")
 
 
 def test_an_address_that_is_no_url_is_refused(check):

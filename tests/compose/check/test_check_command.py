@@ -16,6 +16,7 @@ from telemetry.clock import SystemClock
 from telemetry.nomad_api import ApiSettings
 from tests.certificates import Authority, plain_context
 from tests.compose.check.fakes import Answer, agent_paths, exposition, rested, serving
+from tests.facts_in_text import Says
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 
 
@@ -175,7 +176,7 @@ def test_the_catalogue_is_compared_with_the_agents_of_the_settings(world, tmp_pa
     assert 0 == done.exit_code, done.output
     assert " things on 5 agents: nothing to say" in done.output
     assert 2 == unread.exit_code
-    assert "write the options behind `catalogue`" in unread.output
+    assert "the options after `catalogue`" in unread.output
 
 
 def test_with_nobody_listed_and_nobody_found_it_says_whom_to_name(world):
@@ -187,7 +188,7 @@ def test_with_nobody_listed_and_nobody_found_it_says_whom_to_name(world):
 
     assert 2 == done.exit_code
     assert not re.search(r":4646\b", done.output)
-    assert "lists no agent, and no Prometheus has found one of its clusters; name one with --address" in done.output
+    assert Says("lists no agent", "--address") == done.output
 
 
 def test_an_agent_that_speaks_tls_is_no_agent_that_is_down(world, tmp_path):
@@ -195,7 +196,7 @@ def test_an_agent_that_speaks_tls_is_no_agent_that_is_down(world, tmp_path):
     done = world(authority=Authority(tmp_path / "tls")).check()
 
     assert 2 == done.exit_code
-    assert 5 == done.output.count("do:  if it speaks TLS, say how: scheme, ca_file")
+    assert 5 == done.output.count("scheme, ca_file")
 
 
 def test_an_exporter_in_the_settings_is_no_agent(world):
@@ -246,7 +247,7 @@ def test_addresses_alone_are_enough(world, tmp_path, monkeypatch):
     both = CliRunner().invoke(check_group, [*addresses, "--prometheus", made.prometheus])
 
     assert 0 == alone.exit_code, alone.output
-    assert "note: no Prometheus was looked at" in alone.output
+    assert "note: Prometheus was not checked" in alone.output
     assert 0 == both.exit_code, both.output
     assert "on 3 agents: nothing to say" in both.output
 
@@ -323,5 +324,5 @@ def test_alerts_that_cannot_fire_are_named_with_what_they_need(world):
     needed = {"alert": "NomadDrainStuck", "region": "demo/global", "needs": "`outrider exporter`"}
     assert needed in json.loads(done.stdout)["cannot_fire"]
     assert re.search(
-        r"Nomad 2\.0\.5: .*NomadDrainStuck.* cannot fire: need `outrider exporter`", world().check().stderr
+        r"Nomad 2\.0\.5: .*NomadDrainStuck.* cannot fire without `outrider exporter`", world().check().stderr
     )

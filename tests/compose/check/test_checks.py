@@ -21,6 +21,7 @@ from tests.compose.check.world import (
     with_samples,
     with_target,
 )
+from tests.facts_in_text import Says
 
 
 def found(facts):
@@ -98,14 +99,15 @@ def test_a_slow_collection_is_a_warning_and_one_slower_than_the_expiry_an_error(
 def test_a_collection_is_slow_when_scrapes_are_faster(facts, scraped, is_slow):
     """What counts is the target's own interval, and without a Prometheus the one that the settings give."""
     slow = with_body(facts, "c1", telemetry("CollectionInterval", "10s"))
-    seen = f"it is 10 s, and the agent is scraped every {scraped:g} s"
+    seen = Says("10 s", f"every {scraped:g} s")
 
     by_target = {
         each[3] for each in found(with_target(slow, "c1", interval_seconds=scraped)) if "collection" in each[0]
     }
     alone = found(replace(slow, prometheus=(), longest_scrape_interval_seconds=scraped))
 
-    assert ({seen} if is_slow else set()) == by_target == {each[3] for each in alone if "collection" in each[0]}
+    assert ([seen] if is_slow else []) == list(by_target)
+    assert by_target == {each[3] for each in alone if "collection" in each[0]}
 
 
 def test_filters_are_held_against_what_rules_and_panels_use(facts):
@@ -133,7 +135,7 @@ def test_a_metric_that_a_rule_needs_and_the_leader_lacks_is_an_error(facts):
     lacking = with_samples(facts, "s2", lambda sample: None if "autopilot_healthy" in sample.name else sample)
 
     assert [("needed-metrics", Weight.ERROR, "s2")] == [each[:3] for each in found(lacking)]
-    assert found(lacking)[0][3].startswith("nomad_nomad_autopilot_healthy is not there")
+    assert found(lacking)[0][3].startswith("nomad_nomad_autopilot_healthy is missing")
 
 
 def test_a_clock_that_is_off_is_a_warning(facts):
@@ -178,8 +180,8 @@ def test_a_failed_member_is_an_error_and_the_settings_name_more(facts):
     failed = with_region(facts, members=({**first, "Status": "failed"}, *others))
 
     assert [
-        ("members", Weight.ERROR, "server s3.global", "the other servers say that it is failed"),
-        ("members", Weight.ERROR, "outrider.yaml:3", "3 servers are expected, and 2 are alive in the cluster"),
+        ("members", Weight.ERROR, "server s3.global", Says("failed")),
+        ("members", Weight.ERROR, "outrider.yaml:3", Says("3 servers", "2 alive")),
     ] == found(failed)
 
 
@@ -190,8 +192,8 @@ def test_what_autopilot_finds_unhealthy_is_an_error(facts):
     sick = with_region(facts, autopilot={**health, "FailureTolerance": 0})
 
     assert [
-        ("autopilot", Weight.ERROR, "server s1.global", "autopilot finds it unhealthy, last contact 8s ago"),
-        ("autopilot", Weight.ERROR, "region demo/global", "3 voters, of which 0 may be lost; in health it would be 1"),
+        ("autopilot", Weight.ERROR, "server s1.global", Says("unhealthy", "8s")),
+        ("autopilot", Weight.ERROR, "region demo/global", Says("3 voters", 0, 1)),
     ] == found(sick)
 
 
@@ -201,7 +203,7 @@ def test_no_leader_and_two_leaders_are_errors(facts):
     two = with_body(facts, "s1", lambda body: body["stats"]["nomad"].update(leader="true"))
 
     assert ("leader", Weight.ERROR, "region demo/global", "it has no leader") in found(none)
-    assert ("leader", Weight.ERROR, "region demo/global", "s1, s2 each say that they lead") in found(two)
+    assert ("leader", Weight.ERROR, "region demo/global", Says("s1, s2")) in found(two)
 
 
 @pytest.mark.parametrize(
@@ -226,7 +228,7 @@ def test_an_old_snapshot_is_told_when_another_is_due(facts, hours, entries, thre
     age = Sample("outrider_raft_snapshot_age_seconds", {"server": "s1"}, hours * 3_600)
     old = with_agent(with_body(facts, "s1", change), "s1", scrape=replace(own, samples=(*own.samples, age)))
 
-    seen = f"its last snapshot is {hours:.1f} h old, and one is due after {threshold or 8192} entries, of which {entries} have come"
+    seen = Says(f"{hours:.1f} h", entries, threshold or 8192)
     assert ([("raft-log", Weight.WARNING, "s1", seen)] if is_told else []) == found(old)
 
 
@@ -263,7 +265,7 @@ def test_a_log_without_snapshots_and_one_that_is_short_are_found(facts):
     )
 
     assert [("raft-log", Weight.WARNING, "s1, raft.last_snapshot_index")] == [each[:3] for each in found(long)]
-    assert [("raft-log", Weight.ERROR, "s2", "its log reaches only 9 s back")] == found(short)
+    assert [("raft-log", Weight.ERROR, "s2", Says("9 s"))] == found(short)
 
 
 def test_an_agent_that_prometheus_does_not_scrape_is_an_error(facts):
@@ -273,7 +275,7 @@ def test_an_agent_that_prometheus_does_not_scrape_is_an_error(facts):
     down = with_target(facts, "c1", health="down", error="connection refused")
 
     assert [("targets", Weight.ERROR, "http://prometheus:9090", "s3 is not among its targets")] == found(lacking)
-    assert ["c1 answers here, and Prometheus cannot scrape it: connection refused"] == [each[3] for each in found(down)]
+    assert [Says("c1", "connection refused")] == [each[3] for each in found(down)]
 
 
 def test_members_and_nodes_that_nobody_scrapes_are_a_warning(facts):
@@ -288,13 +290,13 @@ def test_members_and_nodes_that_nobody_scrapes_are_a_warning(facts):
             "targets",
             Weight.WARNING,
             "http://prometheus:9090",
-            "the cluster has 3 live servers, and 2 are scraped; no target is s3.global",
+            Says("2 of 3 live servers", "s3.global"),
         ),
         (
             "targets",
             Weight.WARNING,
             "http://prometheus:9090",
-            "the cluster has 2 ready clients, and 1 are scraped; no target is c2",
+            Says("1 of 2 ready clients", "c2"),
         ),
     ] == found(unscraped)
 
@@ -312,12 +314,12 @@ def test_a_client_that_is_scraped_as_a_server_is_an_error(facts):
     wrong = with_target(facts, "c1", labels={**labels, "role": "server"})
 
     assert ("targets", Weight.ERROR) == found(wrong)[0][:2]
-    assert "the rules take it for a server, and it is none" == found(wrong)[0][3]
+    assert Says("as a server", "not a server") == found(wrong)[0][3]
 
 
 @pytest.mark.parametrize(
     ("label", "said"),
-    [("server-client", []), ("server", ["the rules take it for a server, and it is server and client at once"])],
+    [("server-client", []), ("server", [Says("as a server", "server and client")])],
 )
 def test_an_agent_that_is_server_and_client_has_a_label_that_says_so(facts, label, said):
     """With another one the rules watch half of it, or count it twice."""
@@ -349,7 +351,7 @@ def test_rules_that_are_not_loaded_or_fail_are_errors(facts):
     )
 
     many = len(facts.rules)
-    assert [("rules", "http://prometheus:9090", f"1 of {many} rules are not loaded, NomadQuorumLost among them")] == [
+    assert [("rules", "http://prometheus:9090", Says("not loaded", f"1 of {many}", "NomadQuorumLost"))] == [
         (each[0], *each[2:]) for each in found(lacking)
     ]
     assert [
@@ -455,4 +457,4 @@ def test_jobs_without_series_are_counted(facts):
     said = Sample("outrider_jobs_without_series", {"server": "s1"}, 35.0)
     full = with_agent(facts, "s1", scrape=replace(agent.scrape, samples=(*agent.scrape.samples, said)))
 
-    assert [("jobs-with-series", Weight.WARNING, "s1", "35 jobs have no series of their own")] == found(full)
+    assert [("jobs-with-series", Weight.WARNING, "s1", Says("35 jobs"))] == found(full)

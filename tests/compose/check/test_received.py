@@ -11,9 +11,10 @@ from compose.check.checks import CHECKS
 from telemetry.finding import Weight
 from tests.compose.check.test_checks import slower
 from tests.compose.check.world import healthy, with_prometheus, with_samples, with_target
+from tests.facts_in_text import Says
 
 URL = "http://prometheus:9090"
-JOBS = "its jobs are: nomad-client, nomad-server"
+JOBS = "nomad-client, nomad-server"
 
 
 @pytest.fixture
@@ -51,7 +52,7 @@ def test_selectors_that_match_nothing_are_one_error(facts):
             "selectors",
             Weight.ERROR,
             'outrider.yaml, selectors.servers (job="nomad") and selectors.clients (job="nomad")',
-            f"no target of {URL} matches selectors.servers, so no alert can fire; {JOBS}; none matches selectors.clients either",
+            Says(URL, "selectors.servers", "no alert can fire", JOBS, "selectors.clients"),
         )
     ] == without_rules(found(lost))
 
@@ -63,9 +64,7 @@ def test_a_selector_of_clients_that_matches_nothing_is_an_error_where_there_are_
     [(check, weight, _, seen)] = without_rules(found(lost))
 
     assert ("selectors", Weight.ERROR) == (check, weight)
-    assert seen.endswith(
-        "no alert about clients can fire; its jobs are: nomad-client, nomad-server; their label role is client, server"
-    )
+    assert Says("no alert about clients", JOBS, "role", "client, server") == seen
 
 
 def test_clients_that_nobody_looks_up_are_found_by_starting_what_does(facts):
@@ -75,9 +74,7 @@ def test_clients_that_nobody_looks_up_are_found_by_starting_what_does(facts):
 
     remedies = [each.remedy for each in looked_at(CHECKS, lost)[0] if each.check == "selectors"]
 
-    assert [
-        "start `outrider serve`, or what else `http.url` in outrider.yaml names: Prometheus asks it for the clients"
-    ] == remedies
+    assert [Says("`outrider serve`", "`http.url`")] == remedies
 
 
 def test_selectors_that_match_the_same_targets_are_an_error(facts):
@@ -87,7 +84,7 @@ def test_selectors_that_match_the_same_targets_are_an_error(facts):
     [(check, _, _, seen)] = without_rules(found(same))
 
     assert "selectors" == check
-    assert seen.endswith("these are not server and client at once: s1, s2, s3 and 2 more")
+    assert seen.endswith(": s1, s2, s3 and 2 more")
 
 
 def test_a_label_that_targets_lack_is_an_error_for_its_job(facts):
@@ -101,8 +98,8 @@ def test_a_label_that_targets_lack_is_an_error_for_its_job(facts):
     )
 
     assert [
-        ("labels", f"{URL}, job nomad-server", 'its targets s1, s2, s3 have no label region, and the rules ask for region="global"'),
-        ("labels", f"{URL}, job nomad-client", 'its targets c1, c2 have no label region, and the rules ask for region="global"'),
+        ("labels", f"{URL}, job nomad-server", Says("s1, s2, s3", "no label region", 'region="global"')),
+        ("labels", f"{URL}, job nomad-client", Says("c1, c2", "no label region", 'region="global"')),
     ] == [(check, place, seen) for check, _, place, seen in found(bare)]  # fmt: skip
 
 
@@ -114,8 +111,8 @@ def test_targets_that_name_another_cluster_are_told_by_their_label(facts):
     )
 
     assert [
-        'its targets s1, s2, s3 have cluster="prod", and the rules ask for cluster="demo"',
-        'its targets c1, c2 have cluster="prod", and the rules ask for cluster="demo"',
+        Says("s1, s2, s3", 'cluster="prod"', 'cluster="demo"'),
+        Says("c1, c2", 'cluster="prod"', 'cluster="demo"'),
     ] == [seen for *_, seen in found(other)]
 
 
@@ -128,7 +125,7 @@ def test_a_series_that_arrives_from_fewer_targets_names_the_alerts_that_it_silen
 
     [finding] = looked_at(CHECKS, silencing)[0]
     assert "the rules receive nomad_nomad_heartbeat_active from 0 of 3 agents that export it" == finding.seen
-    assert "Without them NomadHeartbeatsStretched cannot fire." == finding.why
+    assert Says("NomadHeartbeatsStretched cannot fire") == finding.why
     assert [("series", Weight.WARNING)] == [each[:2] for each in found(harmless)]
     assert [] == found(quiet)
 
@@ -152,7 +149,7 @@ def test_a_series_with_the_labels_of_nobody_is_told_with_them(facts):
         facts, received={**facts.prometheus[0].received, name: 0}, strays={name: {"__name__": name, **labels}}
     )
 
-    seen = 'the rules do not receive nomad_raft_appliedIndex: no target has its instance="elsewhere"'
+    seen = Says("nomad_raft_appliedIndex", 'instance="elsewhere"')
     assert [("series", f"{URL}, job nomad-server", seen)] == [(c, place, seen) for c, _, place, seen in found(stray)]
 
 
@@ -164,17 +161,15 @@ def test_rules_of_other_settings_and_another_interval_are_errors(facts):
     )
     slow = with_prometheus(facts, rules=tuple(replace(rule, interval_seconds=60.0) for rule in loaded))
 
-    assert [f"1 of {len(loaded)} rules are not as outrider.yaml gives them, outrider:servers_expected among them"] == [
-        e[3] for e in found(old)
-    ]
-    assert ["it is 1m, and outrider.yaml says 5s"] == [each[3] for each in found(slow)]
+    assert [Says("outdated", f"1 of {len(loaded)}", "outrider:servers_expected")] == [e[3] for e in found(old)]
+    assert [Says("1m", "outrider.yaml", "5s")] == [each[3] for each in found(slow)]
 
 
 def test_a_scrape_interval_that_is_shorter_than_the_settings_say_is_a_warning(facts):
     """Once for its job."""
     fast = with_target(with_target(facts, "c1", interval_seconds=1.0), "c2", interval_seconds=1.0)
 
-    assert [("scrape-intervals", Weight.WARNING, "it is 1s, and outrider.yaml says 5s")] == [
+    assert [("scrape-intervals", Weight.WARNING, Says("1s", "outrider.yaml", "5s"))] == [
         (check, weight, seen) for check, weight, _, seen in found(fast)
     ]
 

@@ -64,5 +64,5 @@ def test_a_file_that_cannot_be_written_is_logged_once_and_tried_again(world, tmp
     (tmp_path / "folder").unlink()
     writer.step()
 
-    assert 1 == caplog.text.count("the state is not saved")
+    assert 1 == caplog.text.count("cannot write the state file")
     assert {("default", "web", "g", "web")} == read_passed(tmp_path / "folder/state.json")

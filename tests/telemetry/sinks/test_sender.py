@@ -13,6 +13,7 @@ from telemetry.sinks import sender as sender_module
 from telemetry.sinks.channel import datagrams, stream
 from telemetry.sinks.lines import Series, statsd_line
 from telemetry.sinks.sender import QUEUE_MAX, RETRY_TURNS, Sender
+from tests.facts_in_text import Says
 
 READY = statsd_line(Series(broker.TOTAL_READY, "", ()))
 APPLY = statsd_line(Series(raft.APPLY, "", ()))
@@ -123,7 +124,7 @@ def test_an_unreachable_receiver_is_told_once(caplog, name, connect, kind, turns
 
     assert 3 * (RETRY_TURNS + 1) == sink.dropped
     (record,) = caplog.records
-    assert f"telemetry is lost, the receiver cannot be reached; tried again every 5 s: sink={name} " in record.message
+    assert Says("cannot reach", f"sink={name}") == record.message
     assert "refused" in record.message
 
 
@@ -178,7 +179,7 @@ def test_a_sink_survives_what_nobody_expected(udp, caplog, monkeypatch):
         assert udp.recv(2000).startswith(TEXT)
     finally:
         sink.close()
-    assert "sink failed, tried again in 5 s" in caplog.text
+    assert "sink failed" in caplog.text
 
 
 def test_a_full_queue_loses_what_comes():
