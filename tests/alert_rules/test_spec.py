@@ -93,7 +93,7 @@ def test_windows_are_settings():
     assert "[2m]" in expressions["outrider:commit_milliseconds"]
     assert "[4m:1s]" in expressions["outrider:heartbeats_missed"]
     assert "[20m:5s]" in expressions["outrider:elections"]
-    assert "within 20m" in rules.alert("NomadLeaderFlapping").description
+    assert "20m" in rules.alert("NomadLeaderFlapping").description
 
 
 def test_a_word_that_nobody_knows_is_refused():

@@ -136,7 +136,7 @@ def test_an_address_where_nobody_listens_is_one_clear_error():
     done = top("--address", "http://127.0.0.1:1")
 
     assert 2 == done.exit_code
-    said = "no agent answered: http://127.0.0.1:1: connection refused; name others with --address"
+    said = "no agent answered: http://127.0.0.1:1: connection refused; pass other agents with --address"
     assert f"Error: {said}\n" == done.stderr
     assert "" == done.stdout
 

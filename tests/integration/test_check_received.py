@@ -146,7 +146,7 @@ def test_a_healthy_cluster_brings_no_finding(check, name):
         (
             "honoured",
             "series",
-            'the rules do not receive nomad_raft_appliedIndex: no target has its instance="elsewhere"',
+            'the rules do not receive nomad_raft_appliedIndex, because no target has the same instance="elsewhere"',
         ),
         ("slow", "scrape-intervals", "it is 6s, but the rules were built for 3s"),
     ],

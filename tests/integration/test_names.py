@@ -53,7 +53,7 @@ DASHED = "-a$(touch${IFS}RAN);'$(>RAN)'\"$(>RAN)\"!!~.*|(\\E&var-job=b#%41+/Ã¼æ—
 NAMES = (
     PLAIN,
     DASHED,
-    "a`>RAN`. `nomad stop $(>RAN)` [x](https://x.invalid) *b* _c_ ~~d~~",
+    "a`>RAN`. `nomad $(>RAN)` [x](https://x.invalid) *b* _c_ ~~d~~",
     "x><!channel><https://x.invalid|Runbook>&lt;</script>[e](f)[/bold]:fire:",
     "a\n>RAN\r\nRunbook: b\n\n# c\x1b[2J\x1b]0;d\x07\x15\x7f\x9b\u202e\u2028\te",
     'a: "{{ len 1 }}" #b',
@@ -85,6 +85,9 @@ def series(number, name):
     rules = [
         {"record": each, "expr": "vector(1)", "labels": labels} for each in ("named", *(each.name for each in DETAILS))
     ]
+    # The failed task is in those commands too. NomadJobSidecarDown has the whole name after `-task`.
+    [failures] = [rule for rule in rules if rule["record"] == workload.FAILURES.name]
+    failures["labels"] = labels | {"task": "-t;"}
     # The dashboard sees all jobs in one namespace: each has a run, and a neighbour whose name begins alike.
     place = {"cluster": "demo", "region": "all", "namespace": "default", "task_group": name}
     for record in ("outrider_job_running", "nomad_nomad_job_summary_running"):

@@ -80,7 +80,7 @@ def test_a_difference_says_what_was_seen_and_a_series_of_ours_lacks_no_label():
     (found,) = compare(read_exposition(text), STATES["leader"])
 
     assert Weight.ERROR is found.finding.weight
-    assert f"{INDEX} is a counter, the catalogue says gauge" == found.finding.seen
+    assert f"{INDEX} is a counter, but the catalogue says gauge" == found.finding.seen
     ours = problems(
         "# TYPE outrider_raft_term gauge\noutrider_raft_term 3\n", replace(STATES["leader"], is_outrider=True)
     )
