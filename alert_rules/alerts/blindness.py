@@ -47,7 +47,7 @@ EXPORTER_DOWN = AlertSpec(
     summary=f"The exporter {_NAMED} is down.",
     description="""
     Start the exporter. Prometheus cannot scrape it, or no longer has it as a target (up is {{ $value }}). Unless a
-    second exporter runs, no page is sent when a job in region {{ $labels.region }} goes down. Alerts about jobs that
+    second exporter runs, no page is sent when a job in region {{ $labels.region }} goes down. Job alerts that
     are already firing do not resolve.
     """,
     dashboard=TELEMETRY,
@@ -86,7 +86,7 @@ JOBS_UNWATCHED = AlertSpec(
     severity=Severity.WARNING,
     summary=f"The exporter {_NAMED} cannot watch the jobs of region {{{{ $labels.region }}}}.",
     description=f"""
-    {BLINDNESS} If a job goes down now, the page may be missed. Alerts about jobs that are already firing do not
+    {BLINDNESS} If a job goes down now, the page may be missed. Job alerts that are already firing do not
     resolve.
     """,
     dashboard=TELEMETRY,
@@ -113,7 +113,7 @@ BLIND = AlertSpec(
     severity=Severity.CRITICAL,
     summary="The jobs of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }} are not watched.",
     description=f"""
-    {REGION_BLINDNESS} No exporter has seen the jobs for $hold, so jobs may be down without a page. Alerts about jobs
+    {REGION_BLINDNESS} No exporter has seen the jobs for $hold, so jobs may be down without a page. Job alerts
     that are already firing do not resolve.
     """,
     dashboard=TELEMETRY,

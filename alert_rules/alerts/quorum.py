@@ -123,9 +123,9 @@ NO_LEADER = AlertSpec(
     keep_firing_seconds=20.0,
     summary="Nomad cluster {{ $labels.cluster }} has no leader in region {{ $labels.region }}.",
     description="""
-    Check the network between the servers, and their disks. {{ $value }} servers report a leader, and this has lasted
-    longer than a failover. Running tasks keep running. Until there is a leader, Nomad cannot schedule work or accept
-    changes.
+    Check the network between the servers, and their disks. The region has had no leader for longer than a failover
+    takes (servers that report a leader: {{ $value }}). Running tasks keep running. Until there is a leader, Nomad
+    cannot schedule work or accept changes.
     """,
     dashboard=CLUSTER,
     panels=(

@@ -518,9 +518,9 @@ groups:
         $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has no leader in region {{ $labels.region }}.
-      description: Check the network between the servers, and their disks. {{ $value }} servers report a leader, and this
-        has lasted longer than a failover. Running tasks keep running. Until there is a leader, Nomad cannot schedule work
-        or accept changes.
+      description: 'Check the network between the servers, and their disks. The region has had no leader for longer than a
+        failover takes (servers that report a leader: {{ $value }}). Running tasks keep running. Until there is a leader,
+        Nomad cannot schedule work or accept changes.'
       runbook_url: http://127.0.0.1:9095/runbooks/NomadNoLeader.md
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
@@ -1730,8 +1730,8 @@ groups:
     annotations:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is down.
       description: Start the exporter. Prometheus cannot scrape it, or no longer has it as a target (up is {{ $value }}).
-        Unless a second exporter runs, no page is sent when a job in region {{ $labels.region }} goes down. Alerts about jobs
-        that are already firing do not resolve.
+        Unless a second exporter runs, no page is sent when a job in region {{ $labels.region }} goes down. Job alerts that
+        are already firing do not resolve.
       runbook_url: http://127.0.0.1:9095/runbooks/OutriderExporterDown.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=256574
@@ -1766,7 +1766,7 @@ groups:
         that the servers reach the clients: it cannot read Nomad''s check results. {{ end }}{{ if eq .Labels.reason "consul"
         }}Check Consul''s address and token in outrider.yaml: the exporter cannot read Consul''s checks. {{ end }}Reason:
         {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. {{ else }}Check why the exporter is restarting.{{ end }} If a job
-        goes down now, the page may be missed. Alerts about jobs that are already firing do not resolve.'
+        goes down now, the page may be missed. Job alerts that are already firing do not resolve.'
       runbook_url: http://127.0.0.1:9095/runbooks/OutriderJobsUnwatched.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=628172
@@ -1797,7 +1797,7 @@ groups:
         read Nomad''s check results. {{ end }}{{ if eq .Labels.reason "consul" }}Check Consul''s address and token in outrider.yaml:
         the exporter cannot read Consul''s checks. {{ end }}Reason: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. {{
         else }}Check that the exporter runs, is a target of Prometheus and can reach Nomad.{{ end }} No exporter has seen
-        the jobs for 15m, so jobs may be down without a page. Alerts about jobs that are already firing do not resolve.'
+        the jobs for 15m, so jobs may be down without a page. Job alerts that are already firing do not resolve.'
       runbook_url: http://127.0.0.1:9095/runbooks/OutriderBlind.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=628172
       __dashboardUid__: outrider-telemetry
