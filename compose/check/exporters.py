@@ -69,7 +69,7 @@ _BLIND_REMEDIES = {
     "denied": _TOKEN,
     "unreachable": "start the servers, or correct their addresses and the TLS files in outrider.yaml",
     "no leader": "read the runbook: `outrider runbook NomadNoLeader`",
-    "unreadable": f"{_LOG}, which names the answer that it cannot read",
+    "unreadable": f"{_LOG}, which names the response that it cannot parse",
     "too many jobs": "purge the jobs that you do not need",
     "checks": f"make sure that the servers reach the clients, and {_LOG}",
     "consul": _CONSUL,
@@ -208,7 +208,7 @@ def _state(watched: Watched) -> Iterator[Gap]:
         yield Gap(
             Weight.WARNING,
             "cannot save its state",
-            "its log names the file and the reason; make the folder writable, or name another with -state-dir",
+            "make the state directory writable, or choose another with -state-dir; the exporter's log names the file",
             (),
             why="After a restart, the page about a failing check can become a warning, and dead clients can be missed.",
         )
@@ -220,7 +220,7 @@ def _runs(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             yield Seen(
                 Weight.ERROR,
                 prometheus.url,
-                f'outrider.yaml names an exporter for {region}, and no target there has role="{EXPORTER_ROLE}"',
+                f'outrider.yaml names an exporter for {region}, but no target there has role="{EXPORTER_ROLE}"',
                 remedy="run `outrider build`, add the exporter's job from generated/fragments/scrape_configs.yml to "
                 "Prometheus, and reload it",
             )
@@ -232,8 +232,8 @@ def _runs(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
 def _sees(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     exporters = exporters_of(prometheus, facts)
     if exporters and prometheus.exporter_views_error:
-        seen = f"it does not say what the exporters see: {prometheus.exporter_views_error}"
-        yield Seen(Weight.ERROR, prometheus.url, seen, remedy="allow queries to /api/v1/query, and check again")
+        seen = f"the query for the exporters' status failed: {prometheus.exporter_views_error}"
+        yield Seen(Weight.ERROR, prometheus.url, seen, remedy="Allow queries to /api/v1/query, and check again.")
     for each in exporters:
         for gap in each.gaps():
             yield Seen(gap.weight, f"{prometheus.url}, {each.place}", f"it {gap.text}", gap.why, gap.remedy)
@@ -243,7 +243,7 @@ EXPORTER_CHECKS = (
     Check(
         name="exporter",
         what="Each exporter runs and is scraped.",
-        why="Without it, no alert about jobs fires.",
+        why="Without the exporter, most alerts about jobs cannot fire.",
         remedy="Start `outrider serve`, or correct its address under `serve` or `exporters` in outrider.yaml.",
         subjects=answering,
         look=_runs,
@@ -252,7 +252,7 @@ EXPORTER_CHECKS = (
         name="exporter-sees",
         what="Each exporter may read everything, watches all namespaces and all checks of services, and reads each "
         f"group's checks at least every {ROUND_SECONDS_MAX:g} s.",
-        why="Alerts cannot fire about what the exporter does not see.",
+        why="No alert fires for jobs, checks or nodes that the exporter cannot read.",
         remedy="The finding names what to change: the token, `consul_checks` or `-checks-per-second`.",
         subjects=answering,
         look=_sees,

@@ -181,9 +181,7 @@ def _remedy(role: str, of_agents: Sequence[ScrapeTarget], facts: Facts) -> str:
             "Add the jobs of generated/fragments/scrape_configs.yml to the configuration of Prometheus, and reload it."
         )
     if role == CLIENT_ROLE and facts.has_http_discovery:
-        return (
-            "Start `outrider serve`, or the service at `http.url` in outrider.yaml. Prometheus gets the clients from it."
-        )
+        return "Start `outrider serve`, or the service at `http.url` in outrider.yaml. Prometheus gets the clients from it."
     jobs = sorted({target.labels.get("job", "") for target in of_agents} - {""})
     if role not in _ROLES or len(jobs) != 1:
         return f"Set selectors in outrider.yaml to match the labels of these targets, or add the targets to Prometheus. {_RELOAD}"

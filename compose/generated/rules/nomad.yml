@@ -468,7 +468,8 @@ groups:
       description: 'Start the servers that are down, or restore the network to them. Servers that answer: {{ $value }}. That
         is not a majority, and none of them has a leader. Running tasks keep running. Until a majority of servers is back,
         Nomad cannot schedule work, replace lost clients or accept changes.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadQuorumLost.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-cluster
@@ -521,7 +522,8 @@ groups:
       description: 'Check the network between the servers, and their disks. The region has had no leader for longer than a
         failover takes (servers that report a leader: {{ $value }}). Running tasks keep running. Until there is a leader,
         Nomad cannot schedule work or accept changes.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadNoLeader.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadNoLeader.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-cluster
@@ -539,7 +541,8 @@ groups:
       description: Compare `nomad operator raft list-peers` on each server. {{ $value }} servers have acted as leader for
         longer than a failover takes. Either two clusters were bootstrapped instead of one, or an old leader has not stepped
         down. Both accept changes, and the changes of one side will be lost.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadTwoLeaders.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadTwoLeaders.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=62430
       __dashboardUid__: outrider-raft
@@ -553,7 +556,8 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} has more servers than expected in region {{ $labels.region }}.
       description: Raise expected_servers in outrider.yaml and run `outrider build`. {{ $value }} servers have answered for
         longer than 10m, which is more than expected. The quorum alerts rely on the expected number and would fire too late.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadExpectedServersOutdated.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadExpectedServersOutdated.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
       __dashboardUid__: outrider-fleet
       __panelId__: '846591'
@@ -568,7 +572,8 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} expects an even number of servers, or too many.
       description: Run three or five servers. Region {{ $labels.region }} expects {{ $value }}. Four servers tolerate one
         failure, as three do, and the same holds for every even number. With more than 7 servers, writes are slower.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadServerCountUnwise.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadServerCountUnwise.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
       __dashboardUid__: outrider-fleet
       __panelId__: '846591'
@@ -585,7 +590,8 @@ groups:
       description: Give this server a faster disk or more CPU, or reduce the writes in region {{ $labels.region }}. The thread
         was busy for {{ $value | humanizePercentage }} of the last 1m (limit 80 %). Commits are slow, and heartbeats and elections
         may soon be delayed.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadRaftSaturated.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadRaftSaturated.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=473465
       __dashboardUid__: outrider-raft
@@ -618,7 +624,8 @@ groups:
       summary: The leader of Nomad cluster {{ $labels.cluster }} keeps losing its lease in region {{ $labels.region }}.
       description: Check the network between the servers, and whether the leader's host pauses. A leader stepped down {{ $value
         }} times within 10m because it did not reach a majority in time.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadLeaseLost.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadLeaseLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-review?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=12275
       __dashboardUid__: outrider-review
@@ -651,7 +658,8 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} keeps changing its leader in region {{ $labels.region }}.
       description: Look for slow disks, a busy host or packet loss between the servers. There were {{ $value }} elections
         within 10m, more than a rolling restart causes. Each election stops writes and scheduling for some seconds.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadLeaderFlapping.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadLeaderFlapping.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-review?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=813787
       __dashboardUid__: outrider-review
@@ -681,7 +689,8 @@ groups:
       summary: Raft commits of Nomad cluster {{ $labels.cluster }} are slow in region {{ $labels.region }}.
       description: 'Check the disks of the leader and of the followers: a slow disk is the usual cause. A commit takes {{
         $value | printf "%.0f" }} ms on average (limit 100 ms). Every change to the cluster waits that long.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadCommitSlow.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadCommitSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=403519
       __dashboardUid__: outrider-raft
@@ -713,7 +722,8 @@ groups:
       description: Check the server's log for snapshot errors, and the free space on its disk. Its Raft log in region {{ $labels.region
         }} has grown by {{ $value | printf "%.0f" }} entries without a snapshot. The log fills the disk, and a restart has
         to replay all of it.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadRaftLogGrowing.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadRaftLogGrowing.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=822565
       __dashboardUid__: outrider-raft
@@ -735,7 +745,8 @@ groups:
       description: 'Check the network between clients and servers, and the load on the clients. Prometheus can scrape these
         clients, but the servers mark them down. Nomad reschedules their allocations, which may then run twice. Clients that
         missed a heartbeat within 5m: {{ $value }}.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadHeartbeatsMissed.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsMissed.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=893715
       __dashboardUid__: outrider-scheduler
@@ -751,7 +762,8 @@ groups:
       description: Raise max_heartbeats_per_second on the servers. To stay below 50 heartbeats a second, Nomad has stretched
         the heartbeat interval to {{ $value | printf "%.0f" }} s (limit 1m) for longer than 10m. Lost clients are detected
         that much later.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadHeartbeatsStretched.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsStretched.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=214276
       __dashboardUid__: outrider-scheduler
@@ -765,7 +777,8 @@ groups:
       summary: A drain in Nomad cluster {{ $labels.cluster }} does not finish in region {{ $labels.region }}.
       description: 'Check which allocations are left on the draining clients. Either no other client has room for them, or
         their job''s migrate block moves too few at a time. Clients draining for longer than 1h: {{ $value }}.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadDrainStuck.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadDrainStuck.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=642719
       __dashboardUid__: outrider-clients
@@ -795,7 +808,8 @@ groups:
       summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} has been ineligible for a long time.
       description: 'Make this client eligible again, or remove it. It has been ineligible or draining for longer than 1h,
         so region {{ $labels.region }} cannot use its capacity. Allocations still running on it: {{ $value }}.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadClientIneligible.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadClientIneligible.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=642719
       __dashboardUid__: outrider-clients
@@ -826,7 +840,8 @@ groups:
         }}.
       description: Look for very large jobs, `spread` over many clients, servers short of CPU, and slow commits. One evaluation
         takes {{ $value | printf "%.0f" }} ms on average (limit 2000 ms). New allocations and replacements are placed late.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadSchedulingSlow.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadSchedulingSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=563244
       __dashboardUid__: outrider-scheduler
@@ -845,7 +860,8 @@ groups:
       summary: Evaluations of Nomad cluster {{ $labels.cluster }} do not finish in region {{ $labels.region }}.
       description: 'Check the servers'' logs for scheduler workers that hang on the plan queue, a Raft write or an evaluation.
         No evaluation has finished for 2m, so nothing new is placed. Evaluations in progress: {{ $value }}.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadEvaluationsStuck.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsStuck.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=108733
       __dashboardUid__: outrider-scheduler
@@ -875,7 +891,8 @@ groups:
       summary: Plans pile up on the leader of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
       description: Check the leader's CPU and the servers' disks. {{ $value }} plans are waiting in the plan queue (limit
         10). The leader applies plans one at a time and commits each through Raft, and it cannot keep up.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadPlanQueueBacklog.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanQueueBacklog.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=74418
       __dashboardUid__: outrider-scheduler
@@ -905,7 +922,8 @@ groups:
       summary: Evaluations pile up in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
       description: Look for a flood of job registrations, jobs in a crash loop, and slow schedulers. {{ $value }} evaluations
         are waiting for a worker (limit 100). Starting, stopping and replacing allocations is delayed.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadEvaluationBacklog.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationBacklog.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=710482
       __dashboardUid__: outrider-scheduler
@@ -920,7 +938,8 @@ groups:
       description: 'Run `nomad eval list -status blocked` to find the jobs, and `nomad job status` to see what each needs.
         No client has enough free resources or meets their constraints. Evaluations blocked for longer than 15m: {{ $value
         }}.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadEvaluationsBlocked.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsBlocked.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-jobs
@@ -945,7 +964,8 @@ groups:
       description: Drain client {{ $labels.node_id | reReplaceAll "[`\\pC]" "?" }} in region {{ $labels.region }}, and see
         whether the rejections stop. The leader rejected {{ $value | printf "%.0f" }} plans for it within 10m (limit 15).
         The servers' view of this client differs from its real state.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadPlanRejections.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanRejections.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=303348
       __dashboardUid__: outrider-scheduler
@@ -971,7 +991,8 @@ groups:
       summary: Evaluations of Nomad cluster {{ $labels.cluster }} fail in region {{ $labels.region }}.
       description: Check the servers' logs for scheduler errors. {{ $value | printf "%.0f" }} evaluations failed within 10m,
         each after several attempts. Their jobs are not placed until an evaluation succeeds.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadEvaluationsFailing.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=703281
       __dashboardUid__: outrider-scheduler
@@ -996,7 +1017,8 @@ groups:
       description: Check the power and network of this zone, or your provider's status page. None of its {{ $value }} servers
         and clients answers. Nomad reschedules their allocations in the other zones if there is capacity. The cluster may
         not tolerate the loss of another server.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadZoneDown.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadZoneDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-cluster
@@ -1047,7 +1069,8 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.
       description: Bring the missing server back, or lower expected_servers if it was removed on purpose. {{ $value }} servers
         answer. If one more fails, the quorum is lost, and Nomad cannot schedule work or accept changes.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadQuorumAtRisk.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumAtRisk.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-cluster
@@ -1079,7 +1102,8 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.
       description: 'Bring the dead servers back, or lower expected_servers if they were removed on purpose. Autopilot has
         removed them, so the cluster tolerates fewer failures. Servers now needed for a quorum: {{ $value }}.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadClusterShrunk.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadClusterShrunk.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-cluster
@@ -1111,7 +1135,8 @@ groups:
       summary: Many clients of Nomad cluster {{ $labels.cluster }} are down in region {{ $labels.region }}.
       description: Look for a common cause, such as a rack, a network or an update. {{ $value }} clients are down at the same
         time, which is at least 20 % of all clients. Nomad reschedules their allocations on other clients if there is capacity.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadManyClientsDown.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadManyClientsDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=491490
       __dashboardUid__: outrider-clients
@@ -1144,7 +1169,8 @@ groups:
       description: Check this client's host and its Nomad agent. Prometheus cannot scrape it in region {{ $labels.region }}
         (up is {{ $value }}). Nomad reschedules its allocations once it misses its heartbeat. If only the agent died, its
         tasks are still running.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadClientDown.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=491490
       __dashboardUid__: outrider-clients
@@ -1189,7 +1215,8 @@ groups:
       summary: Servers of Nomad cluster {{ $labels.cluster }} keep failing and coming back in region {{ $labels.region }}.
       description: Look for UDP packet loss between the servers, and for a host that pauses. Gossip marked a server failed
         and soon alive again {{ $value | printf "%.0f" }} times within 10m. Prometheus could scrape the servers all that time.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadMemberFlapping.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadMemberFlapping.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=191202
       __dashboardUid__: outrider-raft
@@ -1230,7 +1257,8 @@ groups:
       description: 'Check ports 4647 and 4648 between the regions. The servers of this region see only each other in gossip
         (live members: {{ $value }}), although another region is running. Each region still runs and accepts jobs. Requests
         between regions fail, and ACL changes are not replicated.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadRegionCutOff.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadRegionCutOff.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=574770
       __dashboardUid__: outrider-raft
@@ -1253,7 +1281,8 @@ groups:
       summary: ACL replication to region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} has stalled.
       description: Read the error in the leader's log, and check acl.replication_token and port 4647. The leader last reached
         the authoritative region {{ $value | humanizeDuration }} ago. Tokens that were revoked there still work here.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadAclReplicationStalled.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadAclReplicationStalled.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
       __dashboardUid__: outrider-fleet
       __panelId__: '846591'
@@ -1271,7 +1300,8 @@ groups:
       description: 'Check the Consul agents on the Nomad hosts, and Nomad''s Consul token. Nomad keeps failing to register
         or deregister services. Tasks keep running, but Consul''s catalog may be out of date, and deployments wait for their
         checks. Agents affected: {{ $value }}.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadConsulSyncFailing.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadConsulSyncFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=256574
       __dashboardUid__: outrider-telemetry
       __panelId__: '256574'
@@ -1304,7 +1334,8 @@ groups:
       description: 'Run `outrider check`. Prometheus does not scrape some servers, or a filter drops their Raft metrics. The
         cluster may be healthy, but an outage would be detected late or not at all. Servers whose Raft metrics arrive: {{
         $value }}.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadMetricsMissing.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadMetricsMissing.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=256574
       __dashboardUid__: outrider-telemetry
       __panelId__: '256574'
@@ -1335,7 +1366,8 @@ groups:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
       description: Bring this server back before another one fails. Prometheus cannot scrape it (up is {{ $value }}). The
         other servers of region {{ $labels.region }} still have a quorum.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadServerDown.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadServerDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-cluster
@@ -1365,7 +1397,8 @@ groups:
       summary: Followers in Nomad cluster {{ $labels.cluster }} answer their leader slowly in region {{ $labels.region }}.
       description: Check the network between the servers and the load on their hosts. The leader's last contact with a follower
         is {{ $value | printf "%.0f" }} ms old on average (limit 250 ms). At 500 ms the leader steps down.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadFollowersSlow.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadFollowersSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=230874
       __dashboardUid__: outrider-raft
@@ -1404,7 +1437,8 @@ groups:
       summary: A server of Nomad cluster {{ $labels.cluster }} is unhealthy or has no vote in region {{ $labels.region }}.
       description: 'Run `nomad operator autopilot health` to find the server. It answers too slowly, lags behind or is not
         a voter, so the region tolerates fewer failures than it should. Failures tolerated: {{ $value }}.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadServerUnhealthy.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadServerUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=350998
       __dashboardUid__: outrider-raft
@@ -1435,7 +1469,8 @@ groups:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} lags behind its leader.
       description: Check this server's disk and its network to the leader. It is {{ $value | printf "%.0f" }} Raft entries
         behind in region {{ $labels.region }} (limit 1000) and is not catching up. Its schedulers work with stale state.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadFollowerLagging.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadFollowerLagging.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=570953
       __dashboardUid__: outrider-raft
@@ -1494,7 +1529,8 @@ groups:
         }}.
       description: 'Check port 4648 between the servers, TCP and UDP. Prometheus reaches every server, but gossip is blocked.
         Autopilot will remove the server that is marked failed. Gossip failures within 10m: {{ $value | printf "%.0f" }}.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadMemberFailed.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadMemberFailed.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=191202
       __dashboardUid__: outrider-raft
@@ -1524,7 +1560,8 @@ groups:
       summary: Servers of Nomad cluster {{ $labels.cluster }} see different gossip members in region {{ $labels.region }}.
       description: Compare `nomad server members` on each server, and check port 4648 between the servers that differ. Their
         counts of live members have differed by {{ $value }} for longer than 10m.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadMembersDisagree.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadMembersDisagree.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=574770
       __dashboardUid__: outrider-raft
@@ -1548,7 +1585,8 @@ groups:
       description: Drop series with prefix_filter, or scrape less often. A leader exports ten series for each job. Scrapes
         of this agent in region {{ $labels.region }} take {{ $value | printf "%.1f" }} s, more than 50 % of the scrape interval.
         If a scrape times out, the agent looks dead.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadScrapeSlow.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadScrapeSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=409389
       __dashboardUid__: outrider-telemetry
@@ -1589,7 +1627,8 @@ groups:
       summary: Metrics of Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} do not change.
       description: Look for a proxy or cache in front of this server, or restart its agent. Scrapes in region {{ $labels.region
         }} succeed (up is {{ $value }}), but always return the same values. Alerts about this server cannot fire.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadMetricsFrozen.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadMetricsFrozen.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=970548
       __dashboardUid__: outrider-telemetry
@@ -1624,7 +1663,8 @@ groups:
       description: Renew this agent's certificate or its CA certificate now, and reload the agent. The certificate expires
         in {{ $value | humanizeDuration }}; a negative time means that it has expired. Servers with expired certificates cannot
         connect to each other, so region {{ $labels.region }} can lose its quorum.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadCertificateAlmostExpired.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadCertificateAlmostExpired.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=307734
       __dashboardUid__: outrider-telemetry
@@ -1670,7 +1710,8 @@ groups:
       summary: A certificate of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} expires soon.
       description: Renew this agent's certificate or its CA certificate, and reload the agent. The certificate expires in
         {{ $value | humanizeDuration }}. After that, TLS connections to this agent in region {{ $labels.region }} fail.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadCertificateExpiring.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadCertificateExpiring.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=307734
       __dashboardUid__: outrider-telemetry
@@ -1692,7 +1733,8 @@ groups:
       description: Raise LimitNOFILE for this agent in region {{ $labels.region }}, and look for programs that leave connections
         to it open. It uses {{ $value | humanizePercentage }} of its file descriptors (limit 80 %). When they run out, it
         accepts no new connections.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadFileDescriptorsLow.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadFileDescriptorsLow.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=581939
       __dashboardUid__: outrider-telemetry
@@ -1712,7 +1754,8 @@ groups:
       summary: Servers of Nomad cluster {{ $labels.cluster }} run different versions in region {{ $labels.region }}.
       description: Upgrade all servers to the same version. They have run {{ $value }} different versions for longer than
         1h, so an upgrade may have stopped halfway. Older servers may not understand what newer servers write.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadVersionSkew.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadVersionSkew.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
+        | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
       __dashboardUid__: outrider-fleet
       __panelId__: '242714'
@@ -1732,7 +1775,7 @@ groups:
       description: Start the exporter. Prometheus cannot scrape it, or no longer has it as a target (up is {{ $value }}).
         Unless a second exporter runs, no page is sent when a job in region {{ $labels.region }} goes down. Job alerts that
         are already firing do not resolve.
-      runbook_url: http://127.0.0.1:9095/runbooks/OutriderExporterDown.md
+      runbook_url: runbooks/OutriderExporterDown.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=256574
       __dashboardUid__: outrider-telemetry
@@ -1767,7 +1810,8 @@ groups:
         }}Check Consul''s address and token in outrider.yaml: the exporter cannot read Consul''s checks. {{ end }}Reason:
         {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. {{ else }}Check why the exporter is restarting.{{ end }} If a job
         goes down now, the page may be missed. Job alerts that are already firing do not resolve.'
-      runbook_url: http://127.0.0.1:9095/runbooks/OutriderJobsUnwatched.md
+      runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=628172
       __dashboardUid__: outrider-telemetry
@@ -1798,7 +1842,7 @@ groups:
         the exporter cannot read Consul''s checks. {{ end }}Reason: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. {{
         else }}Check that the exporter runs, is a target of Prometheus and can reach Nomad.{{ end }} No exporter has seen
         the jobs for 15m, so jobs may be down without a page. Job alerts that are already firing do not resolve.'
-      runbook_url: http://127.0.0.1:9095/runbooks/OutriderBlind.md
+      runbook_url: runbooks/OutriderBlind.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=628172
       __dashboardUid__: outrider-telemetry
       __panelId__: '628172'
@@ -1815,7 +1859,8 @@ groups:
       description: 'Give the exporter a token with its policy.hcl. Namespaces that its token can read: {{ $value }}. Jobs
         in the other namespaces of region {{ $labels.region }} get no alerts. If this is intended, set `rules.OutriderNamespacesUnwatched.enabled`
         to `false` in outrider.yaml.'
-      runbook_url: http://127.0.0.1:9095/runbooks/OutriderNamespacesUnwatched.md
+      runbook_url: http://127.0.0.1:4650/runbooks/OutriderNamespacesUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=628172
       __dashboardUid__: outrider-telemetry
@@ -1837,7 +1882,8 @@ groups:
         the exporter reads. {{ range query (printf "outrider_exporter_source_denied{cluster=%q, region=%q, instance=%q} ==
         1" $labels.cluster $labels.region $labels.instance) }}Denied: {{ .Labels.source | reReplaceAll "[`\\pC]" "?" }}. {{
         end }} Alerts that need these sources fire late or not at all.'
-      runbook_url: http://127.0.0.1:9095/runbooks/OutriderExporterDenied.md
+      runbook_url: http://127.0.0.1:4650/runbooks/OutriderExporterDenied.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=994930
       __dashboardUid__: outrider-telemetry
@@ -1880,7 +1926,9 @@ groups:
         status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
         "word" $labels.exported_job }}` lists the allocations.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf
         "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobDown.md{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobDown.md?cluster={{ $labels.cluster
+        | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -1923,8 +1971,9 @@ groups:
         {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
         ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobCrashLooping.md{{ end
-        }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobCrashLooping.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -1962,8 +2011,9 @@ groups:
         {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations. Raise `memory` in the task''s `resources`,
         or fix the leak.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".."
         "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobOutOfMemory.md{{ end
-        }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobOutOfMemory.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2007,8 +2057,9 @@ groups:
         {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match
         "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0"
         . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadDeploymentFailed.md{{ end
-        }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadDeploymentFailed.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2053,8 +2104,9 @@ groups:
         "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
         ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadDeploymentStuck.md{{ end
-        }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadDeploymentStuck.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2089,8 +2141,9 @@ groups:
         }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations, and `nomad alloc status ID` shows
         what one is waiting for.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
         ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadAllocationNotStarting.md{{
-        end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadAllocationNotStarting.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2141,8 +2194,9 @@ groups:
         {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
         ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobAllocationsMissing.md{{
-        end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAllocationsMissing.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2187,8 +2241,9 @@ groups:
         "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
         ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadSystemJobMissing.md{{ end
-        }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadSystemJobMissing.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2220,8 +2275,9 @@ groups:
         }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the
         sidecar''s logs.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{
         else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobSidecarDown.md{{ end
-        }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobSidecarDown.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2252,8 +2308,9 @@ groups:
         }}` lists the allocations. Compare the port and path of the check with what the task serves.{{ define "word" }}{{
         if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]"
         "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobServiceFailing.md{{
-        end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobServiceFailing.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2277,8 +2334,9 @@ groups:
         }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows their clients.{{ define "word" }}{{ if match "[`\\pC\\pZ]"
         . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
         end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobAllocationsUnknown.md{{
-        end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAllocationsUnknown.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2309,8 +2367,9 @@ groups:
         {{ template "word" .Labels.namespace }} -job {{ if match "^-" .Labels.run }}-- {{ end }}{{ template "word" .Labels.run
         }}` shows its logs.{{ end }}{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
         ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadBatchJobFailed.md{{ end
-        }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobFailed.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2344,8 +2403,9 @@ groups:
         }}` lists its runs, and `nomad alloc logs -namespace {{ template "word" $labels.namespace }} -job RUN` shows the logs
         of a run.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
         }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadPeriodicJobMissed.md{{
-        end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadPeriodicJobMissed.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2377,7 +2437,9 @@ groups:
         }}` lists its runs, and `nomad alloc logs -namespace {{ template "word" $labels.namespace }} -job RUN` shows the logs
         of a run.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
         }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadBatchJobSlow.md{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobSlow.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2401,8 +2463,9 @@ groups:
         .Labels.namespace }} {{ if match "^-" .Labels.run }}-- {{ end }}{{ template "word" .Labels.run }}` shows the details.{{
         end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else
         }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadBatchJobNotStarting.md{{
-        end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobNotStarting.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2426,8 +2489,9 @@ groups:
         logs -namespace {{ template "word" $labels.namespace }} -job RUN` shows the logs of a run.{{ define "word" }}{{ if
         match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0"
         . }}{{ end }}{{ end }}
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadPeriodicJobBlocked.md{{
-        end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadPeriodicJobBlocked.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2444,7 +2508,8 @@ groups:
         lower the `resources` of jobs. For longer than 15m, the allocations of the largest client would not have fit on the
         other clients. If it fails, some jobs stay down. Its memory or CPU is {{ $value | printf "%.1f" }} times the free
         capacity of all clients.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadNoRoomForLostClient.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadNoRoomForLostClient.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=667112
       __dashboardUid__: outrider-clients
@@ -2462,7 +2527,8 @@ groups:
         four hours, in region {{ $labels.region }}.
       description: 'Free space on this disk: look for logs, old allocations and images. It is {{ $value | printf "%.0f" }}
         % full, and the forecast uses its growth in the last half hour. Allocations fail when the disk is full.'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadClientDiskFilling.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDiskFilling.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=230639
       __dashboardUid__: outrider-clients
@@ -2481,7 +2547,8 @@ groups:
       description: Run `free -m` and `df -i` on this client, then stop tasks or delete files. {{ $value | printf "%.0f" }}
         % of its memory or inodes are in use (limit 95 %). Without memory the kernel kills tasks, and without inodes no file
         can be created.
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadClientExhausted.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadClientExhausted.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=210323
       __dashboardUid__: outrider-clients
@@ -2503,7 +2570,9 @@ groups:
         `nomad alloc status -stats ID` shows the usage of one. Raise the task's `memory`, or restart it if it leaks.{{ define
         "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll
         "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadTaskMemoryFilling.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadTaskMemoryFilling.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
+        }}&task_group={{ $labels.task_group | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=990092
       __dashboardUid__: outrider-clients
@@ -2521,7 +2590,9 @@ groups:
         }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations. Raise the task's `cpu`, or set `cpu_hard_limit
         = false` to let it use idle CPU.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll
         ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadTaskThrottled.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadTaskThrottled.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
+        }}&task_group={{ $labels.task_group | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=206879
       __dashboardUid__: outrider-clients
@@ -2551,7 +2622,9 @@ groups:
         Raise `max` in the group''s `scaling` block if the cluster has capacity.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]"
         . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
         end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:9095/runbooks/NomadJobAtMaximum.md{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAtMaximum.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
       dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
       __dashboardUid__: outrider-job
@@ -2574,7 +2647,8 @@ groups:
         .Labels.volume | reReplaceAll "[`\\pC]" "?" }} in namespace {{ .Labels.namespace | reReplaceAll "[`\\pC]" "?" }}.{{
         end }} Tasks that need its volumes may not start.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x"
         . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: http://127.0.0.1:9095/runbooks/NomadCsiUnhealthy.md
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadCsiUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&plugin={{ $labels.plugin | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-jobs
@@ -2591,7 +2665,8 @@ groups:
       summary: Prometheus {{ $labels.instance }} is down.
       description: Start this Prometheus. The other Prometheus of the pair cannot scrape it (up is {{ $value }}), and is now
         the only one that evaluates alerts.
-      runbook_url: http://127.0.0.1:9095/runbooks/OutriderPrometheusDown.md
+      runbook_url: http://127.0.0.1:4650/runbooks/OutriderPrometheusDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=256574
       __dashboardUid__: outrider-telemetry
@@ -2612,7 +2687,8 @@ groups:
       description: 'Start this Alertmanager, or check `alerting` in the configuration of Prometheus. Either the scrape fails,
         or Prometheus has discovered too few Alertmanagers (value: {{ $value }}). If none is left, no notification is sent,
         and only the dead-man''s switch shows it.'
-      runbook_url: http://127.0.0.1:9095/runbooks/OutriderAlertmanagerDown.md
+      runbook_url: http://127.0.0.1:4650/runbooks/OutriderAlertmanagerDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=594582
       __dashboardUid__: outrider-telemetry
@@ -2632,7 +2708,8 @@ groups:
       summary: '{{ $labels.instance }} rejected its new configuration and runs with the old one.'
       description: Read the error in its log, or run `promtool check config` or `amtool check-config`. The last reload failed
         (config_last_reload_successful is {{ $value }}). Recent changes have no effect, and a restart would fail.
-      runbook_url: http://127.0.0.1:9095/runbooks/OutriderConfigRejected.md
+      runbook_url: http://127.0.0.1:4650/runbooks/OutriderConfigRejected.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=768210
       __dashboardUid__: outrider-telemetry
@@ -2657,7 +2734,7 @@ groups:
       summary: Prometheus {{ $labels.instance }} does not evaluate all of its rules.
       description: Open the page "Rules" of this Prometheus to see the rules and their errors. {{ $value | printf "%.0f" }}
         rule evaluations failed or were skipped within 5m. Alerts that depend on these rules fire late or not at all.
-      runbook_url: http://127.0.0.1:9095/runbooks/OutriderRulesFailing.md
+      runbook_url: http://127.0.0.1:4650/runbooks/OutriderRulesFailing.md?instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-instance={{ $labels.instance | urlquery }}&viewPanel=189485
       __dashboardUid__: outrider-telemetry
       __panelId__: '189485'
@@ -2681,7 +2758,8 @@ groups:
       description: Read its log to find the receiver that fails, then test with `outrider alert test`. {{ $value | printf
         "%.0f" }} notifications failed within 5m, between Prometheus and Alertmanager or between Alertmanager and a receiver.
         Alerts may not reach anyone.
-      runbook_url: http://127.0.0.1:9095/runbooks/OutriderNotificationsFailing.md
+      runbook_url: http://127.0.0.1:4650/runbooks/OutriderNotificationsFailing.md?instance={{ $labels.instance | urlquery
+        }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-instance={{ $labels.instance | urlquery }}&viewPanel=977050
       __dashboardUid__: outrider-telemetry
       __panelId__: '977050'
@@ -2693,7 +2771,7 @@ groups:
       summary: Alerting for Nomad cluster {{ $labels.cluster }} works.
       description: 'Do nothing while this alert keeps arriving: it always fires, with the value {{ $value }}. If it stops,
         check Prometheus, Alertmanager and the connection to the receiver, because no other alert would arrive either.'
-      runbook_url: http://127.0.0.1:9095/runbooks/Watchdog.md
+      runbook_url: http://127.0.0.1:4650/runbooks/Watchdog.md?cluster={{ $labels.cluster | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=594582
       __dashboardUid__: outrider-telemetry
       __panelId__: '594582'

@@ -106,7 +106,7 @@ def test_one_exporter_that_sees_is_enough_for_alerts():
     [
         ({"exporters": [replace(EXPORTER, health="down", error="refused")]}, "it is down: refused"),
         ({"exporters": []}, "names an exporter for demo/global"),
-        ({"exporter_views_error": "403"}, "does not say what the exporters see: 403"),
+        ({"exporter_views_error": "403"}, "failed: 403"),
     ],
 )
 def test_an_exporter_that_says_nothing(changes, seen):
