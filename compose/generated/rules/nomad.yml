@@ -1018,7 +1018,7 @@ groups:
         and clients answers. Nomad reschedules their allocations in the other zones if there is capacity. The cluster may
         not tolerate the loss of another server.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadZoneDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
-        | urlquery }}
+        | urlquery }}&datacenter={{ $labels.datacenter | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}
       __dashboardUid__: outrider-cluster
@@ -2509,7 +2509,7 @@ groups:
         other clients. If it fails, some jobs stay down. Its memory or CPU is {{ $value | printf "%.1f" }} times the free
         capacity of all clients.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadNoRoomForLostClient.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
+        $labels.region | urlquery }}&node_pool={{ $labels.node_pool | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=667112
       __dashboardUid__: outrider-clients
@@ -2572,7 +2572,7 @@ groups:
         "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTaskMemoryFilling.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
-        }}&task_group={{ $labels.task_group | urlquery }}
+        }}&task_group={{ $labels.task_group | urlquery }}&task={{ $labels.task | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=990092
       __dashboardUid__: outrider-clients
@@ -2592,7 +2592,7 @@ groups:
         ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTaskThrottled.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
-        }}&task_group={{ $labels.task_group | urlquery }}
+        }}&task_group={{ $labels.task_group | urlquery }}&task={{ $labels.task | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&viewPanel=206879
       __dashboardUid__: outrider-clients
