@@ -11,6 +11,7 @@ SEED := 1
 SECONDS := 300
 VERSION := 1.11.3
 FROM := 28eb2f2
+DRIVERS := docker exec
 HAS_DOCKER := docker compose version >/dev/null 2>&1 && docker info >/dev/null 2>&1
 
 # Where the environment forbids it, every start of an agent would compile all modules anew: as long as the rest of it.
@@ -18,7 +19,7 @@ export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help venv tools up up-docker up-local down ps test unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus acl-matrix install-existing regions-sim production bench rules-test rules-gaps runbooks runbooks-samples replay catalogue main-job drill drill-nomad drill-random nomad churn dashboards-live dashboards-shots build generated lock
+.PHONY: help venv tools up up-docker up-local down ps test unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus acl-matrix install-deploy install-existing regions-sim production bench rules-test rules-gaps runbooks runbooks-samples replay catalogue main-job drill drill-nomad drill-random nomad churn dashboards-live dashboards-shots build generated lock
 
 help: ## List the commands.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -108,6 +109,11 @@ upgrade: $(TESTS) ## Upgrade a running cluster of the release, one agent at a ti
 
 corpus: $(TESTS) nomad ## Run the job files of tests/jobs/corpus on this agent and on a real Nomad, and compare.
 	@$(BIN)/pytest -rs tests/jobs/test_corpus.py
+
+install-deploy: $(TESTS) tools ## Follow the README's `outrider deploy`, as root, and take the servers away. An hour. One driver: make install-deploy DRIVERS=exec
+	@program=$$(compose/fetch-nomad $(VERSION)) && for driver in $(DRIVERS); do \
+		$(BIN)/python -m tests.install.deployed --driver $$driver --nomad "$$program" $(ARGS) && \
+		$(BIN)/python -m tests.install.deployed --driver $$driver $(ARGS) || exit 1; done
 
 acl-matrix: $(TESTS) ## Send every request with every token to this agent and to a real Nomad, and compare. Minutes.
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.acl.matrix "$$program"

@@ -22,6 +22,7 @@ _SUITE_COMMANDS: dict[str, tuple[str, str]] = {
         "compose.commands.dashboards:dashboards_group",
         "Import the dashboards into Grafana, or view them without it.",
     ),
+    "deploy": ("compose.commands.deploy:deploy_group", "Run the whole monitoring as one job on the cluster."),
     "discovery": ("compose.commands.discovery:discovery_group", "List the agents of running clusters for Prometheus."),
     "exporter": ("compose.commands.exporter:exporter_command", "Export what Nomad's own metrics lack."),
     "metrics": ("telemetry.cli:metrics", "Look up what a metric means."),

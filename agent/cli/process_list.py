@@ -7,7 +7,9 @@ import contextlib
 import re
 from pathlib import Path
 
-_SECRET = re.compile(rb"\0--?(?:(?:[a-z-]+-)?token[=\0]|encrypt[=\0]|config[=\0](?=\s*\{))([^\0]+)")
+_SECRET = re.compile(
+    rb"\0--?(?:(?:(?:[a-z-]+-)?token|encrypt|webhook|slack|pagerduty|dead-mans-switch)[=\0]|config[=\0](?=\s*\{))([^\0]+)"
+)
 _SECRET_ARGUMENTS = re.compile(rb"\0(?:var\0put|keyring\0(?:install|use|remove))\0(.+)\0", re.DOTALL)
 _ARGUMENTS_FIELD = 45
 """Of /proc/self/stat, counted from behind the program's name: the address of the arguments. Source: proc(5)."""

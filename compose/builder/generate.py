@@ -29,6 +29,7 @@ from compose.builder.own_checks import faults_in
 from compose.builder.provisioning import provisioning_files
 from compose.builder.scrape_labels import relabelled, renamed, unmet
 from compose.builder.yaml_lists import node_at
+from compose.deploy.job import job_files
 from compose.runbooks import subject_of
 from compose.serve.files import serve_files
 from compose.settings.file import Settings
@@ -94,6 +95,7 @@ def artefacts(settings: Settings) -> dict[str, str]:
     for name, page in runbook_pages(settings.rules, subject_of(settings, {})).items():
         files[f"runbooks/{name}.md"] = page
     files |= dashboard_files(settings.rules) | provisioning_files(settings.description) | serve_files(settings)
+    files |= job_files(settings)
     for name, targets in target_files(settings.description).items():
         files[name] = json.dumps(targets, indent=2) + "\n"
     return dict(sorted(files.items()))

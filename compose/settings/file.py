@@ -12,6 +12,7 @@ from alert_rules.output.kubernetes import Manifest
 from alert_rules.rule_set import rule_set
 from alert_rules.rule_types import RuleError
 from alert_rules.settings import ExpectedRegion, Links, RuleSettings, Times
+from compose.settings.deploy import DeploySettings, read_deploy
 from compose.settings.jobs import read_job_defaults
 from compose.settings.receivers import read_mute_times, read_receivers, read_version
 from compose.settings.rules import label_names, label_values, manifest_of, rule_choices, selectors, windows_of
@@ -32,6 +33,9 @@ class Settings:
     rules: RuleSettings
     manifest: Manifest = field(default_factory=Manifest)
     serve: ServeSettings | None = None
+    deploy: DeploySettings = field(default_factory=DeploySettings)
+    source: str = field(default="", compare=False, repr=False)
+    """The text of the file, which the Nomad jobs carry."""
 
     @property
     def cluster(self) -> str:
@@ -97,14 +101,14 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
         prometheus_servers=len(watchers["prometheus"]),
         alertmanagers=len(watchers["alertmanager"]),
     )
-    manifest = manifest_of(top)
+    manifest, deploy = manifest_of(top), read_deploy(top, len(regions))
     read_job_defaults(top)  # for the exporter, which reads them by itself
     top.finish()
     try:
         rule_set(rules)
     except RuleError as error:
         raise top.error("rules", f"cannot be: {error}") from None
-    return Settings(description=description, rules=rules, manifest=manifest, serve=serve)
+    return Settings(description=description, rules=rules, manifest=manifest, serve=serve, deploy=deploy, source=text)
 
 
 def _times(top: Section) -> Times:

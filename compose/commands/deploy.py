@@ -1,0 +1,244 @@
+"""`outrider deploy`: runs Prometheus, Alertmanager, Grafana and `serve` as one job on the cluster."""
+
+import difflib
+import os
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import click
+
+from agent.cli.session import CREDENTIALS, taken_credentials
+from compose.api_access import named, with_access
+from compose.commands.shared import errors_as_sentences, settings_file
+from compose.configure.ask_nomad import ask_nomad
+from compose.configure.found import ConfigureError, Found
+from compose.configure.options import Asked
+from compose.configure.refusals import explained
+from compose.configure.renewal import first
+from compose.configure.text import blocks
+from compose.deploy import deployment, rollout
+from compose.deploy.choices import RECEIVER_OPTIONS, VOLUME, checked_secret
+from compose.deploy.cluster import Cluster
+from compose.deploy.document import Document
+from compose.deploy.errors import DeployError
+from compose.deploy.prepare import Task, prepare
+from compose.deploy.steps import OPERATORS_VARIABLE, Planner, Step, volume_of
+from compose.settings.deploy import Driver
+from compose.settings.file import Settings, parse_settings
+from compose.settings.topology import read_text
+from compose.settings.yaml_reader import SettingsError
+from telemetry.nomad_api import ApiFailure, ApiSettings, NomadApi, from_options, with_overrides
+from telemetry.terminal import say
+from telemetry.whole_files import File, write_files
+
+_SAVED = {
+    "client": ("client",),
+    "namespace": ("namespace",),
+    "driver": ("driver",),
+    "volume": ("volume",),
+    "image": ("serve", "image"),
+    "program": ("serve", "program"),
+    "grafana": ("grafana", "enabled"),
+}
+"""The options that are saved, and their places below `deploy` in outrider.yaml."""
+_NOT_OURS = frozenset({"NOMAD_REGION", "NOMAD_NAMESPACE"})
+"""Ignored: the job runs in the region of the agent and the namespace of the settings, whatever shell asks."""
+_PLACES = {"grafana": "Grafana", "prometheus": "Prometheus", "alertmanager": "Alertmanager", "serve": "Runbooks"}
+
+
+def _shared_options(command: Callable[..., None]) -> Callable[..., None]:
+    receivers = [
+        click.option(f"--{each.name}", metavar=each.metavar, help=each.help, envvar=f"OUTRIDER_{each.item.upper()}", show_envvar=True)
+        for each in RECEIVER_OPTIONS
+    ]  # fmt: skip
+    for option in reversed((*receivers, *CREDENTIALS)):
+        command = option(command)
+    return command
+
+
+@click.group("deploy", invoke_without_command=True, subcommand_metavar="")
+@click.pass_context
+@click.option("--nomad", metavar="URL", help="HTTP address of any agent of the cluster. [env: NOMAD_ADDR]")
+@settings_file
+@click.option("--client", metavar="NAME", help="The client that runs the job. [default: the first that fits]")
+@click.option("--namespace", metavar="NAME", help="The job's namespace. [default: default]")
+@click.option(
+    "--driver", type=click.Choice([each.value for each in Driver]), help="[default: docker, if a client has it]"
+)
+@click.option("--image", metavar="NAME", help="Outrider's image, for docker. [default: outrider:local]")
+@click.option("--program", metavar="PATH", help="Outrider's program on the client, for exec. [default: outrider]")
+@click.option(
+    "--volume", metavar="NAME", help=f"The host volume for the data; '' for a sticky disk. [default: {VOLUME}]"
+)
+@click.option("--grafana/--no-grafana", default=None, help="Whether the job has Grafana. [default: grafana]")
+@click.option("--destroy", is_flag=True, help="Remove the job, its variable, policy and token. The data stays.")
+@click.option("--delete-data", is_flag=True, help="With --destroy: also delete the metrics and silences.")
+@click.option("-y", "--yes", is_flag=True, help="Do not ask.")
+@_shared_options
+def deploy_group(
+    ctx: click.Context, /, *, file: Path, destroy: bool, delete_data: bool, yes: bool, **options: Any
+) -> None:
+    """Run Prometheus, Alertmanager, Grafana and `outrider serve` as one Nomad job.
+
+    Shows the plan and asks first. Writes outrider.yaml if there is none, and saves the options there; secrets go into a
+    Nomad variable. Run it again to apply changes. With ACLs it needs a management token.
+    """
+    if ctx.invoked_subcommand is not None:
+        return
+    if delete_data and not destroy:
+        raise click.UsageError("--delete-data works only with --destroy")
+    with errors_as_sentences(DeployError, ConfigureError, SettingsError):
+        given = ((each, options[each.item]) for each in RECEIVER_OPTIONS if options[each.item] is not None)
+        secrets = {each.item: checked_secret(each, text) for each, text in given}
+        old = read_text(file) if file.exists() else ""
+        has_address = bool(options["nomad"] or os.environ.get("NOMAD_ADDR"))
+        if not old and not has_address:
+            raise click.UsageError("name an agent of the cluster, such as --nomad http://10.0.0.11:4646")
+        api = _api(options)
+        before = parse_settings(old or _configured(api), str(file))
+        settings = _with_options(before, file, options)
+        with _connected(api, settings, file, has_address=has_address) as session:
+            cluster = Cluster(session, settings.deploy.namespace)
+            if destroy:
+                _destroy(cluster, settings, deletes_data=delete_data, asks=not yes)
+                return
+            if old and before.deploy.client and before.deploy.namespace != cluster.namespace:
+                _refuse_second_job(Cluster(session, before.deploy.namespace))
+            _deploy(cluster, settings, file, old, secrets, asks=not yes)
+
+
+@deploy_group.command("prepare", hidden=True)
+@click.option("--data", type=click.Path(path_type=Path), required=True)
+@click.argument("items", nargs=-1)
+def prepare_command(data: Path, items: tuple[str, ...]) -> None:
+    """Save the ITEMS of the job's variables and build the configuration. The job's first task runs this."""
+    with errors_as_sentences(DeployError, SettingsError):
+        prepare(Task(os.environ), data, items)
+
+
+def _api(options: dict[str, Any]) -> ApiSettings:
+    environment = {name: text for name, text in os.environ.items() if name not in _NOT_OURS}
+    try:
+        api = from_options({**taken_credentials(options), "address": options["nomad"]}, environment)
+    except ValueError as error:
+        raise click.UsageError(str(error)) from None
+    files = ("ca_cert", "client_cert", "client_key")
+    return with_overrides(api, {name: str(Path(path).absolute()) for name in files if (path := getattr(api, name))})
+
+
+def _configured(api: ApiSettings) -> str:
+    """Return the file that `outrider configure` would write, without the advice on what this command sets itself."""
+    found = Found(cluster=ask_nomad(api))
+    for server in found.cluster.servers:
+        if server.problem:
+            say(f"note: server {server.name}: {server.problem}")
+    texts = {block.key: str(block) for block in blocks(found) if block.key not in {"receivers", "serve"}}
+    document = Document(first(texts, Asked(api=api).command))
+    # `discovery: http` takes its address from this section.
+    document.put("serve", value={})
+    return document.edited()
+
+
+def _with_options(settings: Settings, file: Path, options: Mapping[str, Any]) -> Settings:
+    document = Document(settings.source)
+    for name, path in _SAVED.items():
+        if options[name] == "" and name != "volume":
+            raise click.UsageError(f"--{name} is empty; give a value")
+        if options[name] is not None:
+            document.put("deploy", *path, value=options[name])
+    if options["program"] and not document.has("deploy", "driver"):
+        document.put("deploy", "driver", value=Driver.EXEC.value)
+    return parse_settings(document.edited(), str(file))
+
+
+def _connected(api: ApiSettings, settings: Settings, file: Path, *, has_address: bool) -> NomadApi:
+    """Return a session with the agent that was named, or else with the first server of *settings* that answers."""
+    access, regions = settings.description.access, settings.description.regions
+    api = with_access(api, access, file)
+    listed = [f"{access.scheme}://{each.address}" for each in regions[0].servers]
+    names = dict.fromkeys(access.server_name_of(role, each.name) for each in regions for role in ("server", "client"))
+    failures = []
+    for address in listed if listed and not has_address else [api.address]:
+        for name in names:
+            chosen = replace(named(api, name), address=address)
+            try:
+                with NomadApi(chosen) as session:
+                    session.get("/v1/status/leader", stale=True)
+            except ApiFailure as error:
+                failures.append(explained(address, error))
+            else:
+                return NomadApi(chosen)
+    raise DeployError(failures[0])
+
+
+def _refuse_second_job(earlier: Cluster) -> None:
+    if earlier.deployed().job is not None:
+        raise DeployError(f"the job runs in namespace {earlier.namespace}; remove it first with --destroy")
+
+
+def _deploy(
+    cluster: Cluster, settings: Settings, file: Path, old: str, secrets: Mapping[str, str], *, asks: bool
+) -> None:
+    waiting = rollout.Waiting()
+    plan = deployment.plan(cluster, settings, str(file), secrets, waiting)
+    text = plan.settings.source
+    steps = plan.steps
+    if text.strip() != old.strip():
+        save = Step(f"{'~' if old else '+'} file {file}", lambda: write_files([File(file, text)]), _changes(old, text))
+        steps = [save, *steps]
+    earlier = rollout.restarts_of(cluster.allocations())
+    _carry_out(steps, plan.warnings, asks=asks)
+    say("Waiting for the job. The first start pulls the images." if plan.steps else "Checking the job.")
+    addresses = rollout.started(cluster, earlier, waiting)
+    placed = deployment.with_addresses(plan.settings, addresses)
+    if placed != text:
+        write_files([File(file, placed)])
+        say(f"Wrote the job's addresses into {file}.")
+    for note in rollout.ready(addresses, deployment.discovered_client(plan.settings), waiting):
+        say(f"note: {note}")
+    say("", *_places(addresses), "", "Next: `outrider check`, and `outrider alert test` to notify your receivers.")
+
+
+def _destroy(cluster: Cluster, settings: Settings, *, deletes_data: bool, asks: bool) -> None:
+    deployed = cluster.deployed()
+    volume = volume_of(deployed.job) if deployed.job else settings.deploy.volume or VOLUME
+    steps = Planner(cluster, deployed, rollout.Waiting()).destroying(volume, deletes_data=deletes_data)
+    _carry_out(steps, ["Nothing watches the cluster afterwards."] if deployed.job else [], asks=asks)
+    if any(each["Name"] == volume for each in deployed.volumes):
+        if not deletes_data:
+            say(f"The data stays on the host volume {volume}. --destroy --delete-data deletes it.")
+    elif volume and deployed.job:
+        say(f"The data stays on the host volume {volume}, which is in the client's configuration; delete it there.")
+    if deployed.operators.index:
+        say(f"Your variable {OPERATORS_VARIABLE} stays.")
+
+
+def _carry_out(steps: Sequence[Step], warnings: Sequence[str], *, asks: bool) -> None:
+    if not steps:
+        say("Nothing to change.")
+        return
+    say("Plan:")
+    for step in steps:
+        say(f"  {step.line}", *(f"      {line}" for line in step.details))
+    say("", *(f"WARNING: {each}" for each in warnings))
+    if asks:
+        try:
+            click.confirm("Apply this plan?", abort=True)
+        except click.Abort:
+            raise DeployError("nothing was changed; answer y, or add --yes") from None
+    for step in steps:
+        step.run()
+    say("Applied.")
+
+
+def _changes(old: str, new: str) -> tuple[str, ...]:
+    lines = list(difflib.unified_diff(old.splitlines(), new.splitlines(), lineterm="", n=0))[2:] if old else []
+    return tuple(line for line in lines if not line.startswith("@@") and line[1:].strip())
+
+
+def _places(addresses: Mapping[str, str]) -> Iterator[str]:
+    for name, title in _PLACES.items():
+        if name in addresses:
+            yield f"{title:<13} http://{addresses[name]}/{'runbooks' if name == 'serve' else ''}"

@@ -1,0 +1,1 @@
+"""`outrider deploy`, and the Nomad jobs that `outrider build` writes."""

@@ -1,0 +1,147 @@
+"""Writes into outrider.yaml what the options say, and what nobody said: client, volume, identity; pure."""
+
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field
+from urllib.parse import urlsplit
+
+from compose.deploy.carried import SECRETS
+from compose.deploy.cluster import Body
+from compose.deploy.document import Document
+from compose.deploy.errors import DeployError
+from compose.settings.deploy import DeploySettings, Driver
+from telemetry.nomad_version import is_older
+
+VOLUME = "outrider"
+OLDEST = "1.6"
+"""The job uses node pools and the Task API."""
+_IDENTITY_SINCE = "1.9.6"
+"""The event stream of an older Nomad refuses workload identities."""
+_VOLUMES_SINCE = "1.10.1"
+"""The plugin mkdir of an older Nomad cannot give a volume to the user nobody."""
+_ALERTMANAGERS = {Driver.DOCKER.value: "0.33", Driver.EXEC.value: "0.28"}
+"""That of the image, and the first that reads a webhook's URL from a file."""
+
+
+@dataclass(frozen=True, slots=True)
+class ReceiverOption:
+    """An option that adds a receiver. Its value is a secret, and goes into the *item* of a variable."""
+
+    name: str
+    kind: str
+    key: str
+    metavar: str
+    help: str
+    more: Mapping[str, object] = field(default_factory=dict)
+
+    @property
+    def item(self) -> str:
+        """The item of the variable, which is also click's name for the option."""
+        return self.name.replace("-", "_")
+
+    @property
+    def entry(self) -> dict[str, object]:
+        """The receiver in outrider.yaml."""
+        return {"name": self.name, self.kind: {self.key: f"{SECRETS}/{self.item}"}, **self.more}
+
+
+RECEIVER_OPTIONS = (
+    ReceiverOption("webhook", "webhook", "url_file", "URL", "Post pages and warnings to this webhook."),
+    ReceiverOption("slack", "slack", "api_url_file", "URL", "Send pages and warnings to this Slack webhook."),
+    ReceiverOption(
+        "pagerduty", "pagerduty", "routing_key_file", "KEY", "Send pages to PagerDuty.", {"severities": ["critical"]}
+    ),
+    ReceiverOption(
+        "dead-mans-switch",
+        "webhook",
+        "url_file",
+        "URL",
+        "Call this URL once a minute, so that its service alerts you when the monitoring stops.",
+        {"severities": [], "watchdog": True, "send_resolved": False},
+    ),
+)
+
+
+def checked_secret(option: ReceiverOption, text: str) -> str:
+    """Return the value of *option*. Raises DeployError, which never repeats it."""
+    secret = text.strip()
+    try:
+        is_url = urlsplit(secret).scheme in {"http", "https"} and bool(urlsplit(secret).hostname)
+    except ValueError:
+        is_url = False
+    if not secret or " " in secret or not secret.isprintable() or is_url != (option.metavar == "URL"):
+        wanted = "a URL that begins with https:// or http://" if option.metavar == "URL" else "the integration key"
+        raise DeployError(f"--{option.name} cannot be used; give {wanted}")
+    return secret
+
+
+def add_receivers(document: Document, secrets: Collection[str], names: Collection[str]) -> None:
+    """Add a receiver for each option that gave one of the *secrets*; *names* are the receivers that exist."""
+    for option in RECEIVER_OPTIONS:
+        if option.item in secrets and option.name not in names:
+            document.append("receivers", option.entry)
+    driver = document.text_at("deploy", "driver")
+    if not document.has("alertmanager_version") and (secrets or driver == Driver.DOCKER.value):
+        document.put("alertmanager_version", value=_ALERTMANAGERS[driver])
+
+
+def candidates(nodes: Sequence[Body], servers: Collection[str], driver: str, client: str) -> list[tuple[Body, Driver]]:
+    """Return the clients that can run the job, each with its driver, the best first. Raises DeployError if none can.
+
+    Empty *driver* and *client* allow any. A client that is also a server comes last: its loss would stop the monitoring.
+    """
+    drivers = [Driver(driver)] if driver else list(Driver)
+    named = [node for node in nodes if client in {"", node["Name"]}]
+    if client and not named:
+        known = ", ".join(sorted({node["Name"] for node in nodes})[:10]) or "none"
+        raise DeployError(f"there is no client {client!r}; choose one with --client (clients: {known})")
+    found = [
+        (node, each)
+        for each in drivers
+        for node in sorted(named, key=lambda node: (node["Name"] in servers, node["Name"]))
+        if (node["Status"], node["SchedulingEligibility"]) == ("ready", "eligible")
+        and ((node.get("Drivers") or {}).get(each.value) or {}).get("Healthy")
+    ]
+    if not found:
+        who = f"client {client} is not" if client else "no client is"
+        raise DeployError(
+            f"{who} ready and eligible with a healthy driver {' or '.join(each.value for each in drivers)}; "
+            "see `nomad node status -verbose`, or choose with --client and --driver"
+        )
+    return found
+
+
+def settle(document: Document, node: Body, driver: Driver, *, has_acl: bool, regions: int) -> None:
+    """Write the client and the driver, and choose volume and identity unless the file does. Raises DeployError."""
+    version = node["Attributes"].get("nomad.version", "")
+    if is_older(version, OLDEST):
+        raise DeployError(
+            f"client {node['Name']} runs Nomad {version}, and the job needs {OLDEST} or newer; upgrade it"
+        )
+    document.put("deploy", "client", value=node["Name"])
+    document.put("deploy", "driver", value=driver.value)
+    if not document.has("deploy", "volume"):
+        can_have = VOLUME in (node.get("HostVolumes") or {}) or can_make_volumes(node)
+        document.put("deploy", "volume", value=VOLUME if can_have else "")
+    if has_acl and (regions > 1 or is_older(version, _IDENTITY_SINCE)) and not document.has("deploy", "identity"):
+        document.put("deploy", "identity", value=False)
+    if not has_acl and regions > 1:
+        # Without ACLs, no token can be made and none is needed.
+        document.put("deploy", "identity", value=True)
+
+
+def can_make_volumes(node: Body) -> bool:
+    """Return whether the client can create a host volume that the tasks may write."""
+    return not is_older(node["Attributes"].get("nomad.version", ""), _VOLUMES_SINCE)
+
+
+def needs_volume(deploy: DeploySettings, node: Body, volumes: Sequence[Body]) -> bool:
+    """Return whether the host volume must be created. Raises DeployError if it must and cannot."""
+    is_dynamic = any((each["Name"], each["NodeID"]) == (deploy.volume, node["ID"]) for each in volumes)
+    if not deploy.volume or is_dynamic or deploy.volume in (node.get("HostVolumes") or {}):
+        return False
+    if not can_make_volumes(node):
+        raise DeployError(
+            f"client {node['Name']} has no host volume {deploy.volume!r}; add a `host_volume` block to its "
+            "configuration, or use a sticky disk with --volume ''"
+        )
+    return True

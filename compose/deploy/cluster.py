@@ -1,0 +1,154 @@
+"""Asks and changes the cluster for `outrider deploy`. Every failure becomes a DeployError."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from http import HTTPStatus
+from typing import Any
+
+from compose.configure.members import name_of
+from compose.configure.refusals import explained
+from compose.deploy.errors import DeployError
+from compose.deploy.job import GROUP, JOB, MARK, variable_paths
+from telemetry.nomad_api import ApiError, ApiFailure, NomadApi, Params
+
+Body = Mapping[str, Any]
+
+POLICY = "outrider-deploy"
+"""The name of the policy and of the token."""
+_LOG_BYTES = 1_500
+
+
+@dataclass(frozen=True, slots=True)
+class Variable:
+    """A Nomad variable; its *index* is 0 if it does not exist."""
+
+    items: Mapping[str, str] = field(default_factory=dict, repr=False)
+    index: int = 0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Deployed:
+    """What the cluster has of an earlier deployment."""
+
+    job: Body | None = None
+    has_failed: bool = False
+    """Whether the deployment of the job's current version failed."""
+    own: Variable = field(default_factory=Variable)
+    operators: Variable = field(default_factory=Variable)
+    has_acl: bool = False
+    policy: Body | None = None
+    tokens: tuple[Body, ...] = ()
+    volumes: tuple[Body, ...] = ()
+    """The dynamic host volumes of the namespace."""
+
+
+class Cluster:
+    """One namespace of the region that *api* reaches."""
+
+    def __init__(self, api: NomadApi, namespace: str) -> None:
+        self.namespace = namespace
+        self._api = api
+
+    def get(self, path: str, params: Params | None = None) -> Any:
+        """Return what is at *path*, or None if nothing is."""
+        try:
+            return self._api.get(path, self._query(params)).value
+        except ApiFailure as error:
+            if isinstance(error, ApiError) and error.status == HTTPStatus.NOT_FOUND:
+                return None
+            raise self._error(path, error) from None
+
+    def put(self, path: str, body: Body, params: Params | None = None) -> Any:
+        """Send *body*, and return the answer."""
+        try:
+            return self._api.put(path, body, self._query(params)).value
+        except ApiFailure as error:
+            raise self._error(path, error) from None
+
+    def delete(self, path: str, params: Params | None = None) -> None:
+        """Delete what is at *path*."""
+        try:
+            self._api.delete(path, self._query(params))
+        except ApiFailure as error:
+            raise self._error(path, error) from None
+
+    def deployed(self) -> Deployed:
+        """Return what an earlier deployment left; refuses a job of the same name that is not ours."""
+        has_acl = bool((((self.get("/v1/agent/self") or {}).get("config") or {}).get("ACL") or {}).get("Enabled"))
+        if self.get(f"/v1/namespace/{self.namespace}") is None:
+            raise DeployError(f"there is no namespace {self.namespace!r}; create it with `nomad namespace apply`")
+        job = self.get(f"/v1/job/{JOB}")
+        if job is not None and not MARK.items() <= (job.get("Meta") or {}).items():
+            raise DeployError(
+                f"namespace {self.namespace} has a job {JOB} that Outrider did not write; choose another with --namespace"
+            )
+        own, operators = (self.variable(path) for path in variable_paths(JOB))
+        tokens = self.get("/v1/acl/tokens") or () if has_acl else ()
+        return Deployed(
+            job=job,
+            has_failed=job is not None and self.deployment(job.get("Version", 0)).get("Status") == "failed",
+            own=own,
+            operators=operators,
+            has_acl=has_acl,
+            policy=self.get(f"/v1/acl/policy/{self.policy_name}") if has_acl else None,
+            tokens=tuple(each for each in tokens if each["Name"] == self.policy_name),
+            volumes=self._volumes(),
+        )
+
+    @property
+    def policy_name(self) -> str:
+        """Policies belong to no namespace, so the name tells deployments in several apart."""
+        return POLICY if self.namespace == "default" else f"{POLICY}-{self.namespace}"
+
+    def variable(self, path: str) -> Variable:
+        """Return the variable at *path*."""
+        found = self.get(f"/v1/var/{path}")
+        return Variable(found["Items"], found["ModifyIndex"]) if found else Variable()
+
+    def servers(self) -> frozenset[str]:
+        """Return the names of the servers."""
+        return frozenset(name_of(each) for each in self.get("/v1/agent/members")["Members"])
+
+    def parsed(self, text: str, revision: str) -> Body:
+        """Return the job in *text*, as the cluster reads it."""
+        job: Body = self.put("/v1/jobs/parse", {"JobHCL": text, "Variables": f'revision = "{revision}"\n'})
+        return job
+
+    def planned(self, job: Body) -> Body:
+        """Return what the scheduler would do with *job*."""
+        plan: Body = self.put(f"/v1/job/{JOB}/plan", {"Job": job, "Diff": True})
+        return plan
+
+    def allocations(self) -> list[Body]:
+        """Return the job's allocations, the newest first."""
+        found = [each for each in self.get(f"/v1/job/{JOB}/allocations") or () if each["TaskGroup"] == GROUP]
+        return sorted(found, key=lambda each: -each["CreateIndex"])
+
+    def deployment(self, version: int) -> Body:
+        """Return the deployment of this *version* of the job; empty if it has none."""
+        found = [each for each in self.get(f"/v1/job/{JOB}/deployments") or () if each["JobVersion"] == version]
+        return max(found, key=lambda each: each["CreateIndex"], default={})
+
+    def log_end(self, allocation: str, task: str) -> str:
+        """Return the last lines that *task* wrote to standard error, or why they cannot be read."""
+        query: Params = {"task": task, "type": "stderr", "origin": "end", "offset": _LOG_BYTES, "plain": "true"}
+        try:
+            return self._api.get_text(f"/v1/client/fs/logs/{allocation}", self._query(query)).strip()
+        except ApiFailure as error:
+            return f"(no log: {error})"
+
+    def _volumes(self) -> tuple[Body, ...]:
+        # A Nomad without dynamic host volumes answers with nothing, or refuses the type.
+        return tuple(self.get("/v1/volumes", {"type": "host"}) or ())
+
+    def _query(self, params: Params | None) -> Params:
+        return {"namespace": self.namespace, **(params or {})}
+
+    def _error(self, path: str, error: ApiFailure) -> DeployError:
+        place = self._api.settings.address + path
+        if not isinstance(error, ApiError):
+            return DeployError(explained(place, error))
+        if error.status == HTTPStatus.FORBIDDEN:
+            return DeployError(f"{place} refuses the token; deploying needs a management token in NOMAD_TOKEN")
+        remedy = "; try again when the cluster has a leader" if "No cluster leader" in error.body else ""
+        return DeployError(f"{place} refuses with {error.status} ({error.body.strip()}){remedy}")

@@ -1,0 +1,107 @@
+"""One run of `outrider deploy`: from the options and the cluster to a plan, and from the plan to a running job."""
+
+import json
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from importlib.metadata import version
+
+from alert_rules.settings import Severity
+from compose.builder.generate import artefacts, unheard
+from compose.deploy import carried, choices, rollout
+from compose.deploy.cluster import Body, Cluster, Deployed
+from compose.deploy.document import Document
+from compose.deploy.errors import DeployError
+from compose.deploy.steps import Planner, Step, Wish, misfit, uploads
+from compose.settings.deploy import Driver
+from compose.settings.file import Settings, parse_settings
+from telemetry.scrape.description import Discovery
+
+_TRIALS_MAX = 10
+"""Clients that are tried before the operator is asked to name one."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Plan:
+    """The *steps* that run the job of *settings*, whose source is the new text of outrider.yaml."""
+
+    settings: Settings
+    steps: list[Step]
+    warnings: list[str]
+
+
+def plan(cluster: Cluster, settings: Settings, file: str, secrets: Mapping[str, str], waiting: rollout.Waiting) -> Plan:
+    """Return the plan for the first client on which the job fits. Changes nothing. Raises DeployError, SettingsError."""
+    if settings.rules.has_existing_receivers:
+        raise DeployError(
+            f"{file} uses receivers of your own Alertmanager, and the job runs a new one; name another file with -f"
+        )
+    deployed, servers = cluster.deployed(), cluster.servers()
+    planner = Planner(cluster, deployed, waiting)
+    driver = Document(settings.source).text_at("deploy", "driver")
+    client = settings.deploy.client or _earlier_client(cluster, deployed)
+    refusals = []
+    for stub, its_driver in choices.candidates(cluster.get("/v1/nodes"), servers, driver, client)[:_TRIALS_MAX]:
+        node = cluster.get(f"/v1/node/{stub['ID']}")
+        chosen = parse_settings(_settled(settings, node, its_driver, deployed, secrets), file)
+        wish = _wish(chosen, node, deployed)
+        items = uploads(wish.inside, secrets, deployed)
+        trial = planner.trial(wish)
+        if not (reason := misfit(trial)):
+            warnings = list(_warnings(chosen, is_on_server=node["Name"] in servers))
+            return Plan(settings=chosen, steps=planner.deploying(wish, trial, items), warnings=warnings)
+        refusals.append(f"on {node['Name']}, {reason}")
+    raise DeployError(
+        f"the job does not fit: {'; '.join(dict.fromkeys(refusals))}; name a client with --client, or set other ports "
+        f"or fewer resources under `deploy` in {file}"
+    )
+
+
+def with_addresses(settings: Settings, addresses: Mapping[str, str]) -> str:
+    """Return the text of outrider.yaml with the *addresses* of the running job, which `check` and `top` use."""
+    document = Document(settings.source)
+    carried.place(document, addresses)
+    return document.edited()
+
+
+def discovered_client(settings: Settings) -> str:
+    """Return the job's own client if `serve` must find it for Prometheus under this name; else an empty text."""
+    regions = settings.description.regions
+    is_listed = any(region.clients for region in regions)
+    return settings.deploy.client if settings.description.discovery is Discovery.HTTP and not is_listed else ""
+
+
+def _earlier_client(cluster: Cluster, deployed: Deployed) -> str:
+    """Return the client that has the data of an earlier deployment, for an outrider.yaml that does not name it."""
+    nodes = [each["NodeID"] for each in cluster.allocations()] if deployed.job else []
+    nodes += [each["NodeID"] for each in deployed.volumes if each["Name"] == choices.VOLUME]
+    return str((cluster.get(f"/v1/node/{nodes[0]}") or {}).get("Name", "")) if nodes else ""
+
+
+def _settled(settings: Settings, node: Body, driver: Driver, deployed: Deployed, secrets: Mapping[str, str]) -> str:
+    document = Document(settings.source)
+    choices.settle(document, node, driver, has_acl=deployed.has_acl, regions=len(settings.description.regions))
+    choices.add_receivers(document, secrets, [each.name for each in settings.rules.receivers])
+    return document.edited()
+
+
+def _wish(settings: Settings, node: Body, deployed: Deployed) -> Wish:
+    inside = carried.for_monitoring(settings.source, settings.deploy)
+    return Wish(
+        deploy=settings.deploy,
+        inside=inside,
+        node=node,
+        needs_volume=choices.needs_volume(settings.deploy, node, deployed.volumes),
+        regions=len(settings.description.regions),
+        build=json.dumps([version("outrider"), artefacts(parse_settings(inside.text))]),
+    )
+
+
+def _warnings(settings: Settings, *, is_on_server: bool) -> Iterator[str]:
+    client = settings.deploy.client
+    if Severity.CRITICAL.value in unheard(settings):
+        yield "Nobody is paged. Add --webhook, --slack or --pagerduty, or write `receivers` into the settings."
+    if not any(each.watchdog for each in settings.rules.receivers):
+        yield f"If {client} is lost, the monitoring stops and nobody is told. Add --dead-mans-switch URL."
+    if is_on_server:
+        yield f"{client} is also a server. If it is one of the servers that fail, no page is sent."
+    yield "These ports have no login. Everyone who reaches them can read all metrics and silence alerts."

@@ -1,0 +1,5 @@
+"""The one error of deploying."""
+
+
+class DeployError(Exception):
+    """The job cannot be deployed or removed; the message has the place, the value and the remedy."""

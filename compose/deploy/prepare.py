@@ -1,0 +1,153 @@
+"""The first task of a job: saves the secrets and builds the configuration, so that no other task needs a server.
+
+The secrets are saved beside the data and not in a task's tmpfs: after a reboot of the client, Nomad starts the other
+tasks again, but not this one.
+"""
+
+import base64
+import http.client
+import json
+import secrets
+import shutil
+import socket
+from collections.abc import Mapping, Sequence
+from dataclasses import dataclass
+from http import HTTPStatus
+from pathlib import Path
+from urllib.parse import urlencode
+
+from compose.builder.generate import alertmanager_fragment, artefacts, mark_in
+from compose.builder.provisioning import DASHBOARDS_PATH
+from compose.deploy.carried import place, use_items
+from compose.deploy.document import Document
+from compose.deploy.errors import DeployError
+from compose.deploy.job import CONFIG, GRAFANA_PASSWORD, RENDERED, variable_paths
+from compose.settings.deploy import PROGRAMS, PROMETHEUS
+from compose.settings.file import parse_settings
+from compose.settings.topology import read_text
+from dashboards.render import FOLDER
+from telemetry.scrape.address import join_host_port
+from telemetry.whole_files import File, write_files
+
+_TIMEOUT_SECONDS = 20.0
+_LOADED = ("prometheus.yml", "rules/", "alertmanager.yml", "outrider.tmpl", f"{FOLDER}/")
+
+
+@dataclass(frozen=True, slots=True)
+class Task:
+    """The task's environment, with the variables that Nomad sets."""
+
+    env: Mapping[str, str]
+
+    def __getitem__(self, name: str) -> str:
+        if not self.env.get(name):
+            raise DeployError(f"{name} is not set; this command runs only inside the job of `outrider deploy`")
+        return self.env[name]
+
+    @property
+    def addresses(self) -> dict[str, str]:
+        """The host:port of each program that the job has."""
+        names = [each.name for each in PROGRAMS if f"NOMAD_IP_{each.name}" in self.env]
+        return {name: join_host_port(self[f"NOMAD_IP_{name}"], int(self[f"NOMAD_PORT_{name}"])) for name in names}
+
+
+def prepare(task: Task, data: Path, items: Sequence[str]) -> None:
+    """Write the *items* below *data*, and the configuration. Raises DeployError, SettingsError or NotWritten."""
+    shared, own = Path(task["NOMAD_ALLOC_DIR"]), data / "secrets" / task["NOMAD_ALLOC_ID"]
+    link = shared / "secrets"
+    if link.is_dir():
+        # A restart of all tasks, perhaps without a leader. The link is made last, so everything is there.
+        return
+    files = configuration(read_text(Path(task["NOMAD_TASK_DIR"], "outrider.yaml")), task.addresses)
+    values = _values(task, items) | {GRAFANA_PASSWORD: secrets.token_urlsafe()}
+    try:
+        # An allocation on a lost client never deleted its own.
+        shutil.rmtree(own.parent, ignore_errors=True)
+        own.mkdir(0o700, parents=True)
+    except OSError as error:
+        raise DeployError(
+            f"the volume cannot be written: {error.strerror}; give it to the user nobody (65534)"
+        ) from None
+    write_files(
+        [File(own / name, text, mode=0o600) for name, text in values.items()]
+        + [File(shared / Path(CONFIG).name / name, text) for name, text in files.items()]
+    )
+    link.unlink(missing_ok=True)
+    link.symlink_to(own)
+
+
+def configuration(text: str, addresses: Mapping[str, str]) -> dict[str, str]:
+    """Return the files that the programs at *addresses* read, by their names. Raises SettingsError."""
+    parse_settings(text)
+    document = Document(text)
+    if PROMETHEUS.name not in addresses:
+        use_items(document)
+        return {"outrider.yaml": document.bare()}
+    place(document, addresses)
+    outside = parse_settings(document.bare())
+    use_items(document)
+    inside = parse_settings(document.bare())
+    files = artefacts(inside)
+    # `outrider check` expects the fingerprint of outrider.yaml, which has the operator's paths.
+    built, expected = (mark_in(alertmanager_fragment(each)) for each in (inside, outside))
+    files["alertmanager.yml"] = files["alertmanager.yml"].replace(built, expected)
+    return {name: content for name, content in files.items() if name.startswith(_LOADED)} | {
+        "outrider.yaml": document.bare(),
+        "provisioning/datasources/outrider.yml": files["grafana/datasource.yml"],
+        "provisioning/dashboards/outrider.yml": files["grafana/dashboards.yml"].replace(
+            DASHBOARDS_PATH, f"{CONFIG}/{FOLDER}"
+        ),
+    }
+
+
+def _values(task: Task, items: Sequence[str]) -> dict[str, str]:
+    if not items:
+        return {}
+    folder, paths = Path(task["NOMAD_SECRETS_DIR"]), variable_paths(task["NOMAD_JOB_ID"])
+    found = _rendered(folder / RENDERED)
+    if found is None:
+        found = {name: text for path in paths for name, text in _read(folder, path, task["NOMAD_NAMESPACE"]).items()}
+    # Alertmanager before 0.28 takes a final line break for a part of the secret.
+    values = {name: found.get(name, "").removeprefix("\ufeff").strip() for name in items}
+    if missing := [name for name, text in values.items() if not text]:
+        raise DeployError(f"the variable {paths[1]} lacks {', '.join(missing)}; add each with `nomad var put`")
+    return values
+
+
+def _rendered(file: Path) -> dict[str, str] | None:
+    """Return the items that Outrider's agent has rendered; None on Nomad, which leaves the file empty."""
+    lines = [line for line in file.read_text("ascii").splitlines() if line.strip()]
+    if not lines:
+        return None
+    pairs = (line.partition(" ") for line in lines[1:])
+    return {base64.b64decode(name).decode(): base64.b64decode(text).decode() for name, _, text in pairs}
+
+
+def _read(folder: Path, path: str, namespace: str) -> Mapping[str, str]:
+    """Return the items of one variable from the Task API, which needs no certificate."""
+    connection = http.client.HTTPConnection("localhost")
+    try:
+        connection.sock = socket.socket(socket.AF_UNIX)
+        connection.sock.settimeout(_TIMEOUT_SECONDS)
+        connection.sock.connect(str(folder / "api.sock"))
+        token = (folder / "nomad_token").read_text("ascii").strip()
+        connection.request(
+            "GET", f"/v1/var/{path}?{urlencode({'namespace': namespace})}", headers={"X-Nomad-Token": token}
+        )
+        answer = connection.getresponse()
+        body = answer.read()
+    except FileNotFoundError:
+        raise DeployError(
+            "the task has no api.sock; the client's data_dir must be shorter than 40 characters"
+        ) from None
+    except (OSError, http.client.HTTPException) as error:
+        raise DeployError(f"the variable {path} cannot be read: {error}; the task tries again") from None
+    finally:
+        connection.close()
+    if answer.status == HTTPStatus.NOT_FOUND:
+        return {}
+    if answer.status != HTTPStatus.OK:
+        said = body.decode(errors="replace").strip()
+        raise DeployError(f"the variable {path} cannot be read: {answer.status} ({said}); the task tries again")
+    items: Mapping[str, str] = json.loads(body)["Items"]
+    return items

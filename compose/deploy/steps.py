@@ -1,0 +1,253 @@
+"""The plan: each change of the cluster as a step, with the line that the operator reads before agreeing."""
+
+import difflib
+import hashlib
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, replace
+from functools import partial
+from pathlib import Path
+
+from compose.deploy.carried import TOKEN_ITEM, Carried
+from compose.deploy.cluster import Body, Cluster, Deployed
+from compose.deploy.errors import DeployError
+from compose.deploy.job import GROUP, JOB, PREPARE, monitoring_job, variable_paths
+from compose.deploy.rollout import Waiting
+from compose.serve.files import policy_text
+from compose.settings.deploy import SERVE, DeploySettings, Driver
+from telemetry.saved_text import NoText, read_saved
+
+OWN_VARIABLE, OPERATORS_VARIABLE = variable_paths(JOB)
+_VARIABLE_BYTES_MAX = 64 * 1024
+_NOBODY = "65534"
+_VOLUME_SECONDS, _STOP_SECONDS = 60.0, 120.0
+
+
+@dataclass(frozen=True, slots=True)
+class Step:
+    """One change. *details* are shown below its *line*."""
+
+    line: str
+    run: Callable[[], object]
+    details: tuple[str, ...] = ()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Wish:
+    """What is to run. *build* identifies the generated files, so that a newer Outrider replaces the allocation."""
+
+    deploy: DeploySettings
+    inside: Carried
+    node: Body
+    needs_volume: bool
+    regions: int
+    build: str
+
+
+def uploads(inside: Carried, given: Mapping[str, str], deployed: Deployed) -> dict[str, tuple[str, str]]:
+    """Return the items that must be written, each with its value and its origin. Raises DeployError.
+
+    An item of the operator's variable wins. Then comes an option, a file of this machine, and an earlier upload.
+    """
+    for name in given:
+        option = f"--{name.replace('_', '-')}"
+        if name in deployed.operators.items:
+            raise DeployError(
+                f"{option} would have no effect: {OPERATORS_VARIABLE} has the item {name}; change it there"
+            )
+        if name not in inside.items:
+            raise DeployError(
+                f"{option} would have no effect: the settings have another receiver of this name; rename it"
+            )
+    found = {}
+    for name, path in inside.items.items():
+        if name in deployed.operators.items or name == TOKEN_ITEM:
+            continue
+        if name in given:
+            found[name] = (given[name], f"--{name.replace('_', '-')}")
+        elif (text := _saved(path)) is not None:
+            found[name] = (text, path)
+        elif name not in deployed.own.items:
+            raise DeployError(
+                f"the settings name {path}, which is not on this machine; save it there, or add the item {name} to the "
+                f"variable {OPERATORS_VARIABLE} with `nomad var put`"
+            )
+    items = {**deployed.own.items, **{name: text for name, (text, _) in found.items()}}
+    if sum(len(f"{name}{text}".encode()) for name, text in items.items()) > _VARIABLE_BYTES_MAX:
+        largest = max(items, key=lambda name: len(items[name]))
+        raise DeployError(f"the secrets exceed a variable's 64 KiB; make {inside.items.get(largest, largest)} smaller")
+    return {name: pair for name, pair in found.items() if pair[0] != deployed.own.items.get(name)}
+
+
+def _saved(path: str) -> str | None:
+    try:
+        text = read_saved(Path(path), _VARIABLE_BYTES_MAX).strip()
+    except FileNotFoundError:
+        return None
+    except (OSError, NoText) as error:
+        why = f"cannot be read: {error.strerror}" if isinstance(error, OSError) else str(error)
+        raise DeployError(f"{path} {why}; correct it, or put its content into {OPERATORS_VARIABLE}") from None
+    if not text:
+        raise DeployError(f"{path} is empty; write the secret into it")
+    return text
+
+
+class Planner:
+    """Compares the *cluster* with what is wished, and returns the steps between them."""
+
+    def __init__(self, cluster: Cluster, deployed: Deployed, waiting: Waiting) -> None:
+        self._cluster = cluster
+        self._deployed = deployed
+        self._waiting = waiting
+
+    def trial(self, wish: Wish) -> Body:
+        """Return the scheduler's plan. A volume that is still to be created is left out, or no client would fit."""
+        deploy = replace(wish.deploy, volume="") if wish.needs_volume else wish.deploy
+        return self._cluster.planned(self._cluster.parsed(monitoring_job(wish.inside, deploy), self._revision(wish)))
+
+    def deploying(self, wish: Wish, trial: Body, items: Mapping[str, tuple[str, str]]) -> list[Step]:
+        """Return the steps after which the job runs as wished, with these *items* written."""
+        steps = [*self._policy(wish)]
+        if wish.needs_volume:
+            steps.append(Step(f"+ host volume {wish.deploy.volume}, for the data", partial(self._make_volume, wish)))
+        secrets = [*self._token(wish), *self._items(items)]
+        steps += secrets
+        if secrets or wish.needs_volume or trial["Diff"]["Type"] != "None":
+            sign = "+" if self._deployed.job is None else "~"
+            line = f"{sign} job {JOB} in namespace {self._cluster.namespace}, on client {wish.node['Name']}"
+            steps.append(Step(line, partial(self._run, wish, trial["JobModifyIndex"]), tuple(self._details(wish))))
+        return steps
+
+    def destroying(self, volume: str, *, deletes_data: bool) -> list[Step]:
+        """Return the steps that remove what was deployed. Raises DeployError if the data cannot be kept."""
+        cluster, deployed, steps = self._cluster, self._deployed, []
+        if deployed.job is not None:
+            if not volume and not deletes_data:
+                raise DeployError("the data is on a sticky disk, which ends with the job; add --delete-data to agree")
+            steps.append(Step(f"- job {JOB} in namespace {cluster.namespace}", self._stop))
+        if deployed.own.index:
+            steps.append(Step(f"- variable {OWN_VARIABLE}", partial(cluster.delete, f"/v1/var/{OWN_VARIABLE}")))
+        steps += [
+            Step(f"- ACL token {each['Name']}", partial(cluster.delete, f"/v1/acl/token/{each['AccessorID']}"))
+            for each in deployed.tokens
+        ]
+        if deployed.policy is not None:
+            name = cluster.policy_name
+            steps.append(Step(f"- ACL policy {name}", partial(cluster.delete, f"/v1/acl/policy/{name}")))
+        return steps + [
+            Step(f"- host volume {volume}, with its data", partial(cluster.delete, f"/v1/volume/host/{each['ID']}"))
+            for each in deployed.volumes
+            if deletes_data and each["Name"] == volume
+        ]
+
+    def _policy(self, wish: Wish) -> Iterator[Step]:
+        name, old = self._cluster.policy_name, self._deployed.policy
+        task = {"Namespace": self._cluster.namespace, "JobID": JOB, "Group": GROUP, "Task": SERVE.name}
+        new = {"Rules": policy_text(), "JobACL": task if wish.deploy.has_identity else None}
+        if self._deployed.has_acl and (old is None or any(old.get(key) != value for key, value in new.items())):
+            body = {"Name": name, "Description": "Written by outrider deploy", **new}
+            line = f"{'~' if old else '+'} ACL policy {name}: the task serve may read the cluster"
+            yield Step(line, partial(self._cluster.put, f"/v1/acl/policy/{name}", body))
+
+    def _token(self, wish: Wish) -> Iterator[Step]:
+        deployed, name, is_global = self._deployed, self._cluster.policy_name, wish.regions > 1
+        is_valid = TOKEN_ITEM in deployed.own.items and any(each["Global"] >= is_global for each in deployed.tokens)
+        if TOKEN_ITEM not in wish.inside.items or TOKEN_ITEM in deployed.operators.items or is_valid:
+            return
+        if not deployed.has_acl:
+            raise DeployError("deploy.identity is false, but a cluster without ACLs has no tokens; remove the setting")
+
+        def create() -> None:
+            body = {"Name": name, "Type": "client", "Policies": [name], "Global": is_global}
+            self._write({TOKEN_ITEM: self._cluster.put("/v1/acl/token", body)["SecretID"]})
+
+        yield Step(f"+ ACL token {name}, stored in the variable {OWN_VARIABLE}", create)
+
+    def _items(self, items: Mapping[str, tuple[str, str]]) -> Iterator[Step]:
+        if items:
+            yield Step(
+                f"{'~' if self._deployed.own.index else '+'} variable {OWN_VARIABLE}",
+                partial(self._write, {name: text for name, (text, _) in items.items()}),
+                tuple(f"{name}: from {origin}" for name, (_, origin) in items.items()),
+            )
+
+    def _write(self, items: Mapping[str, str]) -> None:
+        # Old items stay, because a failed update returns to a job that may need them.
+        old = self._cluster.variable(OWN_VARIABLE)
+        body = {"Path": OWN_VARIABLE, "Namespace": self._cluster.namespace, "Items": {**old.items, **items}}
+        self._cluster.put(f"/v1/var/{OWN_VARIABLE}", body)
+
+    def _make_volume(self, wish: Wish) -> None:
+        volume = {
+            "Name": wish.deploy.volume,
+            "Namespace": self._cluster.namespace,
+            "PluginID": "mkdir",
+            "NodeID": wish.node["ID"],
+            "RequestedCapabilities": [{"AccessMode": "single-node-writer", "AttachmentMode": "file-system"}],
+            "Parameters": {"mode": "0700", "uid": _NOBODY, "gid": _NOBODY},
+        }
+        path = f"/v1/volume/host/{self._cluster.put('/v1/volume/host/create', {'Volume': volume})['Volume']['ID']}"
+        complaint = f"the host volume is not ready; see the log of client {wish.node['Name']}"
+        self._waiting.until(lambda: "" if self._cluster.get(path)["State"] == "ready" else complaint, _VOLUME_SECONDS)
+
+    def _revision(self, wish: Wish) -> str:
+        """Return a text that changes with the generated files, with either variable, and after a failure.
+
+        Nomad does not retry a failed deployment, even if the missing image is there by now.
+        """
+        last = (_first_task(self._deployed.job).get("Env") or {}).get("REVISION", "").rpartition("-")[2]
+        attempt = (int(last) if last.isdecimal() else 0) + self._deployed.has_failed
+        indexes = (self._cluster.variable(path).index for path in variable_paths(JOB))
+        return "-".join([hashlib.sha256(wish.build.encode()).hexdigest()[:8], *map(str, indexes), str(attempt)])
+
+    def _run(self, wish: Wish, index: int) -> None:
+        text, revision = monitoring_job(wish.inside, wish.deploy), self._revision(wish)
+        source = {"Source": text, "Format": "hcl2", "VariableFlags": {"revision": revision}}
+        job = self._cluster.parsed(text, revision)
+        self._cluster.put("/v1/jobs", {"Job": job, "Submission": source, "EnforceIndex": True, "JobModifyIndex": index})
+
+    def _stop(self) -> None:
+        # A purge alone could skip the task that deletes the secrets.
+        self._cluster.delete(f"/v1/job/{JOB}")
+
+        def running() -> str:
+            is_over = all(each["ClientStatus"] not in {"pending", "running"} for each in self._cluster.allocations())
+            return "" if is_over else f"the job has not stopped; see `nomad job status {JOB}`, and run this again"
+
+        self._waiting.until(running, _STOP_SECONDS)
+        self._cluster.delete(f"/v1/job/{JOB}", {"purge": "true"})
+
+    def _details(self, wish: Wish) -> Iterator[str]:
+        for each in wish.deploy.programs:
+            what = each.image if wish.deploy.driver is Driver.DOCKER else each.program
+            yield f"{each.name:<12}  port {each.port:<5}  {each.memory_mb:>4} MB  {wish.deploy.driver.value} {what}"
+        if self._deployed.job is not None:
+            new = self._cluster.parsed(monitoring_job(wish.inside, wish.deploy), "")
+            lines = list(difflib.unified_diff(_settings_in(self._deployed.job), _settings_in(new), lineterm="", n=0))
+            yield from ["settings in the job:"] if lines else []
+            yield from (line for line in lines[2:] if not line.startswith("@@"))
+
+
+def volume_of(job: Body) -> str:
+    """Return the host volume of a deployed *job*; empty for a sticky disk."""
+    return next((str(each["Source"]) for each in (job["TaskGroups"][0].get("Volumes") or {}).values()), "")
+
+
+def _first_task(job: Body | None) -> Body:
+    tasks = (task for group in (job or {}).get("TaskGroups", ()) for task in group["Tasks"])
+    return next((task for task in tasks if task["Name"] == PREPARE), {})
+
+
+def _settings_in(job: Body) -> list[str]:
+    return [line for each in _first_task(job).get("Templates", [])[:1] for line in each["EmbeddedTmpl"].splitlines()]
+
+
+def misfit(trial: Body) -> str:
+    """Return why the scheduler cannot place the job; empty if it can."""
+    reasons = [
+        f"{reason} {verb}"
+        for failed in (trial.get("FailedTGAllocs") or {}).values()
+        for key, verb in (("DimensionExhausted", "is exhausted"), ("ConstraintFiltered", "is not met"))
+        for reason in failed.get(key) or ()
+        if "node.unique.name" not in reason
+    ]
+    return ", ".join(reasons) or ("it is not eligible" if trial.get("FailedTGAllocs") else "")

@@ -1,0 +1,109 @@
+"""The first task of the job."""
+
+import http.server
+import json
+import socketserver
+import stat
+import tempfile
+import threading
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from compose.builder.generate import artefacts
+from compose.deploy import carried, deployment
+from compose.deploy.errors import DeployError
+from compose.deploy.prepare import Task, configuration, prepare
+from compose.settings.file import parse_settings
+from tests.compose.deploy.world import SETTINGS
+
+
+@pytest.fixture
+def folder():
+    """An allocation of the job with `serve` alone; its path is short enough for a socket."""
+    with tempfile.TemporaryDirectory(dir="/tmp") as name:
+        for each in ("alloc", "local", "secrets", "data/secrets/earlier"):
+            Path(name, each).mkdir(parents=True)
+        Path(name, "local/outrider.yaml").write_text(SETTINGS)
+        Path(name, "secrets/variables").write_text("\n")
+        Path(name, "secrets/nomad_token").write_text("jwt")
+        yield Path(name)
+
+
+def run(folder, *items):
+    places = {"NOMAD_ALLOC_DIR": "alloc", "NOMAD_TASK_DIR": "local", "NOMAD_SECRETS_DIR": "secrets"}
+    names = {"NOMAD_ALLOC_ID": "now", "NOMAD_JOB_ID": "j", "NOMAD_NAMESPACE": "ops"}
+    prepare(Task({name: str(folder / each) for name, each in places.items()} | names), folder / "data", items)
+
+
+@contextmanager
+def task_api(folder, variables, status=200):
+    class Handler(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            items = variables.get(self.path.removeprefix("/v1/var/").removesuffix("?namespace=ops"))
+            self.send_response(403 if self.headers["X-Nomad-Token"] != "jwt" else status if items else 404)
+            self.end_headers()
+            self.wfile.write(json.dumps({"Items": items}).encode())
+
+        def log_message(self, *_):
+            pass
+
+    with socketserver.UnixStreamServer(str(folder / "secrets/api.sock"), Handler) as server:
+        thread = threading.Thread(target=server.serve_forever, args=(0.01,))
+        thread.start()
+        try:
+            yield
+        finally:
+            server.shutdown()
+            thread.join()
+
+
+def test_secrets_are_read_once_and_kept_from_other_users(folder):
+    """The operator's item wins, and a second run needs no server."""
+    with task_api(
+        folder, {"nomad/jobs/j/monitoring/prepare": {"a": "old", "b": "2"}, "nomad/jobs/j": {"a": "new\r\n"}}
+    ):
+        run(folder, "a", "b")
+
+    run(folder, "a", "b")
+
+    assert ["new", "2"] == [(folder / "alloc/secrets" / name).read_text() for name in "ab"]
+    assert 0o600 == stat.S_IMODE((folder / "alloc/secrets/a").stat().st_mode)
+    assert ["now"] == [each.name for each in (folder / "data/secrets").iterdir()]
+
+
+def test_our_agent_renders_the_items(folder):
+    """It has no Task API."""
+    (folder / "secrets/variables").write_text("items\n\nYQ== b25lCnR3bw==\n")
+
+    run(folder, "a")
+
+    assert "one\ntwo" == (folder / "alloc/secrets/a").read_text()
+
+
+@pytest.mark.parametrize(("status", "said"), [(200, "nomad/jobs/j lacks b"), (500, "cannot be read: 500")])
+def test_no_task_starts_without_its_secrets(folder, status, said):
+    """Alertmanager would run and never notify."""
+    with task_api(folder, {"nomad/jobs/j": {"a": "1"}}, status), pytest.raises(DeployError, match=said):
+        run(folder, "a", "b")
+
+    assert not (folder / "alloc/secrets").exists()
+
+
+def test_the_job_loads_what_check_expects():
+    """`check` compares the loaded files with outrider.yaml, which names the secrets as they are on the operator's machine."""
+    settings = parse_settings(SETTINGS + "discovery: http\n")
+    addresses = {"serve": "h:1", "prometheus": "h:2", "alertmanager": "h:3", "grafana": "h:4"}
+    outside = artefacts(parse_settings(deployment.with_addresses(settings, addresses)))
+
+    inside = configuration(carried.for_monitoring(settings.source, settings.deploy).text, addresses)
+
+    assert outside["rules/nomad.yml"] == inside["rules/nomad.yml"]
+    assert (
+        outside["alertmanager.yml"].replace("/secret/slack-url", "/alloc/secrets/slack_url")
+        == inside["alertmanager.yml"]
+    )
+    assert outside["prometheus.yml"].replace("/tls/ca.pem", "/alloc/secrets/ca_pem") == inside["prometheus.yml"]
+    assert "path: /alloc/config/dashboards\n" in inside["provisioning/dashboards/outrider.yml"]
+    assert "dashboards/outrider-cluster.json" in inside
