@@ -1,6 +1,8 @@
 """`outrider configure` on a watched cluster: what it writes builds, and `outrider check` has nothing to say."""
 
 import json
+import shutil
+import signal
 
 import pytest
 from click.testing import CliRunner
@@ -51,7 +53,11 @@ def test_what_was_found_builds_and_is_checked_without_an_edit(cluster, tmp_path)
 
     configured = CliRunner().invoke(configure_command, ["-f", file, "--nomad", nomad, *urls])
     own = str(settings.directory / "config" / "alertmanager.yml")
-    built = CliRunner().invoke(build_command, ["-f", file, "-o", str(tmp_path / "out"), "--merge-alertmanager", own])
+    built = CliRunner().invoke(
+        build_command, ["-f", file, "-o", str(tmp_path / "out"), "--merge-alertmanager", own, "--apply"]
+    )
+    shutil.copytree(tmp_path / "out/rules", settings.directory / "config/rules", dirs_exist_ok=True)
+    cluster.kill("prometheus", signal.SIGHUP)
 
     def findings():
         body = json.loads(CliRunner().invoke(check_group, ["-f", file, "--json"]).stdout)
