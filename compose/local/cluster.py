@@ -28,6 +28,7 @@ from telemetry.clock import Clock, SystemClock
 
 READY_SECONDS = 90.0
 """How long a cluster may take from its start until it is watched: Prometheus alone takes up to 10 s by its design."""
+_END_SECONDS = 60.0
 _LOG_LINES_SHOWN = 15
 _TASK_VARIABLE = "NOMAD_ALLOC_DIR"
 _MARK = "OUTRIDER_CLUSTER"
@@ -316,16 +317,21 @@ class LocalCluster:
             (folder / name).mkdir(parents=True)
 
     def _end_leftovers(self) -> None:
-        """Kill what agents of this folder started, which outlives them, and unmount what they mounted."""
+        """Kill what agents of this folder started, which outlives them, and unmount what they mounted.
+
+        Raises LocalError if a process does not end.
+        """
         folder = self.settings.directory
-        found = [*tasks_below(folder / "data"), *_with_variable(_MARK, lambda value: value == str(folder))]
-        # A task in a chroot has neither variable; its executor has.
-        for parent in tuple(found):
-            with suppress(psutil.Error):
-                found += parent.children(recursive=True)
-        for process in found:
-            with suppress(psutil.Error):
-                process.kill()
+        deadline = self._clock.monotonic() + _END_SECONDS
+        # A killed process needs the CPU to end, and an executor may start a task until it has.
+        while found := _started_in(folder):
+            if self._clock.monotonic() > deadline:
+                pids = ", ".join(str(process.pid) for process in found)
+                raise LocalError(f"processes {pids} of {folder} do not end; run the command as the user who started them")
+            for process in found:
+                with suppress(psutil.Error):
+                    process.kill()
+            threading.Event().wait(POLL_SECONDS)
         unmount_below(folder / "data")
 
     @contextmanager
@@ -343,6 +349,16 @@ class LocalCluster:
 def tasks_below(folder: Path) -> list[psutil.Process]:
     """Return the processes of tasks whose client keeps its data below *folder*, whether that client lives or not."""
     return _with_variable(_TASK_VARIABLE, lambda value: value.startswith(f"{folder}/"))
+
+
+def _started_in(folder: Path) -> list[psutil.Process]:
+    """Return the living processes that the agents of the cluster in *folder* started."""
+    found = [*tasks_below(folder / "data"), *_with_variable(_MARK, lambda value: value == str(folder))]
+    # A task in a chroot has neither variable; its executor has.
+    for parent in tuple(found):
+        with suppress(psutil.Error):
+            found += parent.children(recursive=True)
+    return found
 
 
 def _with_variable(name: str, is_ours: Callable[[str], bool]) -> list[psutil.Process]:

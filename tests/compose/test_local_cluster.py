@@ -1,4 +1,6 @@
+import os
 import socket
+import subprocess
 import sys
 import threading
 from contextlib import contextmanager
@@ -10,7 +12,7 @@ import requests
 from click.testing import CliRunner
 
 from compose.commands.local import down_command, ps_command, screen
-from compose.local.cluster import LocalCluster, LocalError, holder_of
+from compose.local.cluster import LocalCluster, LocalError, holder_of, tasks_below
 from compose.local.processes import Running
 from compose.local.receiver import read_records
 from compose.local.settings import LocalRole, LocalSettings
@@ -171,3 +173,16 @@ def test_the_commands_list_and_end_a_running_cluster(watched):
 def test_a_port_without_a_holder_says_so():
     """Where nobody is seen on a port, that is said."""
     assert "may not see" in holder_of(1)
+
+
+def test_stop_returns_when_every_task_has_ended(tmp_path):
+    """Also those that start while it kills the others."""
+    program = "import subprocess, time; print(flush=True)\n"
+    program += "for _ in range(500): subprocess.Popen(['sleep', '60']); time.sleep(0.001)"
+    variables = {"NOMAD_ALLOC_DIR": f"{tmp_path}/data/client-1/alloc", "PATH": os.environ["PATH"]}
+    with subprocess.Popen([sys.executable, "-c", program], env=variables, stdout=subprocess.PIPE) as task:
+        task.stdout.readline()
+
+        LocalCluster(settings_in(tmp_path)).stop()
+
+        assert [] == tasks_below(tmp_path)
