@@ -4,7 +4,7 @@ Source: Consul, HTTP API (health, catalog, results filtered by ACLs); Nomad, cli
 """
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection
 from pathlib import Path
 from typing import Any
 
@@ -19,6 +19,8 @@ Results = dict[str, dict[str, bool]]
 """Whether the checks pass, by allocation ID and service name."""
 
 _SERVICE_ID = re.compile(r"_nomad-task-([0-9a-f-]{36})-")
+_ALLOCATION = slice(12, 48)
+"""Where such an ID has the allocation's."""
 _PROXY = "-sidecar-proxy"
 """Consul appends this to both ID and name of a service for its Connect proxy."""
 _MAINTENANCE = ("_node_maintenance", "_service_maintenance:")
@@ -40,7 +42,7 @@ _CHECKS = msgspec.json.Decoder(list[Check] | None)
 _SERVICES = msgspec.json.Decoder(dict[str, msgspec.Raw])
 
 
-def results_of(checks: Sequence[Check]) -> Results:
+def results_of(checks: Collection[Check]) -> Results:
     """Return for each instance that Nomad registered whether no check of it, its proxy or its node is critical.
 
     Maintenance mode is a critical check too. An operator chose it, so it does not count.
@@ -58,14 +60,28 @@ def results_of(checks: Sequence[Check]) -> Results:
     return results
 
 
+def _updated(results: Results, before: frozenset[Check], checks: frozenset[Check]) -> Results:
+    """Return `results_of(checks)`, given the *results* of those *before*. Between two reads, few of them change."""
+    changed = before ^ checks
+    if any(not check.ServiceID for check in changed):
+        return results_of(checks)
+    allocations = {check.ServiceID[_ALLOCATION] for check in changed}
+    kept = results.copy()
+    for allocation in allocations:
+        kept.pop(allocation, None)
+    return kept | results_of(
+        [each for each in checks if not each.ServiceID or each.ServiceID[_ALLOCATION] in allocations]
+    )
+
+
 class ConsulChecks:
     """Reads the checks of one Consul datacenter. Not shared between threads."""
 
     def __init__(self, settings: ConsulSettings) -> None:
         self._settings = settings
         self._api: NomadApi | None = None
-        self._last: tuple[int, Results] | None = None
-        """Consul's index at the last complete read, and its results."""
+        self._last: tuple[int, Results, frozenset[Check]] | None = None
+        """Consul's index at the last complete read, its results and its checks."""
 
     def close(self) -> None:
         """Close the connections, and forget the last read."""
@@ -85,15 +101,16 @@ class ConsulChecks:
             self._last = last
             return last[1]
         answer = self._get(api, "/v1/health/state/any", _CHECKS)
-        checks = answer.value or []
+        checks = frozenset(answer.value or ())
         # Consul before 1.11, or asked without a token, hides results without a header. It always has a check for each
         # of its own nodes, and the service "consul".
         if not checks:
             raise ApiError(403, f"Consul shows no check, not even of its own nodes; {_RIGHTS}")
         if not any(check.ServiceID for check in checks) and not self._get(api, "/v1/catalog/services", _SERVICES).value:
             raise ApiError(403, f"Consul shows no service, not even its own; {_RIGHTS}")
-        self._last = (_index(answer), results_of(checks))
-        return self._last[1]
+        results = results_of(checks) if last is None else _updated(last[1], last[2], checks)
+        self._last = (_index(answer), results, checks)
+        return results
 
     def _get(self, api: NomadApi, path: str, decoder: "msgspec.json.Decoder[Any]") -> ApiAnswer:
         params = {"dc": self._settings.datacenter} if self._settings.datacenter else {}

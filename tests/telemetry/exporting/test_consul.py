@@ -2,11 +2,12 @@
 
 import json
 from contextlib import closing
+from random import Random
 
 import pytest
 
 from telemetry.exporting.bodies import BodyError
-from telemetry.exporting.consul import ConsulChecks
+from telemetry.exporting.consul import Check, ConsulChecks, results_of
 from telemetry.exporting.settings import ConsulSettings
 from telemetry.nomad_api import ApiFailure
 from telemetry.scrape.access import Access
@@ -144,3 +145,19 @@ def test_a_token_file_that_cannot_be_used(consul, token, text):
 
     with pytest.raises(ApiFailure, match=f"{token}: .*consul_checks.token_file"):
         consul.read()
+
+
+def test_a_reader_that_follows_changes_finds_what_a_new_one_does(server, consul):
+    random, nodes = Random(1), [of_node(), of_node(node="n2")]
+    for index in range(1, 60):
+        if random.random() < 0.2:
+            nodes[1] = of_node(random.choice(["passing", "critical"]), node="n2")
+        checks = [
+            of_service("critical" if random.random() < 0.15 else "passing", name, allocation=allocation, node=node)
+            for allocation, node in ((A, "n1"), (B, "n2"))
+            for name in ("primary", "replica")
+            if random.random() < 0.7
+        ]
+        serve(server, nodes + checks, index)
+
+        assert results_of([Check(**each) for each in nodes + checks]) == consul.read(), f"read {index}"
