@@ -327,7 +327,9 @@ class LocalCluster:
         while found := _started_in(folder):
             if self._clock.monotonic() > deadline:
                 pids = ", ".join(str(process.pid) for process in found)
-                raise LocalError(f"processes {pids} of {folder} do not end; run the command as the user who started them")
+                raise LocalError(
+                    f"processes {pids} of {folder} do not end; run the command as the user who started them"
+                )
             for process in found:
                 with suppress(psutil.Error):
                     process.kill()

@@ -27,7 +27,17 @@ _READY_SECONDS = 180.0
 _ANSWER_SECONDS = 15.0
 _RETRY_SECONDS = 240.0
 """Longer than any loss of the quorum."""
-_NO_LEADER = ("leader", "rpc error", "eof", "timed out", "timeout", "not ready", "no path to region", "shutdown")
+_NO_LEADER = (
+    "leader",
+    "rpc error",
+    "eof",
+    "timed out",
+    "timeout",
+    "deadline exceeded",
+    "not ready",
+    "no path to region",
+    "shutdown",
+)
 """Words of an error that passes with an election. Nomad answers 500 to a wrong request, too."""
 _DONE = ("not found", "cannot find", "current version")
 """Words of an error which says that an earlier attempt, whose answer was lost, took effect."""
