@@ -246,6 +246,9 @@ class Group:
     def look(self, now: float) -> None:
         """Judge the group as it is at *now*."""
         members = self.counted()
+        for member in members:
+            if member.replacement in self.members:
+                member.replaced_at(self.members[member.replacement].standing.created_at)
         if self.wanted and not self.is_system:
             self._judge(members, now)
         self.streaks = _streaks(members, self._forgiven_at, now) if self.wanted else {}
@@ -362,7 +365,7 @@ def _streaks(members: Sequence[Member], forgiven_at: float, now: float) -> dict[
     found = {}
     for slot, taken in slots.items():
         newest = max(taken, key=lambda each: each.standing.created_at)
-        if not newest.is_replaced and not any(each.desired == "run" and not each.is_collected for each in taken):
+        if not newest.replacement and not any(each.desired == "run" and not each.is_collected for each in taken):
             continue
         failed = sorted(failure for each in taken for failure in each.failures)
         # A sidecar may fail while the main tasks go on, so a good time is one without any failure.

@@ -18,6 +18,7 @@ from telemetry.exporting.bodies import BodyError
 NANOSECONDS = 1e9
 
 _CHILD = re.compile(r"(.+?)/(?:periodic|dispatch)-\d")
+_LOST = "alloc is lost since its node is down"
 _OUT_OF_MEMORY = "out of memory"
 
 T = TypeVar("T")
@@ -85,6 +86,12 @@ class Allocation(msgspec.Struct, frozen=True):
     ClientDescription: str = ""
     CreateIndex: int = 0
     RescheduleTracker: Reschedules | None = None
+    DesiredDescription: str = ""
+
+    @property
+    def was_lost(self) -> bool:
+        """Whether Nomad has marked it lost. A client that returns overwrites the status, but not the description."""
+        return self.ClientStatus == "lost" or (self.DesiredStatus == "stop" and self.DesiredDescription == _LOST)
 
     @property
     def is_wanted(self) -> bool:

@@ -48,7 +48,7 @@ class Member:
     desired: str = "run"
     client_status: str = ""
     since: float = 0.0
-    is_replaced: bool = False
+    replacement: str = ""
     is_rescheduled: bool = False
     is_migrated: bool = False
     is_collected: bool = False
@@ -62,6 +62,8 @@ class Member:
     waiting: str = ""
     """Which main task does not run, as a sentence."""
     dead_sidecars: tuple[str, ...] = ()
+    _is_loss_undated: bool = False
+    """Whether it is lost, and its client had returned before the exporter saw that."""
     _runs: dict[str, list[Span]] = field(default_factory=dict)
 
     @property
@@ -100,16 +102,18 @@ class Member:
     def take(self, allocation: Allocation, roles: Mapping[str, Role]) -> None:
         """Take in a newer state; *roles* has the tasks with a `lifecycle`."""
         self.is_collected, self.standing.modified = False, allocation.ModifyIndex
-        self.is_replaced = bool(allocation.NextAllocation)
+        self.replacement = allocation.NextAllocation or ""
         if self.client_status == "lost":
             # A client that returns reports its tasks as ending now, although they may have died with it.
             self.desired = allocation.DesiredStatus
             return
-        if (allocation.ClientStatus, allocation.DesiredStatus) != (self.client_status, self.desired):
+        status = "lost" if allocation.was_lost else allocation.ClientStatus
+        self._is_loss_undated = status != allocation.ClientStatus
+        if (status, allocation.DesiredStatus) != (self.client_status, self.desired):
             # Nomad stops a failed or lost allocation when it replaces it, which does not end it a second time.
-            if self.client_status not in _OVER or allocation.ClientStatus not in _OVER:
+            if self.client_status not in _OVER or status not in _OVER:
                 self.since = allocation.ModifyTime / NANOSECONDS
-            self.client_status, self.desired = allocation.ClientStatus, allocation.DesiredStatus
+            self.client_status, self.desired = status, allocation.DesiredStatus
         self.node, self.created_index = allocation.NodeID, allocation.CreateIndex or allocation.ModifyIndex
         self.is_rescheduled = allocation.RescheduleTracker is not None
         self.is_migrated = allocation.DesiredTransition is not None and bool(allocation.DesiredTransition.Migrate)
@@ -131,6 +135,12 @@ class Member:
         self.dead_sidecars = tuple(
             name for name, state in states.items() if roles.get(name) is Role.SIDECAR and state.State != "running"
         )
+
+    def replaced_at(self, moment: float) -> None:
+        """Take in when its replacement was placed: it was lost by then, whatever its client reported later."""
+        if self._is_loss_undated and moment < self.since:
+            self.since, last = moment, moment - LOST_SECONDS
+            self.spans = [Span(start, max(start, min(end, last))) for start, end in self.spans if start <= moment]
 
     def collect(self, now: float) -> None:
         """Take in that Nomad no longer has it. If its end was not seen, that is *now*."""

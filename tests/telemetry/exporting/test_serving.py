@@ -335,6 +335,18 @@ def test_a_lost_client_that_returns_does_not_move_the_start_of_an_outage():
     assert 1.0 == life.said(116.0)["down"]
 
 
+@pytest.mark.parametrize("status", ["complete", "running"])
+def test_a_lost_allocation_gives_no_grace_when_only_its_late_report_is_seen(status):
+    """Its client died at 85 s and returned at 112 s. The replacement was placed at 100 s and does not start."""
+    life = Life()
+    life.job()
+    more = {"DesiredDescription": "alloc is lost since its node is down", "NextAllocation": "a2"}
+    life.allocation(112.0, status, desired="stop", **more)
+    life.allocation(112.0, "pending", name="a2", created=100.0)
+
+    assert [0.0, 1.0] == [life.said(at).get("down") for at in (114.0, 116.0)]
+
+
 @pytest.mark.parametrize("is_restarted", [False, True])
 def test_the_late_end_of_an_allocation_on_a_dead_client_does_not_end_a_page(is_restarted):
     """The client comes back 10 s after a replacement has started, and reports that the old one ran until now."""
