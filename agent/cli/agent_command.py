@@ -1,6 +1,7 @@
 """`outrider agent`: run an agent in the foreground until a signal."""
 
 import asyncio
+import gc
 import os
 import sys
 from pathlib import Path
@@ -57,8 +58,13 @@ def agent(configs: tuple[str, ...], meta: tuple[str, ...], **given: object) -> N
     """
     # gRPC's core would write to stderr what this agent reports in its own words.
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
+    # Modules stay until the process ends, so a garbage collection would only slow their import.
+    gc.disable()
     from agent.config.load import AgentFlags, LoadedConfig, load  # noqa: PLC0415 - `outrider --help` needs none of it
     from agent.process import run  # noqa: PLC0415
+
+    gc.freeze()
+    gc.enable()
 
     try:
         flags = AgentFlags(
