@@ -8,6 +8,7 @@ the names are ours. It works on tokens, so that comments, lines and everything e
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from functools import lru_cache
 
 from telemetry.scrape.description import SERVER_AND_CLIENT
 
@@ -192,10 +193,10 @@ def _unquoted(text: str) -> str:
     return text[1:-1] if text[0] == "`" else re.sub(r"\\(.)", r"\1", text[1:-1])
 
 
-def _tokens(expr: str) -> Iterator[_Token]:
-    for match in _TOKEN.finditer(expr):
-        assert match.lastgroup is not None
-        yield _Token(match.lastgroup, match.group())
+@lru_cache(maxsize=1024)
+def _tokens(expr: str) -> tuple[_Token, ...]:
+    """Split *expr*. Cached, because a build writes every rule and every panel in two forms."""
+    return tuple(_Token(str(match.lastgroup), match.group()) for match in _TOKEN.finditer(expr))
 
 
 def _next_is(tokens: list[_Token], place: int, text: str) -> bool:
