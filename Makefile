@@ -12,6 +12,8 @@ SECONDS := 300
 VERSION := 1.11.3
 FROM := 28eb2f2
 DRIVERS := docker exec
+# Three in the foreground and two in the background: see tests/workers.py.
+WORKERS := -n 5 --dist loadfile --no-loadscope-reorder
 HAS_DOCKER := docker compose version >/dev/null 2>&1 && docker info >/dev/null 2>&1
 
 # Where the environment forbids it, every start of an agent would compile all modules anew: as long as the rest of it.
@@ -19,7 +21,7 @@ export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help venv tools up up-docker up-local down ps test unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus acl-matrix install-deploy install-existing regions-sim production bench rules-test rules-gaps runbooks runbooks-samples replay catalogue main-job drill drill-nomad drill-random nomad churn dashboards-live dashboards-shots build generated lock
+.PHONY: help venv tools up up-docker up-local down ps test test-slow programs unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus acl-matrix install-deploy install-existing regions-sim production bench rules-test rules-gaps runbooks runbooks-samples replay catalogue main-job drill drill-nomad drill-random nomad churn dashboards-live dashboards-shots build generated lock
 
 help: ## List the commands.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -56,11 +58,15 @@ ps: ## List its processes.
 	@if [ -x $(BIN)/outrider ]; then $(BIN)/outrider ps $(ARGS); fi
 	@if $(HAS_DOCKER); then docker compose ps; fi
 
-test: lint ## Run the checks and every test. One part: make test ARGS=tests/compose
-	@$(MAKE) --no-print-directory tools
+test: lint programs ## Run the checks and all tests but the slow ones. All of one part: make test ARGS=tests/compose
+	@$(BIN)/pytest -rs $(if $(ARGS),$(ARGS),-m "not slow" $(WORKERS))
+
+test-slow: $(TESTS) programs ## Run the tests that make test leaves out.
+	@$(BIN)/pytest -rs -m slow $(if $(ARGS),$(ARGS),$(WORKERS))
+
+programs: tools
 	@compose/fetch-nomad $(VERSION) >/dev/null || echo "the scenario on a live cluster is skipped"
 	@compose/fetch-nomad 1.7.3 consul >/dev/null || echo "the tests with Consul are skipped"
-	@$(BIN)/pytest -rs $(if $(ARGS),$(ARGS),-n 3 --dist loadfile --no-loadscope-reorder)
 
 unit: $(TESTS) tools ## Run the tests that start no agent.
 	@$(BIN)/pytest -rs -m "not integration and not main_job and not compose" $(ARGS)

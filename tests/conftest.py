@@ -1,16 +1,28 @@
 """What all tests share."""
 
 import gc
+import os
 import shutil
 from pathlib import Path
 
+import hypothesis
 import pytest
 
 from agent.client.mounts import unmount_below
 from compose.tools import TOOLS_FOLDER
 from tests.figures import FIGURES
+from tests.workers import BACKGROUND_NICENESS, BACKGROUND_TIMEOUT_SECONDS, Scheduler, is_background
 
 ROOT = Path(__file__).parents[1]
+
+# Prometheus and Nomad trade memory for processor time: with Go's default, a quarter of it goes to garbage collection.
+os.environ.setdefault("GOGC", "400")
+
+# An example that waits for a processor is no failure.
+hypothesis.settings.register_profile(
+    "shared machine", hypothesis.settings(), deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow]
+)
+hypothesis.settings.load_profile("shared machine")
 
 
 @pytest.hookimpl(wrapper=True)
@@ -41,13 +53,12 @@ def prometheus_tools():
 
 
 LONGEST = (
-    "test_runbooks", "test_cases", "test_main_job", "test_simulation", "test_drill", "test_seeds", "test_random_drill",
-    "test_real_nomad", "test_corpus", "test_deployments", "test_commands",
-    "test_recorded_faults", "test_registers", "test_live", "test_incidents", "test_rules_on_promtool", "test_gossip",
-    "test_configure_nomad", "test_durability", "test_yields", "test_leader_loss", "test_replay_to_receiver",
-    "test_operators",
+    "test_main_job", "test_runbooks", "test_incidents", "test_random_drill", "test_drill", "test_real_nomad",
+    "test_corpus", "test_commands", "test_registers", "test_live", "test_gossip", "test_configure_nomad",
+    "test_durability", "test_leader_loss", "test_replay_to_receiver", "test_operators",
+    "test_cases", "test_rules_on_promtool", "test_yields", "test_gaps", "test_simulation", "test_seeds",
 )  # fmt: skip
-"""Files that take from five minutes down to one; those that wait and those that compute take turns."""
+"""The longest files of the foreground workers, then those of the background workers."""
 
 
 def pytest_collection_modifyitems(items):
@@ -58,6 +69,20 @@ def pytest_collection_modifyitems(items):
         return LONGEST.index(name) if name in LONGEST else len(LONGEST), item.get_closest_marker("integration") is None
 
     items.sort(key=turn)
+
+
+def pytest_collection_finish(session):
+    """Lower the priority of a background worker, and give its tests the time that this can cost."""
+    if is_background():
+        os.nice(BACKGROUND_NICENESS)
+        for item in session.items:
+            item.add_marker(pytest.mark.timeout(BACKGROUND_TIMEOUT_SECONDS), append=False)
+
+
+@pytest.hookimpl(optionalhook=True)
+def pytest_xdist_make_scheduler(config, log):
+    """Share the files as tests/workers.py describes."""
+    return Scheduler(config, log) if config.getvalue("dist") == "loadfile" else None
 
 
 @pytest.hookimpl(optionalhook=True)

@@ -31,7 +31,7 @@ class Program:
     def __str__(self) -> str:
         return f"{self.path.name}-{self.version}"
 
-    def run(self, *arguments: str, timeout: float = 60.0) -> subprocess.CompletedProcess[str]:
+    def run(self, *arguments: str, timeout: float = 600.0) -> subprocess.CompletedProcess[str]:
         """Run it to its end and return what it said."""
         return subprocess.run(
             [self.path, *arguments],

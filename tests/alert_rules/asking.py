@@ -15,9 +15,6 @@ from typing import Any
 from telemetry.scrape.duration import format_duration
 from tests.tools import Program
 
-TIMEOUT_SECONDS = 300.0
-"""For one run of promtool; generous, for a busy machine."""
-
 _IMPOSSIBLE = [{"labels": '{impossible="yes"}', "value": -1}]
 _ANSWER = re.compile(r'^    expr: ("(?:[^"\\]|\\.)*"), time: (\S+),\s*\n\s+exp: .*\n\s+got: ?(.*)$', re.MULTILINE)
 _SAMPLE = re.compile(r'\{((?:[^"{}]|"(?:[^"\\]|\\.)*")*)\} (\S+?)(?:,|$)')
@@ -66,7 +63,7 @@ def ask(
     """
     with tempfile.TemporaryDirectory(prefix="promtool-") as scratch:
         test = _write(folder or Path(scratch), files, series, step, questions, every or step)
-        said = promtool.run("test", "rules", str(test), timeout=TIMEOUT_SECONDS)
+        said = promtool.run("test", "rules", str(test))
     text = said.stdout + said.stderr
     failed = {name: f"at {time}: {error}" for name, time, error in reversed(_FAILED.findall(text))}
     if failed:

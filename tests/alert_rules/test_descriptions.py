@@ -128,7 +128,7 @@ def description(promtool, folder, alert, series):
     }
     (folder / "rules.yml").write_text(json.dumps(rules))
     (folder / "test.yml").write_text(json.dumps({"rule_files": ["rules.yml"], "tests": [test]}))
-    said = promtool.run("test", "rules", str(folder / "test.yml"), timeout=60.0)
+    said = promtool.run("test", "rules", str(folder / "test.yml"))
     [text] = re.findall(r'description=("(?:[^"\\]|\\.)*")', said.stdout + said.stderr)
     return " ".join(json.loads(text).split())
 

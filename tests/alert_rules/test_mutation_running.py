@@ -144,6 +144,7 @@ def test_a_right_rule_that_cannot_be_evaluated_is_an_error():
         )
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(600)
 def test_a_part_of_the_wrong_rules_is_noticed():
     """

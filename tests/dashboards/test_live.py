@@ -87,13 +87,16 @@ def test_most_queries_say_more_than_zero(asked):
 
 @pytest.mark.timeout(400)
 @pytest.mark.usefixtures("chromium")
-def test_a_browser_draws_every_dashboard(prometheus):
+@pytest.mark.parametrize(
+    "part", [slice(1), pytest.param(slice(1, None), marks=pytest.mark.slow)], ids=["the first", "the others"]
+)
+def test_a_browser_draws_every_dashboard(prometheus, part):
     """No query fails, no page is wider than its window; the pictures stay in .outrider/shots."""
     boards = read_folder(ROOT / "compose/generated/dashboards")
     uids = [board.uid for board in boards]
     # A phone's width is what pages may not fit; a wide window, in the other theme, is one page's alone.
     light, _, phone = shots.LOOKS
-    taken = [(uids, phone), (uids[:1], light)]
+    taken = [(uids[part], phone), (uids[part][:1], light)]
     pictures = [shots.OUT / f"{uid}-{look[0]}.png" for some, look in taken for uid in some]
     shots.OUT.mkdir(parents=True, exist_ok=True)
     for picture in pictures:

@@ -24,7 +24,11 @@ STALE = "stale: run python -m tests.detection.recordings on the folder of the re
 @pytest.mark.integration
 @pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)
 @pytest.mark.parametrize(
-    ("name", "interval"), [(name, each) for name in EXPECTED for each in INTERVALS if (name, each) != (REPLAYED, "1s")]
+    ("name", "interval"),
+    [
+        *((name, "5s") for name in EXPECTED),
+        *(pytest.param(name, "1s", marks=pytest.mark.slow) for name in EXPECTED if name != REPLAYED),
+    ],
 )
 def test_a_recorded_fault_is_notified_in_time_and_alone(tmp_path, name, interval):
     """What a receiver hears of a real fault is what it should, within the promise."""

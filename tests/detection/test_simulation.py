@@ -16,8 +16,8 @@ from tests.tools import find_or_explain
 PROMTOOLS, ABSENT = find_or_explain("promtool")
 SHORT = (
     "both followers killed",
-    "servers cut from each other",
-    "a follower killed",
+    pytest.param("servers cut from each other", marks=pytest.mark.slow),
+    pytest.param("a follower killed", marks=pytest.mark.slow),
 )
 WATCHERS = 12
 """For each kind of series."""

@@ -24,7 +24,7 @@ from tests.integration.watch import wait_until
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 
 
-@pytest.fixture(params=["open", "secured"])
+@pytest.fixture(params=[pytest.param("open", marks=pytest.mark.slow), "secured"])
 def cluster(request, tmp_path, prometheus_tools):
     """Three servers and a client, beside a Prometheus and an Alertmanager that know nothing of Nomad."""
     nomad = newest_nomad()

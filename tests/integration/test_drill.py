@@ -102,6 +102,7 @@ def test_an_interrupted_drill_ends_its_cluster(tmp_path, prometheus_tools, numbe
     assert () == from_json((tmp_path / "scoreboard.json").read_bytes()).runs
 
 
+@pytest.mark.slow
 def test_healthy_change_is_silent(tmp_path, prometheus_tools):
     """A third of a minute of churn ends with 0 and a sign of life; what was done is told with its time."""
     finished = subprocess.run(

@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 EXPECTED = json.loads(RECORDED.read_text())
 
 
-@pytest.fixture(scope="module", params=["outrider", "nomad"])
+@pytest.fixture(scope="module", params=["outrider", pytest.param("nomad", marks=pytest.mark.slow)])
 def runs(request):
     """All files, run side by side. The run on a real Nomad checks the recording."""
     nomad = (newest_nomad() or pytest.skip("`make nomad` fetches a Nomad")) if request.param == "nomad" else None

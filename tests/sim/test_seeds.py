@@ -36,7 +36,7 @@ def said(code, hashes):
     """Run *code* in another process, with other hashes of strings, and return the last line it prints."""
     environment = {**os.environ, "PYTHONHASHSEED": str(hashes)}
     command, root = [sys.executable, "-c", code], Path(__file__).parents[2]
-    done = subprocess.run(command, cwd=root, env=environment, capture_output=True, text=True, timeout=60, check=True)
+    done = subprocess.run(command, cwd=root, env=environment, capture_output=True, text=True, check=True)
     return done.stdout.splitlines()[-1]
 
 

@@ -1,0 +1,59 @@
+"""How `make test` shares two processors among its pytest workers.
+
+Tests of live clusters mostly wait, but fail when they get no processor in time. Simulations and promtool only compute,
+and can be delayed at will. So the first workers run everything that uses a real clock or a port, and the others run the
+computing files at low priority, on the processor time that is left.
+"""
+
+import os
+
+from xdist.scheduler import LoadFileScheduling
+
+FOREGROUND_WORKERS = 3
+BACKGROUND_NICENESS = 10
+"""A background worker gets a tenth of the processor time of a foreground process that competes with it."""
+BACKGROUND_TIMEOUT_SECONDS = 900
+
+COMPUTING = (
+    "tests/alert_rules/",
+    "tests/compose/test_generate",
+    "tests/compose/test_merge_",
+    "tests/compose/test_relabelling.py",
+    "tests/compose/test_scrape_",
+    "tests/compose/test_telling_apart.py",
+    "tests/dashboards/test_answers.py",
+    "tests/detection/test_recorded_faults.py",
+    "tests/detection/test_simulation",
+    "tests/house/",
+    "tests/scenarios/",
+    "tests/sim/",
+    "tests/telemetry/exporting/test_promises.py",
+)
+"""Path prefixes of the tests that neither listen on a port nor depend on a real clock."""
+
+
+def worker_number(name: str | None = None) -> int:
+    """Return the number of the worker called *name*, by default of this process; 0 without workers."""
+    return int((name or os.environ.get("PYTEST_XDIST_WORKER", "gw0")).removeprefix("gw"))
+
+
+def is_background(name: str | None = None) -> bool:
+    """Return whether the worker called *name*, by default this process, runs at low priority."""
+    return worker_number(name) >= FOREGROUND_WORKERS
+
+
+class Scheduler(LoadFileScheduling):
+    """Hands out whole files in their order; a background worker gets only computing files.
+
+    A foreground worker takes computing files when no others are left.
+    """
+
+    def _assign_work_unit(self, node):
+        computing = [file for file in self.workqueue if file.startswith(COMPUTING)]
+        others = [file for file in self.workqueue if not file.startswith(COMPUTING)]
+        files = computing if is_background(node.gateway.id) else others or computing
+        if files:
+            self.workqueue.move_to_end(files[0], last=False)
+            super()._assign_work_unit(node)
+        else:
+            node.shutdown()
