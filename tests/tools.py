@@ -1,5 +1,6 @@
 """Finds the outside programs that tests run: every version of Prometheus and Alertmanager on the machine."""
 
+import fcntl
 import os
 import shutil
 import subprocess
@@ -74,13 +75,17 @@ def _runnable(program: Path, version: str, root: Path) -> Path:
             return program  # the project's own, which finds them already
     home = (root / ".outrider/relocated" / version).resolve()
     copy = home / "usr/bin" / program.name
-    if not copy.exists():
-        shutil.copytree(unpacked, home / _TEMPLATES, dirs_exist_ok=True)
-        with (home / _TEMPLATES / "default.tmpl").open("a") as templates:
-            templates.write(_NEWER_TEMPLATES)
-        copy.parent.mkdir(parents=True, exist_ok=True)
-        shutil.copy(program, copy)
-        relocate(copy, home)
+    home.mkdir(parents=True, exist_ok=True)
+    with (home / "lock").open("w") as lock:
+        # All workers of a run get here at the same time.
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not copy.exists():
+            shutil.copytree(unpacked, home / _TEMPLATES, dirs_exist_ok=True)
+            with (home / _TEMPLATES / "default.tmpl").open("a") as templates:
+                templates.write(_NEWER_TEMPLATES)
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy(program, copy)
+            relocate(copy, home)
     return copy
 
 
