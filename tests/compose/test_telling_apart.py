@@ -236,7 +236,7 @@ def firing(promtool, folder, text, series, moments):
     }
     path = folder / "test.yml"
     path.write_text(yaml.safe_dump({"rule_files": ["nomad.yml"], "evaluation_interval": "5s", "tests": [test]}))
-    said = promtool.run("test", "rules", str(path), timeout=300.0)
+    said = promtool.run("test", "rules", str(path))
     assert 0 == said.returncode, said.stdout + said.stderr
 
 
