@@ -13,7 +13,7 @@ from alert_rules.recording.series import INCIDENT_NUMBER
 from alert_rules.recording.slow import SLOW_SECONDS
 from alert_rules.rule_types import AlertRule, RecordingRule, RuleError
 from alert_rules.settings import Choice, RuleSettings, Severity, Times
-from alert_rules.sight import outlasting
+from alert_rules.sight import outlasting, outlasting_targets
 from alert_rules.spec import AlertSpec, yielding
 from telemetry.scrape.duration import format_duration
 
@@ -46,6 +46,8 @@ def rule_set(settings: RuleSettings) -> RuleSet:
         causes = tuple(cause for cause in spec.silenced_by if cause in alerts)
         fresh = budget.window_seconds(settings.times) if rule.severity is Severity.CRITICAL else 0.0
         rule = yielding(rule, causes, settings.windows.events_seconds if spec.counts_events else 0.0, fresh)
+        if spec.needs_client_targets and settings.has_discovery:
+            rule = outlasting_targets(rule, budget.window_seconds(settings.times))
         alerts[spec.alert] = outlasting(rule) if spec.is_owned and not spec.is_portable else rule
     alerts[DEAD_MANS_SWITCH.alert] = DEAD_MANS_SWITCH.rule(settings, 0.0)
     incident = RecordingRule(record=INCIDENT_NUMBER, expr=incident_number(settings))

@@ -164,6 +164,8 @@ class RuleSettings:
     alertmanagers: int = 1
     mute_times: tuple[MuteTime, ...] = ()
     alertmanager_version: AlertmanagerVersion = OLDEST
+    has_discovery: bool = False
+    """Whether Prometheus gets its targets from an HTTP endpoint, which may be down."""
 
     @property
     def has_existing_receivers(self) -> bool:

@@ -1,9 +1,10 @@
-"""Whether an exporter sees the jobs of a region, and how alerts about jobs outlast the time in which none does."""
+"""How alerts outlast the time in which no exporter sees their job, or Prometheus has lost the targets of their clients."""
 
 from dataclasses import replace
 
-from alert_rules.dialect import INCIDENT
+from alert_rules.dialect import CLIENT_ROLE, INCIDENT, SERVER_ROLE
 from alert_rules.owners import SEEING
+from alert_rules.recording.evidence import current
 from alert_rules.rule_types import AlertRule, indented
 from telemetry.exporting.pages import MEMORY_SECONDS
 from telemetry.scrape.duration import format_duration
@@ -12,6 +13,11 @@ _UNSEEN = """
     No exporter sees the jobs of this region now, so this alert may be out of date. It keeps firing
     until an exporter sees the job again.
     """
+_UNLISTED = """
+    Start the discovery, `outrider serve`. Prometheus has fewer agents than the discovery listed, so it is unknown whether
+    this is still true. The alert stays open until Prometheus has its targets again.
+    """
+_MEMORY = format_duration(MEMORY_SECONDS)
 
 
 def outlasting(rule: AlertRule) -> AlertRule:
@@ -21,20 +27,38 @@ def outlasting(rule: AlertRule) -> AlertRule:
     has the value -1, and its description says so. A region that had no seeing exporter within `MEMORY_SECONDS` keeps
     nothing open. Only `ALERTS` tells an alert that fired from one that was pending or had ended.
     """
-    subject = ", ".join(
-        name
-        for name in ("cluster", "region", "namespace", "exported_job", "task_group")
-        if name in rule.surely_labelled
-    )
+    unseen = f"""
+  and on (cluster, region) present_over_time(outrider_jobs_left_out[{_MEMORY}])
+  unless on (cluster, region) ({SEEING})"""
+    return _kept(rule, ("cluster", "region", "namespace", "exported_job", "task_group"), unseen, _UNSEEN)
+
+
+def outlasting_targets(rule: AlertRule, window_seconds: float) -> AlertRule:
+    """Return *rule* so that an alert that fires stays open while Prometheus has fewer agents than the discovery listed.
+
+    A Prometheus that starts or reloads while the discovery is down has only the agents of outrider.yaml.
+    """
+    window = format_duration(window_seconds)
+    scraped = " or ".join(current(f'up{{role="{role}"}}', window) for role in (SERVER_ROLE, CLIENT_ROLE))
+    lost = f"""
+  and on (cluster, region) (
+    min by (cluster, region) (sum by (cluster, region, instance) (last_over_time(outrider_discovery_targets[{_MEMORY}])))
+    > count by (cluster, region) ({scraped})
+  )"""
+    subject = next((name for name in ("instance", "datacenter") if name in rule.surely_labelled), "")
+    return _kept(rule, ("cluster", "region", subject), lost, _UNLISTED)
+
+
+def _kept(rule: AlertRule, names: tuple[str, ...], condition: str, note: str) -> AlertRule:
+    """Return *rule* so that an alert fires on while *condition* holds, with the value -1 and *note* as its description."""
+    subject = ", ".join(name for name in names if name in rule.surely_labelled)
     expr = f"""
 (
 {indented(rule.expr)}
 )
 or on ({subject}) (
-  -max without (alertname, alertstate, {INCIDENT}) (ALERTS{{alertname="{rule.alert}", alertstate="firing"}})
-  and on (cluster, region) present_over_time(outrider_jobs_left_out[{format_duration(MEMORY_SECONDS)}])
-  unless on (cluster, region) ({SEEING})
+  -max without (alertname, alertstate, {INCIDENT}) (ALERTS{{alertname="{rule.alert}", alertstate="firing"}}){condition}
 )
 """
-    description = f"{{{{ if lt $value 0.0 }}}}{_UNSEEN.strip()}{{{{ else }}}}{rule.description.strip()}{{{{ end }}}}"
+    description = f"{{{{ if lt $value 0.0 }}}}{note.strip()}{{{{ else }}}}{rule.description.strip()}{{{{ end }}}}"
     return replace(rule, expr=expr, condition=rule.condition or rule.expr, description=description)

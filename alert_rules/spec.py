@@ -92,6 +92,7 @@ class AlertSpec:
     *is_owned* says that it is about a job, whose owner may choose severity, team and runbook. The rules keep such an
     alert open while no exporter sees, with a clause that reads `ALERTS`; *is_portable* leaves that clause out.
     *is_about_serve* says that it fires while `outrider serve` is down, so it does not link to the runbooks there.
+    *needs_client_targets* says that it would resolve if a dead discovery cost Prometheus the clients. The rules keep it open.
 
     A notification leads to the first of *panels* on *dashboard*. The runbook names them all, in the order in which they
     are looked at; a title alone is on *dashboard*. Then it names those of *see_also*.
@@ -123,6 +124,7 @@ class AlertSpec:
     is_owned: bool = False
     is_portable: bool = False
     is_about_serve: bool = False
+    needs_client_targets: bool = False
     dashboard: View = CLUSTER
     panels: tuple[str | On, ...] = ()
     see_also: tuple[Also, ...] = ()

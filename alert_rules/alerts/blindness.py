@@ -30,6 +30,14 @@ _MEMORY = Number(
     why="How long the alert keeps firing after service discovery has dropped the exporter's target.",
 )
 
+_LIST_AGE = Number(
+    name="age",
+    default=60.0,
+    unit=Unit.SECONDS,
+    least=30.0,
+    why="Four rounds of the discovery. Raise it if `outrider discovery serve` has a longer `--interval`.",
+)
+
 EXPORTER_DOWN = AlertSpec(
     alert="OutriderExporterDown",
     # An exporter that is replaced by one of another name is not missed.
@@ -168,4 +176,32 @@ EXPORTER_DENIED = AlertSpec(
     no_fault=_NEEDS_ACLS,
 )
 
-ALERTS = (EXPORTER_DOWN, JOBS_UNWATCHED, BLIND, NAMESPACES_UNWATCHED, EXPORTER_DENIED)
+DISCOVERY_STALE = AlertSpec(
+    alert="OutriderDiscoveryStale",
+    # `outrider serve` is an exporter too, and the exporter's alerts report its death and its token. Servers that do not
+    # answer Prometheus either have their own page.
+    expr=f"""
+    group by ({_EXPORTER}) (outrider_discovery_list_age_seconds > $age or up{{role="discovery"}} == 0)
+    unless on ({_EXPORTER}) (
+      outrider_jobs_blind{{reason=~"denied|unreachable"}} or outrider_exporter_source_denied == 1
+    )
+    unless on (cluster, region) avg by (cluster, region) (up{{role="server"}}) <= 0.5
+    """,
+    onset=lambda context: Onset(scrapes=1, seconds=context.numbers["age"]),
+    hold_seconds=RESTART_SECONDS,
+    hold_why="Longer than a restart.",
+    unit=Unit.BOOLEAN,
+    numbers=(_LIST_AGE,),
+    severity=Severity.WARNING,
+    summary=f"The discovery {_NAMED} cannot list the agents of region {{{{ $labels.region }}}}.",
+    description="""
+    Read the discovery's log, and check its token. The discovery is down, or no server has answered it for more than
+    $age. Prometheus keeps its targets, but does not scrape new clients.
+    """,
+    dashboard=TELEMETRY,
+    panels=("Target availability",),
+    is_about_serve=True,
+    no_fault="The drill's clusters list their agents in outrider.yaml.",
+)
+
+ALERTS = (EXPORTER_DOWN, JOBS_UNWATCHED, BLIND, NAMESPACES_UNWATCHED, EXPORTER_DENIED, DISCOVERY_STALE)

@@ -80,6 +80,7 @@ MANY_DOWN = AlertSpec(
         Also(CLUSTER, ("Evaluations by state",), "whether their allocations are placed on other clients"),
     ),
     silenced_by=("NomadZoneDown",),
+    needs_client_targets=True,
     fault="zone-lost",
 )
 
@@ -118,6 +119,7 @@ CLIENT_DOWN = AlertSpec(
     ),
     silenced_by=("NomadZoneDown", "NomadManyClientsDown"),
     same_onset_as="NomadManyClientsDown",
+    needs_client_targets=True,
     fault="kill-client",
 )
 

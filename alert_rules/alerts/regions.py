@@ -37,6 +37,7 @@ ZONE_DOWN = AlertSpec(
     """,
     dashboard=CLUSTER,
     panels=("Failures tolerated", "Server state", On(CLIENTS, "Client availability")),
+    needs_client_targets=True,
     fault="zone-lost-labelled",
 )
 

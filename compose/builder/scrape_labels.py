@@ -18,6 +18,7 @@ from alert_rules.dialect import (
     matchers_of,
 )
 from telemetry.scrape.configuration import (
+    DISCOVERY_ROLE,
     JOB_ALERTMANAGER,
     JOB_CLIENTS,
     JOB_EXPORTERS,
@@ -35,6 +36,7 @@ _HAS = {
     AgentRole.SERVER.value: {"job": JOB_SERVERS, ROLE: AgentRole.SERVER.value},
     AgentRole.CLIENT.value: {"job": JOB_CLIENTS, ROLE: AgentRole.CLIENT.value},
     AgentRole.EXPORTER.value: {"job": JOB_EXPORTERS, ROLE: AgentRole.EXPORTER.value},
+    DISCOVERY_ROLE: {ROLE: DISCOVERY_ROLE},
     **{role: {"job": job} for job, role in _WATCHERS.items()},
 }
 """The labels that every target of a role has, whatever its job is called."""
@@ -47,8 +49,9 @@ def relabelled(
     roles = roles_of_jobs(description)
     also = _also_of_clients(description, dialect)
     return [
-        _job(config, roles[config["job_name"]], dialect, also if roles[config["job_name"]] == _SERVER else {})
+        _job(config, role, dialect, also if role == _SERVER else {})
         for config in configs
+        for role in [roles.get(config["job_name"], DISCOVERY_ROLE)]
     ]
 
 

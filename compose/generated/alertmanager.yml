@@ -248,5 +248,5 @@ inhibit_rules:
   - exported_job
   - disk
 time_intervals:
-- name: outrider/demo/built-3430c65b
+- name: outrider/demo/built-ed34a423
   time_intervals: []

@@ -22,7 +22,7 @@ from compose.settings.telling_apart import refuse_same_labels, selectors_apart
 from compose.settings.topology import read_clusters, read_text
 from compose.settings.yaml_reader import Section, read_sections
 from telemetry.scrape.address import watcher
-from telemetry.scrape.description import ClusterDescription
+from telemetry.scrape.description import ClusterDescription, Discovery
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -100,6 +100,7 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
         selectors=selectors_apart(top, selectors(top), names.get(INSTANCE, INSTANCE), regions),
         prometheus_servers=len(watchers["prometheus"]),
         alertmanagers=len(watchers["alertmanager"]),
+        has_discovery=lookups.discovery is Discovery.HTTP,
     )
     manifest, deploy = manifest_of(top), read_deploy(top, len(regions))
     read_job_defaults(top)  # for the exporter, which reads them by itself

@@ -171,6 +171,7 @@ def _lookup(discovery: Discovery, section: Section, endpoints: tuple[str, ...]) 
                 lookup = HttpLookup(
                     url=url,
                     other_urls=tuple(others),
+                    is_scraped=section.boolean("scrape", default=url.endswith(":4651/targets")),
                     access=_access(section, is_https=url.startswith("https:")),
                     refresh_seconds=section.seconds("refresh", 15.0),
                 )

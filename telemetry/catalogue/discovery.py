@@ -14,7 +14,7 @@ _own = partial(
 
 TARGETS = _own(
     "outrider_discovery_targets",
-    "Targets in the list that is served, those of outrider.yaml included.",
+    "Targets in the list that is served, those of outrider.yaml included; absent until there is a list.",
     Unit.COUNT,
     Kind.GAUGE,
 )

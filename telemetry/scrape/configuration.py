@@ -10,16 +10,19 @@ import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Any
+from urllib.parse import urlsplit
 
 from telemetry.scrape.address import watcher
 from telemetry.scrape.description import SERVER_AND_CLIENT, AgentRole, ClusterDescription, Discovery, Region, Target
 from telemetry.scrape.duration import format_duration
 from telemetry.scrape.limits import LABEL_LIMIT
-from telemetry.scrape.lookup import LISTED, escape_regex
+from telemetry.scrape.lookup import LISTED, HttpLookup, escape_regex
 
 JOB_SERVERS = "nomad-server"
 JOB_CLIENTS = "nomad-client"
 JOB_EXPORTERS = "outrider-exporter"
+JOB_DISCOVERY = "outrider-discovery"
+DISCOVERY_ROLE = "discovery"
 JOB_PROMETHEUS = "prometheus"
 JOB_ALERTMANAGER = "alertmanager"
 
@@ -33,6 +36,7 @@ _NOT_IN_A_FILE_NAME = re.compile(r"[^A-Za-z0-9_.-]")
 def scrape_configs(description: ClusterDescription) -> list[dict[str, Any]]:
     """Return the list that stands under `scrape_configs` in prometheus.yml, in an order that never varies."""
     configs = [_agents(job, description) for job in jobs(description)]
+    configs += _discoveries(description)
     configs.append(_neighbours(JOB_PROMETHEUS, list(description.prometheus_servers), description))
     configs.append(_neighbours(JOB_ALERTMANAGER, list(description.alertmanagers), description))
     return configs
@@ -176,6 +180,24 @@ def _agents(job: Job, description: ClusterDescription) -> dict[str, Any]:
     if relabelling:
         config["relabel_configs"] = relabelling
     return config
+
+
+def _discoveries(description: ClusterDescription) -> Iterator[dict[str, Any]]:
+    """Yield a job for each region that `outrider discovery serve` lists, so that an alert can say when that fails."""
+    for region in description.regions:
+        lookup, cluster = region.lookup, region.cluster or description.cluster
+        if not isinstance(lookup, HttpLookup) or not lookup.is_scraped:
+            continue
+        url = urlsplit(lookup.url)
+        labels = {"cluster": cluster, "region": region.name, "role": DISCOVERY_ROLE, "instance": DISCOVERY_ROLE}
+        yield {
+            "job_name": f"{JOB_DISCOVERY}-{_NOT_IN_A_FILE_NAME.sub('_', f'{cluster}-{region.name}')}",
+            "scheme": url.scheme,
+            "metrics_path": f"{url.path.rpartition('/')[0]}/metrics",
+            "params": {"cluster": [cluster], "region": [region.name]},
+            **lookup.access.client(),
+            "static_configs": [{"targets": [url.netloc.rpartition("@")[2]], "labels": labels | {"job": JOB_DISCOVERY}}],
+        }
 
 
 def _sample_limit(job: Job, description: ClusterDescription) -> int:

@@ -153,6 +153,7 @@ class Discovery:
                 [
                     row((prefix(metric.name, _texts(place).items()),), (float(value(place, state)),))
                     for place, state in states.items()
+                    if metric is not catalogue.TARGETS or self.is_known(place)
                 ],
             )
             for metric, value in rows.items()

@@ -39,6 +39,8 @@ class HttpLookup:
     refresh_seconds: float = 15.0
     other_urls: tuple[str, ...] = ()
     """Further endpoints with the same list. Prometheus scrapes a target once, however many list it."""
+    is_scraped: bool = False
+    """Whether it is `outrider discovery serve`, whose own series then need a scrape job."""
 
     def __post_init__(self) -> None:
         _check_url(self.url)

@@ -69,6 +69,23 @@ def test_settings_for_the_exporter_and_the_discovery_still_count():
     assert "http://127.0.0.1:4651/targets" == region.lookup.url
 
 
+@pytest.mark.parametrize(
+    ("text", "targets"),
+    [
+        ("", ["127.0.0.1:4651"]),
+        ("http: {url: 'http://d:1/targets', scrape: true}", ["d:1"]),
+        ("http: {url: 'http://d:1/targets'}", []),
+        ("serve: {}", []),
+    ],
+)
+def test_a_discovery_that_runs_alone_is_scraped(text, targets):
+    """Its series are how an alert learns of a revoked token. An operator's own endpoint has none."""
+    jobs = scrape_configs(parse_settings(f"{ONE}discovery: http\n{text}").description)
+
+    groups = [group for job in jobs for group in job.get("static_configs", ())]
+    assert targets == [group["targets"][0] for group in groups if group["labels"].get("role") == "discovery"]
+
+
 def test_links_open_its_runbooks_with_the_labels_of_the_alert():
     """The link has our names for the labels. The alert about a dead `serve` does not link to it."""
     rules = parse_settings(ONE + "serve: {url: 'https://o.example/x/'}\nlabels: {cluster: env, region: ''}\n").rules

@@ -1888,6 +1888,28 @@ groups:
         | urlquery }}&viewPanel=994930
       __dashboardUid__: outrider-telemetry
       __panelId__: '994930'
+  - alert: OutriderDiscoveryStale
+    expr: |-
+      group by (cluster, region, instance) (outrider_discovery_list_age_seconds{cluster="demo"} > 60 or up{cluster="demo", role="discovery"} == 0)
+      unless on (cluster, region, instance) (
+        outrider_jobs_blind{cluster="demo", reason=~"denied|unreachable"} or outrider_exporter_source_denied{cluster="demo"} == 1
+      )
+      unless on (cluster, region) avg by (cluster, region) (up{cluster="demo", role="server"}) <= 0.5
+    for: 1m
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(outrider:incident{alertname=''OutriderDiscoveryStale'', cluster=%q, region=%q,
+        instance=%q}) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: The discovery {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} cannot list the agents of region
+        {{ $labels.region }}.
+      description: Read the discovery's log, and check its token. The discovery is down, or no server has answered it for
+        more than 1m. Prometheus keeps its targets, but does not scrape new clients.
+      runbook_url: runbooks/OutriderDiscoveryStale.md
+      dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
+        | urlquery }}&viewPanel=256574
+      __dashboardUid__: outrider-telemetry
+      __panelId__: '256574'
   - alert: NomadJobDown
     expr: |-
       topk by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (

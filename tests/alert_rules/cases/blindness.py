@@ -27,6 +27,10 @@ def _denied(source: str, values: str = "0x11 1x288", instance: str = "e1") -> di
     return {f'outrider_exporter_source_denied{{instance="{instance}",source="{source}"}}': values}
 
 
+def _listed(ages: str, instance: str) -> dict[str, str]:
+    return {f'outrider_discovery_list_age_seconds{{instance="{instance}"}}': ages}
+
+
 _DOWN = (
     Case(
         alert="OutriderExporterDown",
@@ -209,11 +213,46 @@ CASES = (
         series=_denied("nodes") | _denied("workload"),
         silent=(125.0, 295.0),
     ),
+    Case(
+        alert="OutriderDiscoveryStale",
+        name="one discovery is denied and one is dead, beside one that works and an exporter that is dead",
+        series=_SERVERS
+        | _listed("0+5x100", "d1")
+        | {'up{role="discovery",instance="d2"}': "1x12 0x87", 'up{role="discovery",instance="d3"}': "1x100"}
+        | _listed("60x100", "d3")
+        | _up("0x100")
+        | _denied("nodes", instance="e2")
+        | _denied("nodes", "0x100", "d1")
+        | _blind("consul", 1, instance="d1")
+        | {'up{role="client",instance="c1"}': "0x100"},
+        fires=(fires(130.0, instance="d1", value=1), fires(130.0, instance="d2", value=1)),
+        silent=(60.0, 120.0),
+    ),
+    Case(
+        alert="OutriderDiscoveryStale",
+        name="the exporter in the same process is denied or reaches no server",
+        series=_SERVERS
+        | _listed("100x100", "e1")
+        | _denied("nodes", "1x100")
+        | _listed("100x100", "e2")
+        | _blind("denied", 1, instance="e2")
+        | _listed("100x100", "e3")
+        | _blind("unreachable", 1, instance="e3"),
+        silent=(130.0, 300.0),
+    ),
+    Case(
+        alert="OutriderDiscoveryStale",
+        name="half of the servers do not answer Prometheus either",
+        series={'up{role="server",instance="s1"}': "0x100", 'up{role="server",instance="s2"}': "1x100"}
+        | _listed("0+5x100", "d1"),
+        silent=(130.0, 300.0),
+    ),
 )
 
 NUMBERS = {
     "OutriderExporterDown": {"memory": 3_600.0},
     "OutriderJobsUnwatched": {"gap": 60.0},
+    "OutriderDiscoveryStale": {"age": 60.0},
     "OutriderBlind": {"memory": 3_600.0},
 }
 """The numbers of the alerts for which these cases are written, so that they hold at any default."""

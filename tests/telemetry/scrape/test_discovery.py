@@ -75,6 +75,11 @@ def test_the_targets_stay_when_the_cluster_is_gone(nomad):
     assert f"outrider_discovery_targets{{{labels}}} 2\n" in text
 
 
+def test_no_number_of_targets_is_exported_without_a_list(nomad):
+    """The rules compare Prometheus's targets with the last list, and the listed servers alone are none."""
+    assert "outrider_discovery_targets{" not in follow(nomad).metrics().decode()
+
+
 def test_a_cluster_that_shrinks_for_good_shrinks_the_list(nomad):
     """After three answers without it a client is no target; a server that left is none at once."""
     discovery = follow(nomad)
