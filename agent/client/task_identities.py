@@ -11,6 +11,7 @@ from agent.model.blocks import DEFAULT_IDENTITY, Identity
 from agent.model.job import SECOND_NS
 
 RETRY_SECONDS = 2.0
+_JWT_BYTES_MAX = 64 * 1024
 
 
 class TaskIdentities:
@@ -31,15 +32,15 @@ class TaskIdentities:
         await asyncio.gather(*(self._keep(each, post, is_renewal=task_runs) for each in self._wanted))
 
     async def _keep(self, identity: Identity, post: Callable[[Event], None], *, is_renewal: bool) -> None:
+        if await asyncio.to_thread(self._is_kept, identity):
+            self._has(identity)
         while True:
             try:
                 await asyncio.to_thread(self._hand_over, identity, await self._signed(identity, post))
             except (OSError, ValueError) as error:
                 post(Kill("Killing", f"Identity {identity.name} was not written: {error}", fails=True))
                 return
-            self._lacking.discard(identity.name)
-            if not self._lacking:
-                self.ready.set()
+            self._has(identity)
             if not identity.ttl:
                 return
             if is_renewal and identity.change_mode == "restart":
@@ -48,6 +49,18 @@ class TaskIdentities:
                 post(Notify(identity.change_signal.upper(), f"Identity[{identity.name}]: new token acquired"))
             is_renewal = True
             await asyncio.sleep(max(1.0, identity.ttl / SECOND_NS / 2))
+
+    def _has(self, identity: Identity) -> None:
+        self._lacking.discard(identity.name)
+        if not self._lacking:
+            self.ready.set()
+
+    def _is_kept(self, identity: Identity) -> bool:
+        """Return whether the file from before the agent's restart is enough, so that the task needs no server."""
+        try:
+            return not identity.ttl and not identity.env and bool(self._files.read(_path(identity), _JWT_BYTES_MAX))
+        except (OSError, ValueError):
+            return False
 
     async def _signed(self, identity: Identity, post: Callable[[Event], None]) -> str:
         said = False
@@ -65,5 +78,9 @@ class TaskIdentities:
         if identity.env:
             self._env["NOMAD_TOKEN" if is_default else f"NOMAD_TOKEN_{identity.name}"] = jwt
         if identity.file:
-            path = identity.filepath or ("secrets/nomad_token" if is_default else f"secrets/nomad_{identity.name}.jwt")
-            self._files.write(path, io.BytesIO(jwt.encode()))
+            self._files.write(_path(identity), io.BytesIO(jwt.encode()))
+
+
+def _path(identity: Identity) -> str:
+    is_default = identity.name == DEFAULT_IDENTITY
+    return identity.filepath or ("secrets/nomad_token" if is_default else f"secrets/nomad_{identity.name}.jwt")
