@@ -1,6 +1,8 @@
 """What `outrider deploy` plans, writes and removes."""
 
 import json
+from itertools import chain, repeat
+from types import SimpleNamespace
 
 import pytest
 from click.testing import CliRunner
@@ -195,3 +197,16 @@ def test_old_restarts_are_no_crash():
 
     assert None is rollout.crashed_task(allocation, rollout.restarts_of([allocation]))
     assert ("serve", "Exit Code: 2") == rollout.crashed_task(allocation, {})
+
+
+@pytest.mark.parametrize(("refusals", "note"), [(5, "cannot scrape s1: refused"), (1_000, "does not reach")])
+def test_a_prometheus_that_listens_late_is_waited_for(monkeypatch, refusals, note):
+    """Only one that never answers counts as out of reach. An agent that is down is a note, not a failure."""
+    target = {"labels": {"instance": "s1"}, "discoveredLabels": {"__address__": "s:1"}, "health": "down"}
+    body = {"data": {"activeTargets": [target | {"lastError": "refused"}]}}
+    answers = chain([None] * refusals, repeat(SimpleNamespace(status_code=200, json=lambda: body)))
+    monkeypatch.setattr(rollout, "_answer", lambda session, url: next(answers))
+
+    [said] = rollout.ready({"prometheus": "h:1"}, "", waiting())
+
+    assert note in said
