@@ -125,7 +125,7 @@ acl-matrix: $(TESTS) ## Send every request with every token to this agent and to
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.acl.matrix "$$program"
 
 install-existing: $(TESTS) tools ## Follow the README for an existing Prometheus and Alertmanager, on a real Nomad with ACLs and TLS. Minutes.
-	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.install.existing "$$program"
+	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.install.existing "$$program" $(ARGS)
 
 regions-sim: $(TESTS) ## Simulate ten regions of 1,000 clients for an hour. Shorter: make regions-sim MINUTES=5
 	@$(BIN)/python -m tests.sim.regions_world --minutes $(MINUTES) --seed $(SEED) $(ARGS)

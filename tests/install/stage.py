@@ -140,7 +140,9 @@ def prove_dead_job_pages(cluster):
     """Run a job, let its task fail for good, and wait for the page."""
     broken = cluster.settings.directory / "broken"
     script = f"while [ ! -e {broken} ]; do sleep 1; done; exit 1"
-    body = jobs.with_job(jobs.job("shop", command=("/bin/sh", "-c", script)), Datacenters=["*"])
+    body = jobs.with_job(
+        jobs.job("shop", command=("/bin/sh", "-c", script)), Datacenters=["*"], Meta={"outrider_team": "shop"}
+    )
     with NomadApi(api_of(cluster.settings, cluster.settings.server_agents[0], 30.0)) as api:
         api.put("/v1/jobs", body)
 
