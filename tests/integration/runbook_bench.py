@@ -283,8 +283,8 @@ class Bench:
         _call("PUT", f"{self.variables['NOMAD_ADDR']}/v1/node/{node_id}/eligibility", json=body).raise_for_status()
 
     def drop_job(self, id_):
-        """Forget a job."""
-        _call("DELETE", f"{self.variables['NOMAD_ADDR']}/v1/job/{id_}?purge=true").raise_for_status()
+        """Stop a job. Purging it could crash the leader of a Nomad 1.11.3 that still has a plan for it."""
+        _call("DELETE", f"{self.variables['NOMAD_ADDR']}/v1/job/{id_}").raise_for_status()
 
     @contextmanager
     def flood(self, at_once, count=0, pause_seconds=0.0):
@@ -309,7 +309,7 @@ class Bench:
 
     @contextmanager
     def rivals(self, at_once, cpu):
-        """Register jobs that leave no room for each other at one time, and forget them, again and again."""
+        """Register jobs that leave no room for each other at one time, and stop them, again and again."""
         over = threading.Event()
         names = [f"rival-{number}" for number in range(at_once)]
 

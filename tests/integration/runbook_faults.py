@@ -404,7 +404,7 @@ def jobs_broken(bench):
     finally:
         bench.web_breaker.unlink()
         for job in bench.call("GET", f"jobs?namespace={runbook_jobs.NAMESPACE}"):
-            bench.call("DELETE", f"job/{job['ID']}?namespace={job['Namespace']}&purge=true")
+            bench.call("DELETE", f"job/{job['ID']}?namespace={job['Namespace']}")
 
 
 @contextmanager
