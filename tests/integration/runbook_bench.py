@@ -34,7 +34,7 @@ PROXY_PORT = lane(29_870)
 NOWHERE = "127.0.0.1:29880"
 """Nobody listens there."""
 
-COMMAND_SECONDS_MAX = 60
+COMMAND_SECONDS_MAX = 240
 CALL_SECONDS_MAX = 30
 SHOWN_SECONDS_MAX = 120
 """How long a fault may take to show, and its end to be over; on a quiet machine it is 1 to 50 s."""

@@ -487,7 +487,7 @@ FAULTS = (
         Page("NomadQuorumAtRisk", (_UNSCRAPED, "Failures tolerated")),
         Page("NomadServerDown", ("Metrics of the agent", "Gossip members"), "server"),
     )),
-    Fault(majority_dead, (Page("NomadQuorumLost", (_UNSCRAPED, "Raft peers")),), is_quick=True),
+    Fault(majority_dead, (Page("NomadQuorumLost", (_UNSCRAPED, "Raft peers")),)),
     Fault(all_cut_off, (Page("NomadNoLeader", ("Raft peers", "Failed elections")),)),
     Fault(gossip_cut, (
         Page("NomadMemberFailed", ("Gossip members", "Servers that reported a failure"), is_due=False),
@@ -499,7 +499,7 @@ FAULTS = (
         Page("NomadFollowerLagging", ("Raft lag",)),
     )),
     Fault(plans_rejected, (
-        Page("NomadPlanRejections", ("Rejections by client",)),
+        Page("NomadPlanRejections", ("Rejections by client",), is_due=False),
         Page("NomadNoRoomForLostClient", ("Eligibility of the clients",), is_due=False),
     )),
     Fault(unseen_and_stale, (

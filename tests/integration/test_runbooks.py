@@ -161,7 +161,7 @@ def test_every_check_has_good_output_on_a_healthy_cluster(bench):
     }
     silences = [f"{set_up(page, command)}\n{command}" for page in pages for command in page.silences]
 
-    with bench.flood(at_once=1, pause_seconds=2):
+    with bench.flood(at_once=1, pause_seconds=5):
         wrong = outstanding(bench, answers.values())
     with ThreadPoolExecutor(AT_ONCE) as pool:
         said = dict(zip(silences, pool.map(bench.ask, silences), strict=True))
