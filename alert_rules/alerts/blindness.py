@@ -87,8 +87,8 @@ JOBS_UNWATCHED = AlertSpec(
             unit=Unit.SECONDS,
             least=1.0,
             is_window=True,
-            why="How long a dead exporter also counts for this alert. Keep it at or below `for`, or a dead exporter"
-            " causes two warnings.",
+            why="How long the alert's condition stays true after the exporter dies. Keep it at or below `for`, or a"
+            " dead exporter fires both this alert and OutriderExporterDown.",
         ),
     ),
     severity=Severity.WARNING,
