@@ -14,11 +14,12 @@ from compose.check.prometheus import PROMETHEUS_CHECKS
 from compose.check.received import RECEIVED_CHECKS
 from compose.check.region import REGION_CHECKS, SIZES
 from compose.check.targets import TARGET_CHECKS
+from compose.check.zones import ZONE_CHECKS
 
 SUBJECTS: tuple[tuple[str, tuple[Check, ...]], ...] = (
     ("Each agent", AGENT_CHECKS),
     ("Each region", REGION_CHECKS),
-    ("Prometheus", (*PROMETHEUS_CHECKS, *TARGET_CHECKS, *RECEIVED_CHECKS)),
+    ("Prometheus", (*PROMETHEUS_CHECKS, *TARGET_CHECKS, *ZONE_CHECKS, *RECEIVED_CHECKS)),
     ("Notifications", NOTIFICATION_CHECKS),
     ("The loaded files", OUTDATED_CHECKS),
     ("Jobs", (*EXPORTER_CHECKS, *JOB_CHECKS)),

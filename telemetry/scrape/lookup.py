@@ -129,9 +129,16 @@ class ConsulLookup:
         return {"consul_sd_configs": [config | self.access.client()]}
 
     def relabelling(self, role: str) -> Rules:
-        """Name each target by its node in Consul."""
+        """Name each target by its node in Consul. Its zone is in the tag `datacenter=ZONE`, else Consul's datacenter.
+
+        Nomad does not register its own datacenter, so only a tag can carry it.
+        """
         del role
-        return [_copied("__meta_consul_node", "instance"), _copied("__meta_consul_dc", "datacenter")]
+        return [
+            _copied("__meta_consul_node", "instance"),
+            _copied("__meta_consul_dc", "datacenter"),
+            _copied("__meta_consul_tags", "datacenter", ".*,datacenter=([^,]+),.*"),
+        ]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

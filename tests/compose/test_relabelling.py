@@ -19,7 +19,7 @@ clients: [{name: client-1, address: "10.0.1.1:4646"}]
 """
 
 
-def in_consul(node: str, address: str) -> tuple[str, dict[str, str]]:
+def in_consul(node: str, address: str, tags: str = ",http,") -> tuple[str, dict[str, str]]:
     """Return a server as the consul_sd of Prometheus 3.16 said it of a Consul with a Nomad's entries."""
     host, _, port = address.partition(":")
     return address, {
@@ -32,7 +32,7 @@ def in_consul(node: str, address: str) -> tuple[str, dict[str, str]]:
         "__meta_consul_service_address": host,
         "__meta_consul_service_id": f"_nomad-{node}-nomad-http",
         "__meta_consul_service_port": port,
-        "__meta_consul_tags": ",http,",
+        "__meta_consul_tags": tags,
     }
 
 
@@ -63,8 +63,16 @@ CASES = {
     ),
     "consul": (
         "nomad-server",
-        [in_consul("server-2", "10.0.0.2:4646"), in_consul("server-1", "10.9.9.9:4646")],
-        {"server-1": ("10.0.0.1:4646", None), "server-2": ("10.0.0.2:4646", "dc1")},
+        [
+            in_consul("server-2", "10.0.0.2:4646"),
+            in_consul("server-1", "10.9.9.9:4646"),
+            in_consul("server-3", "10.0.0.3:4646", ",http,datacenter=zone-b,old-datacenter=x,"),
+        ],
+        {
+            "server-1": ("10.0.0.1:4646", None),
+            "server-2": ("10.0.0.2:4646", "dc1"),
+            "server-3": ("10.0.0.3:4646", "zone-b"),
+        },
     ),
     "dns": (
         "nomad-server",

@@ -1,0 +1,37 @@
+"""The check that the label `datacenter` of the targets tells Nomad's zones apart."""
+
+from collections.abc import Iterator
+
+from compose.check.check import Check, Seen, some
+from compose.check.facts import Facts, PrometheusFacts
+from compose.check.targets import answering, target_of
+from telemetry.finding import Weight
+
+
+def _merged_zones(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
+    """Yield each value of the label that covers several of Nomad's datacenters. Other or finer names are fine."""
+    covered: dict[tuple[str, str], set[str]] = {}
+    for agent in facts.agents:
+        target = target_of(agent, prometheus, facts)
+        label = target.labels.get("datacenter") if target is not None else None
+        if label and (zone := agent.config.get("Datacenter")):
+            covered.setdefault((agent.region, label), set()).add(zone)
+    for (region, label), zones in sorted(covered.items()):
+        if len(zones) > 1:
+            seen = f'the targets with datacenter="{label}" are in Nomad\'s datacenters {some(sorted(zones))}'
+            yield Seen(Weight.WARNING, f"{prometheus.url}, region {region}", seen)
+
+
+ZONE_CHECKS = (
+    Check(
+        name="zone-labels",
+        what="Agents in different datacenters of Nomad have different values of the target label `datacenter`.",
+        why="NomadZoneDown cannot fire for a zone that shares its label with another zone.",
+        remedy=(
+            'With Consul discovery, add `tags = ["datacenter=ZONE"]` to the `consul` block of each Nomad agent. '
+            "For listed agents, correct `datacenter` in outrider.yaml."
+        ),
+        subjects=answering,
+        look=_merged_zones,
+    ),
+)
