@@ -21,7 +21,7 @@ export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help venv tools up up-docker up-local down ps test test-slow programs unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus acl-matrix install-deploy install-existing regions-sim production bench rules-test rules-gaps runbooks runbooks-samples replay catalogue main-job drill drill-nomad drill-random nomad churn dashboards-live dashboards-shots build generated lock
+.PHONY: help venv tools up up-docker up-local down ps test test-slow programs unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus acl-matrix install-deploy install-existing regions-sim production bench rules-test rules-gaps runbooks runbooks-samples replay catalogue main-job drill drill-nomad drill-random nomad churn dashboards-live dashboards-shots dashboards-scene dashboards-grafana rule-check build generated lock
 
 help: ## List the commands.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -82,6 +82,13 @@ lint: $(TESTS) ## Check style, types and who imports whom.
 
 dashboards-shots: $(TESTS) tools ## Take pictures of every dashboard, light, dark and on a phone. Of your own: make dashboards-shots ARGS="--prometheus URL"
 	@$(BIN)/python -m tests.dashboards.shots $(ARGS)
+
+dashboards-grafana: $(TESTS) tools ## Install @grafana/data, and run every panel through it with the results of real queries.
+	@$(BIN)/python -m tests.dashboards.grafana_data
+	@$(BIN)/pytest -rs tests/dashboards/test_grafana.py
+
+dashboards-scene: $(TESTS) tools ## Break jobs and servers of a real Nomad; renew the docs' pictures and the recording that panels are tested on.
+	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.dashboards.scene "$$program"
 
 rules-test: $(TESTS) tools ## Run every case of every alert, and every wrong form of every rule on the cases. One rule: make rules-test ONLY=NomadNoLeader
 	@$(BIN)/python -m tests.alert_rules.prove $(ONLY)

@@ -169,7 +169,7 @@ class _Reader:
             return Shape(unit=Unit.COUNT)
         if name in {"absent", "absent_over_time"}:
             return Shape(_pinned_labels(call.args[0]), Unit.COUNT)
-        if name == "label_replace":
+        if name in {"label_replace", "label_join"}:
             return Shape(vector.labels | {call.args[1].val}, vector.unit)
         if name == "histogram_quantile":
             return Shape(vector.labels - {"le"}, vector.unit)
@@ -183,14 +183,15 @@ class _Reader:
         unit = _aggregated_unit(operation, inner.unit)
         if operation in _KEEPS_ALL_LABELS:
             return Shape(inner.labels, unit)
+        added = frozenset({tree.param.val} if operation == "count_values" else ())
         if tree.modifier is None:
-            return Shape(frozenset(), unit)
+            return Shape(added, unit)
         named = frozenset(tree.modifier.labels)
         if tree.modifier.type == pp.AggModifierType.Without:
-            return Shape(inner.labels - named, unit)
+            return Shape(inner.labels - named | added, unit)
         for label in sorted(named - inner.labels):
             self.problems.append(f"{operation} by {label!r}, which {tree.expr} does not surely have")
-        return Shape(named & inner.labels, unit)
+        return Shape(named & inner.labels | added, unit)
 
     def _binary(self, tree: pp.BinaryExpr) -> Shape:
         left, right = self.shape(tree.lhs), self.shape(tree.rhs)
@@ -248,7 +249,7 @@ _REFUSED: dict[Unit, Callable[[float], bool]] = {
 
 
 def _aggregated_unit(operation: str, unit: Unit | None) -> Unit | None:
-    if operation == "count":
+    if operation in {"count", "count_values"}:
         return Unit.COUNT
     if operation == "group":
         return Unit.BOOLEAN

@@ -6,18 +6,24 @@ from dashboards.selecting import (
     CLIENT,
     CLIENTS,
     CLUSTER,
-    NOTES,
     PICKED,
     REGION,
     SHOWN_MAX,
     WHERE,
     Seen,
+    alerts_note,
+    concerning,
     foremost,
     highest,
     last,
+    none_is_good,
+    out_of,
+    task_memory,
 )
+from telemetry.catalogue.metric import Unit
 
 _MINE = f"{CLIENTS}, {PICKED}"
+_TARGETED, _DOWN = (f"sum(outrider:clients_{name}{{{WHERE}}})" for name in ("targeted", "down"))
 _FULL = ((None, Color.GOOD), (0.8, Color.CAUTION), (0.95, Color.BAD))
 """HashiCorp advises to keep a fifth of the capacity free for the allocations of a lost client."""
 
@@ -54,14 +60,10 @@ def _task_cpu(seen: Seen) -> str:
     return f"sum by (exported_job, task) ({seen(f'nomad_client_allocs_cpu_total_percent{{{_MINE}}}')})"
 
 
-def _of_largest_tasks(series: str) -> str:
-    """Return PromQL for *series* of the tasks that use the most memory."""
-    held = last(f"nomad_client_allocs_memory_rss{{{_MINE}}}")
-    return foremost(
-        f"sum by (exported_job, task) ({series}{{{_MINE}}})",
-        f"sum by (exported_job, task) ({held})",
-        by="exported_job, task",
-    )
+def _of_largest_tasks(expr: str) -> str:
+    """Return PromQL for the sum of *expr* for each of the tasks that use the most memory."""
+    by = "exported_job, task"
+    return foremost(f"sum by ({by}) ({expr})", f"sum by ({by}) ({task_memory(_MINE, last)})", by)
 
 
 def _servers_connected(seen: Seen) -> str:
@@ -86,12 +88,12 @@ _CLIENTS = Row(
     (
         Panel(
             title="Clients alive",
-            description="Clients of the region that are up and down. The timeline beside it names those that are down.",
+            description="Clients that are up, of all in the region. The timeline beside it names those that are down.",
+            unit=Unit.NONE,
             kind=PanelKind.STAT,
-            series=(
-                Series(f"outrider:clients_targeted{{{WHERE}}} - outrider:clients_down{{{WHERE}}}", "up"),
-                Series(f"outrider:clients_down{{{WHERE}}}", "down"),
-            ),
+            series=(out_of(f"{_TARGETED} - {_DOWN}", _TARGETED, _DOWN, "no data"),),
+            shows_name=True,
+            steps=none_is_good(Color.CAUTION),
             width=4,
             height=8,
         ),
@@ -253,8 +255,11 @@ _TASKS = Row(
                 "it, or the kernel kills the task."
             ),
             series=(
-                Series(_of_largest_tasks("nomad_client_allocs_memory_rss"), "{{exported_job}} {{task}} usage"),
-                Series(_of_largest_tasks("nomad_client_allocs_memory_allocated"), "{{exported_job}} {{task}} limit"),
+                Series(_of_largest_tasks(task_memory(_MINE)), "{{exported_job}} {{task}} usage"),
+                Series(
+                    _of_largest_tasks(f"nomad_client_allocs_memory_allocated{{{_MINE}}}"),
+                    "{{exported_job}} {{task}} limit",
+                ),
             ),
             when_empty="no task or publish_allocation_metrics is off",
             width=12,
@@ -306,10 +311,12 @@ _OURS = Row(
     is_ours=True,
 )
 
+_ROWS = (_CLIENTS, _HOSTS, _WORK, _TASKS, _OURS)
+
 CLIENTS_WORK = Dashboard(
     view=views.CLIENTS,
     description="Capacity and hosts of the clients of one region, and the allocations and tasks on them.",
     choices=(CLUSTER, REGION, CLIENT),
-    notes=NOTES,
-    rows=(_CLIENTS, _HOSTS, _WORK, _TASKS, _OURS),
+    notes=(alerts_note(f"{concerning(_ROWS)}, {WHERE}"),),
+    rows=_ROWS,
 )

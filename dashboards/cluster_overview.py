@@ -14,6 +14,7 @@ from dashboards.selecting import (
     WHERE,
     counted,
     none_is_good,
+    out_of,
     took_the_lead,
 )
 from dashboards.shared import (
@@ -27,6 +28,7 @@ from dashboards.shared import (
 from telemetry.catalogue.metric import Unit
 
 _DAY = 86_400
+_ALIVE, _MAJORITY, _EXPECTED = (f"sum(outrider:servers_{name}{{{WHERE}}})" for name in ("up", "quorum", "expected"))
 
 _TO_REVIEW = Lead("Fault review", views.REVIEW)
 _TO_RAFT = Lead("Raft & quorum", views.RAFT)
@@ -84,13 +86,15 @@ _NUMBERS = (
     Panel(
         title="Servers alive",
         description=(
-            "Servers that are up, and how many the quorum needs. Restart missing servers before the two numbers meet."
+            "Servers that are up, of those expected; red means fewer than the quorum. Restart the servers that are down."
         ),
+        unit=Unit.NONE,
         kind=PanelKind.STAT,
         series=(
-            Series(f"outrider:servers_up{{{WHERE}}}", "alive"),
-            Series(f"outrider:servers_quorum{{{WHERE}}}", "quorum"),
+            out_of(_ALIVE, _EXPECTED, f"({_ALIVE} >= bool {_MAJORITY}) + ({_ALIVE} >= bool {_EXPECTED})", "no data"),
         ),
+        shows_name=True,
+        steps=((None, Color.CAUTION), (0, Color.BAD), (1, Color.CAUTION), (2, Color.GOOD)),
         width=4,
         height=4,
     ),

@@ -1,8 +1,8 @@
 """Every cluster and region at a glance: leaders, failures tolerated, firing alerts."""
 
 from alert_rules import views
-from dashboards.panel import Choice, Color, Dashboard, Lead, Note, Panel, PanelKind, Row, Series
-from dashboards.selecting import counted, marked, none_is_good
+from dashboards.panel import Choice, Color, Dashboard, Lead, Panel, PanelKind, Row, Series
+from dashboards.selecting import NOT_OF_JOBS, alerts_note, column, counted, none_is_good
 from telemetry.catalogue.metric import Unit
 
 _WHERE = 'cluster=~"$cluster"'
@@ -114,10 +114,14 @@ _TABLES = Row(
                     "clients down",
                     steps=((None, Color.GOOD), (1, Color.CAUTION)),
                 ),
-                Series(
-                    _each(f"outrider:evaluations_blocked{{{_WHERE}}}"),
-                    "blocked evaluations",
-                    steps=((None, Color.GOOD), (1, Color.CAUTION)),
+                column(
+                    Series(
+                        _each(f"outrider:evaluations_blocked{{{_WHERE}}}"),
+                        "blocked evaluations",
+                        steps=((None, Color.GOOD), (1, Color.CAUTION)),
+                    ),
+                    rows=f"group by (cluster, region) (outrider:servers_expected{{{_WHERE}}})",
+                    by="cluster, region",
                 ),
             ),
             leads=(_TO_REGION,),
@@ -214,6 +218,6 @@ FLEET = Dashboard(
     view=views.FLEET,
     description="All clusters and regions: leaders, failures tolerated, clients and alerts.",
     choices=(Choice("cluster", "Cluster", "outrider:servers_expected", "cluster", has_all=True),),
-    notes=(Note("Alerts", marked(_FIRING), "{{alertname}}", "{{cluster}} {{region}}"),),
+    notes=(alerts_note(f"{NOT_OF_JOBS}, {_WHERE}", "{{cluster}} {{region}}"),),
     rows=(_SUMS, _TABLES, _TIME),
 )

@@ -1,5 +1,8 @@
 """One job: its task groups, allocations and tasks."""
 
+from collections.abc import Callable
+from functools import partial
+
 from alert_rules import views
 from dashboards.panel import Choice, Color, Dashboard, Note, Panel, PanelKind, Row, Series
 from dashboards.selecting import (
@@ -12,25 +15,32 @@ from dashboards.selecting import (
     TO_CLIENT,
     WHERE,
     Seen,
+    column,
     counted,
     deployment,
     highest,
     marked,
     none_is_good,
     oom_kills,
+    out_of,
     restarts,
     running,
+    task_memory,
     wanted,
 )
 from telemetry.catalogue.metric import Unit
 
-_OF = f'{WHERE}, namespace="$namespace", exported_job=~`${{job:regex}}(/(periodic|dispatch)-.*)?`'
+_RUNS = "(/(periodic|dispatch)-.*)?"
+_OF = f'{WHERE}, namespace="$namespace", exported_job=~`${{job:regex}}{_RUNS}`'
 """The job, and the runs that a periodic or parameterized one started.
 
 Grafana's format `regex` puts one backslash before each special character. Only a string in backticks takes that, and it
 also takes quotes and line breaks.
 """
+_OF_TASKS = f'{WHERE}, namespace="$namespace", exported_job=~`(${{job:regex}}|${{alias:regex}}){_RUNS}`'
+"""The same for the series of clients, which carry the job's name and not its ID."""
 _ALLOCATION = "allocation, task"
+_TASK = f"{_ALLOCATION}, instance"
 
 
 def _shortened(expr: str) -> str:
@@ -38,34 +48,62 @@ def _shortened(expr: str) -> str:
     return f'label_replace({expr}, "allocation", "$1", "alloc_id", "(.{{8}}).*")'
 
 
+def _of_tasks(name: str) -> str:
+    return f"nomad_client_allocs_{name}{{{_OF_TASKS}}}"
+
+
 def _by_allocation(expr: str) -> str:
-    return f"max by ({_ALLOCATION}, instance) ({_shortened(expr)})"
+    return f"max by ({_TASK}) ({_shortened(expr)})"
 
 
-def _share(used: str, reserved: str) -> str:
-    return _by_allocation(f"nomad_client_allocs_{used}{{{_OF}}} / nomad_client_allocs_{reserved}{{{_OF}}}")
-
-
-def _usage(used: str, reserved: str) -> tuple[Series, ...]:
+def _usage(used: Callable[[Seen], str], reserved: str) -> tuple[Series, ...]:
     """Return the usage of the allocations that use the most, and what their tasks reserve."""
 
     def usage(seen: Seen) -> str:
-        return f"max by ({_ALLOCATION}) ({_shortened(seen(f'nomad_client_allocs_{used}{{{_OF}}}'))})"
+        return f"max by ({_ALLOCATION}) ({_shortened(used(seen))})"
 
     return (
         Series(highest(usage, _ALLOCATION), "{{allocation}} {{task}}"),
-        Series(f"max by (task) (nomad_client_allocs_{reserved}{{{_OF}}})", "{{task}} reserved"),
+        Series(f"max by (task) ({_of_tasks(reserved)})", "{{task}} reserved"),
     )
 
+
+def _within_the_hour(name: str) -> str:
+    return f"last_over_time({_of_tasks(name)}[1h])"
+
+
+_CLIENT_DOWN = f"and on (cluster, region, instance) outrider:client_silent{{{WHERE}}}"
+_STATES = (
+    (5, "failed", Color.BAD, _within_the_hour("failed")),
+    (0, "complete", Color.PLAIN, _within_the_hour("complete")),
+    (4, "client down", Color.BAD, f"{_within_the_hour('memory_allocated')} {_CLIENT_DOWN}"),
+    (3, "restarting", Color.CAUTION, _of_tasks("restart")),
+    (1, "running", Color.GOOD, _of_tasks("memory_allocated")),
+    (2, "unknown", Color.CAUTION, _within_the_hour("restart")),
+)
+"""Nomad exports no status of a task, so the first of these series that a task has decides. The number sorts the table.
+
+A client exports a counter for a minute after its event, and the resources of a task for a minute after it stopped.
+"""
+_STATUS = " or ".join(f"{value} * group by (alloc_id, task, instance) ({expr})" for value, _, _, expr in _STATES)
+_task_column = partial(column, rows=f"group by ({_TASK}) ({_shortened(_STATUS)})", by=_TASK)
+
+_MISSING = f"clamp_min(({wanted(_OF)}) - ({running(_OF)}), 0)"
+"""Of each group. A canary in one group does not make up for an allocation that another lacks."""
+_RUNNING, _WANTED = f"sum({running(_OF)})", f"sum({wanted(_OF)})"
 
 _SUMS = Row(
     "Summary",
     (
         Panel(
             title="Running allocations",
-            description="Allocations that run, and how many the job asks for. The task groups below say where some lack.",
+            description="Allocations that run, of those that the job asks for. If it is red, look at the task groups below.",
+            unit=Unit.NONE,
             kind=PanelKind.STAT,
-            series=(Series(f"sum({running(_OF)})", "running"), Series(f"sum({wanted(_OF)})", "wanted")),
+            # -1 for a job that asks for none, such as a periodic job between two runs.
+            series=(out_of(_RUNNING, _WANTED, f"sum({_MISSING}) - ({_WANTED} == bool 0)", "no such job"),),
+            shows_name=True,
+            steps=((None, Color.CAUTION), (-1, Color.PLAIN), (0, Color.GOOD), (1, Color.BAD)),
             when_empty="no such job",
             width=5,
             height=4,
@@ -74,7 +112,7 @@ _SUMS = Row(
             title="Task restarts",
             description="Restarts of the job's tasks within the last hour. The last failures below say why.",
             kind=PanelKind.STAT,
-            series=(Series(counted(restarts(_OF, "task"), WHERE), "restarts"),),
+            series=(Series(counted(restarts(_OF_TASKS, "task"), WHERE), "restarts"),),
             steps=none_is_good(Color.CAUTION),
             width=4,
             height=4,
@@ -132,7 +170,7 @@ _GROUPS = Row(
             series=(Series(f"max by (task_group, state, cause) (outrider_job_state_seconds{{{_OF}}})", "for"),),
             highest_first=("for",),
             when_empty="none or no exporter",
-            width=9,
+            width=8,
             height=7,
         ),
         Panel(
@@ -141,22 +179,29 @@ _GROUPS = Row(
                 "Allocations of each task group. Add capacity for queued ones, and read the logs of failed ones with "
                 "`nomad alloc logs`."
             ),
+            unit=Unit.COUNT,
             kind=PanelKind.TABLE,
             columns=("task_group",),
             series=(
+                Series(f"sum by (task_group) ({_MISSING})", "missing", steps=none_is_good(Color.BAD)),
                 Series(f"sum by (task_group) ({running(_OF)})", "running"),
                 Series(f"sum by (task_group) ({wanted(_OF)})", "wanted"),
                 *(
-                    Series(
-                        f"sum by (task_group) (nomad_nomad_job_summary_{state}{{{_OF}}} {LED})",
-                        state,
-                        steps=none_is_good(Color.CAUTION),
+                    column(
+                        Series(
+                            f"sum by (task_group) (nomad_nomad_job_summary_{state}{{{_OF}}} {LED})",
+                            state,
+                            steps=none_is_good(Color.CAUTION),
+                        ),
+                        rows=f"group by (task_group) ({running(_OF)})",
+                        by="task_group",
                     )
                     for state in ("queued", "failed", "lost")
                 ),
             ),
+            highest_first=("missing",),
             when_empty="no such job",
-            width=8,
+            width=9,
             height=7,
         ),
         Panel(
@@ -188,7 +233,7 @@ _TIME = Row(
         Panel(
             title="Running and wanted allocations",
             description="Allocations that ran, and how many the job asked for. Where the lines part, look for marks of deployments.",
-            series=(Series(f"sum({running(_OF)})", "running"), Series(f"sum({wanted(_OF)})", "wanted")),
+            series=(Series(_RUNNING, "running"), Series(_WANTED, "wanted")),
             when_empty="no such job",
             width=8,
             height=8,
@@ -197,7 +242,7 @@ _TIME = Row(
             title="Task restarts and failures",
             description="Restarts and failures of each task, counted while they follow each other. Read its logs with `nomad alloc logs`.",
             series=tuple(
-                Series(f"sum by (task) (nomad_client_allocs_{event}{{{_OF}}})", f"{{{{task}}}} {word}")
+                Series(f"sum by (task) ({_of_tasks(event)})", f"{{{{task}}}} {word}")
                 for event, word in (("restart", "restarts"), ("failed", "failures"))
             ),
             when_empty="none",
@@ -259,7 +304,7 @@ _ALLOCATIONS = Row(
                 f"CPU usage of the {SHOWN_MAX} busiest tasks, and what they reserve. Raise the `cpu` of tasks that stay "
                 "above it: on a busy client they get no more."
             ),
-            series=_usage("cpu_total_ticks", "cpu_allocated"),
+            series=_usage(lambda seen: seen(_of_tasks("cpu_total_ticks")), "cpu_allocated"),
             when_empty="no task or publish_allocation_metrics is off",
             width=12,
             height=8,
@@ -270,7 +315,7 @@ _ALLOCATIONS = Row(
                 f"Memory usage of the {SHOWN_MAX} largest tasks, and what they reserve. The kernel kills a task that "
                 "reaches this limit, or `memory_max` where the job sets it."
             ),
-            series=_usage("memory_rss", "memory_allocated"),
+            series=_usage(partial(task_memory, _OF_TASKS), "memory_allocated"),
             when_empty="no task or publish_allocation_metrics is off",
             width=12,
             height=8,
@@ -278,27 +323,40 @@ _ALLOCATIONS = Row(
         Panel(
             title="Allocations",
             description=(
-                "Client of each running task, its restarts within the last hour, and the share of its reserved CPU and "
-                "memory that it uses. `nomad alloc status` takes these ids."
+                "Status and client of each task that has started, its restarts within the last hour, and the share of its "
+                "reserved CPU and memory that it uses. Pass an allocation's ID to `nomad alloc status` for its events."
             ),
             unit=Unit.COUNT,
             kind=PanelKind.TABLE,
             columns=("allocation", "task", "instance"),
             series=(
-                Series(
-                    _by_allocation(restarts(_OF, "alloc_id, task, instance") + " > 0"),
-                    "restarts",
-                    steps=none_is_good(Color.CAUTION),
+                Series(_by_allocation(_STATUS), "status", words=tuple(state[:3] for state in _STATES)),
+                _task_column(
+                    Series(
+                        _by_allocation(restarts(_OF_TASKS, "alloc_id, task, instance")),
+                        "restarts",
+                        steps=none_is_good(Color.CAUTION),
+                    ),
+                    otherwise=0,
                 ),
-                Series(
-                    _share("cpu_total_ticks", "cpu_allocated"),
-                    "CPU",
-                    unit=Unit.RATIO,
-                    steps=none_is_good(Color.CAUTION),
+                _task_column(
+                    Series(
+                        _by_allocation(f"{_of_tasks('cpu_total_ticks')} / {_of_tasks('cpu_allocated')}"),
+                        "CPU",
+                        unit=Unit.RATIO,
+                        steps=none_is_good(Color.CAUTION),
+                    )
                 ),
-                Series(_share("memory_rss", "memory_allocated"), "memory", unit=Unit.RATIO, steps=MEMORY_STEPS),
+                _task_column(
+                    Series(
+                        _by_allocation(f"{task_memory(_OF_TASKS)} / {_of_tasks('memory_allocated')}"),
+                        "memory",
+                        unit=Unit.RATIO,
+                        steps=MEMORY_STEPS,
+                    )
+                ),
             ),
-            highest_first=("restarts", "memory"),
+            highest_first=("status", "restarts", "memory"),
             leads=(TO_CLIENT,),
             when_empty="-",
             width=24,
@@ -317,9 +375,16 @@ JOB = Dashboard(
         REGION,
         Choice("namespace", "Namespace", _SUMMARY, "namespace"),
         Choice("job", "Job", _SUMMARY.replace("}", ', namespace="$namespace"}'), "exported_job"),
+        Choice(
+            "alias",
+            "Job name",
+            f'outrider_job_name{{{WHERE}, namespace="$namespace", exported_job=~`${{job:regex}}`}}',
+            "name",
+            is_hidden=True,
+        ),
     ),
     notes=(
-        Note("Alerts", marked(f'ALERTS{{alertstate="firing", {_OF}}}'), "{{alertname}}", "{{severity}}"),
+        Note("Alerts", marked(f'ALERTS{{alertstate="firing", {_OF_TASKS}}}'), "{{alertname}}", "{{severity}}"),
         Note(
             "Deployments",
             marked(f'outrider_job_deployment_seconds{{status!="failed", {_OF}}}'),

@@ -1,17 +1,21 @@
 """Every job of a region, those with trouble first."""
 
+from functools import partial
+
 from alert_rules import views
 from dashboards.panel import Choice, Color, Dashboard, Panel, PanelKind, Row, Series
 from dashboards.selecting import (
     CLUSTER,
     DEPLOYMENT_WORDS,
+    LED,
     MEMORY_STEPS,
-    NOTES,
     REGION,
     SERVERS,
     SHOWN_MAX,
     TO_JOB,
     WHERE,
+    alerts_note,
+    column,
     counted,
     deployment,
     foremost,
@@ -29,13 +33,42 @@ _ALL = f'{WHERE}, namespace=~"$namespace"'
 _MISSING = f"outrider:job_missing{{{_ALL}}}"
 
 
+_ROWS = (
+    f"group by ({_BY_JOB}) (outrider_job_wanted{{{_ALL}}}"
+    f' or nomad_nomad_job_summary_running{{parent_id="", {_ALL}}} {LED})'
+)
+"""Every job by its ID, without the runs of periodic and parameterized jobs."""
+
+_column = partial(column, rows=_ROWS, by=_BY_JOB)
+
+
 def _each(expr: str) -> str:
-    return f"sum by ({_BY_JOB}) ({expr})"
+    """Return PromQL for the sum of *expr* for each job. Runs count under their parent, which the job dashboard lists."""
+    # Without a label of their own, the runs of one job would be duplicates.
+    apart = f'label_replace({expr}, "run", "$1", "exported_job", "(.+/(periodic|dispatch)-.+)")'
+    return f'sum by ({_BY_JOB}) (label_replace({apart}, "exported_job", "$1", "run", "(.+?)/(periodic|dispatch)-.+"))'
+
+
+def _as_name(expr: str) -> str:
+    return f'label_replace({expr}, "name", "$1", "exported_job", "(.+)")'
+
+
+def _by_id(expr: str) -> str:
+    """Return PromQL for *expr* by the ID of each job. Clients label their series with the job's name, which may differ."""
+    names = f"group by ({_BY_JOB}, name) (outrider_job_name{{{_ALL}}}) or {_as_name(_ROWS)}"
+    return f"max by ({_BY_JOB}) ({_as_name(expr)} * on (namespace, name) group_right () ({names}))"
 
 
 def _share(used: str, reserved: str) -> str:
     """Return PromQL for the share of what each job reserves that it uses."""
-    return _each(" / ".join(_each(f"{series}{{{_ALL}}}") for series in (used, reserved)))
+    return _by_id(" / ".join(_each(f"sum by ({_BY_JOB}) ({series}{{{_ALL}}})") for series in (used, reserved)))
+
+
+def _restarts() -> str:
+    """Return PromQL for the restarts of each job: 0 only where they would be found, by the job's ID or name."""
+    reported = f"0 * outrider:task_memory_reserved_bytes{{{_ALL}}}"
+    counts = _by_id(_each(f"{restarts(_ALL, _BY_JOB)} or {reported}"))
+    return f"{counts} or 0 * group by ({_BY_JOB}) (outrider_job_wanted{{{_ALL}}})"
 
 
 def _peak(series: str) -> str:
@@ -60,7 +93,7 @@ _SUMS = Row(
             title="Jobs below their count",
             description="Jobs that run fewer allocations than they ask for. The table below lists them first.",
             kind=PanelKind.STAT,
-            series=(Series(counted(f"count({_MISSING})", WHERE), "jobs"),),
+            series=(Series(counted(f"count({_each(_MISSING)})", WHERE), "jobs"),),
             steps=none_is_good(Color.BAD),
             width=6,
             height=4,
@@ -109,29 +142,33 @@ _TABLE = Row(
             title="Jobs",
             description=(
                 "Allocations, restarts within the last hour, and the share of the reserved CPU and memory that each job "
-                "uses. Memory is that of each task's fullest allocation; only Outrider's exporter knows deployments."
+                "uses; a dash means unknown. Memory is that of each task's fullest allocation; deployments need "
+                "Outrider's exporter."
             ),
             unit=Unit.COUNT,
             kind=PanelKind.TABLE,
             columns=_JOB,
             series=(
-                Series(_each(_MISSING), "missing", steps=none_is_good(Color.BAD)),
-                # Runs of batch jobs that are over have 0, and there are thousands.
-                Series(_each(f"({running(_ALL)}) > 0"), "running"),
-                Series(_each(f"({wanted(_ALL)}) > 0"), "wanted"),
-                Series(restarts(_ALL, _BY_JOB), "restarts", steps=none_is_good(Color.CAUTION)),
-                Series(deployment(_ALL), "last deployment", words=DEPLOYMENT_WORDS),
-                Series(
-                    _share("nomad_client_allocs_cpu_total_ticks", "nomad_client_allocs_cpu_allocated"),
-                    "CPU",
-                    unit=Unit.RATIO,
-                    steps=none_is_good(Color.CAUTION),
+                _column(Series(_each(_MISSING), "missing", steps=none_is_good(Color.BAD)), otherwise=0),
+                Series(_each(running(_ALL)), "running"),
+                Series(_each(wanted(_ALL)), "wanted"),
+                _column(Series(_restarts(), "restarts", steps=none_is_good(Color.CAUTION))),
+                _column(Series(deployment(_ALL), "last deployment", words=DEPLOYMENT_WORDS)),
+                _column(
+                    Series(
+                        _share("nomad_client_allocs_cpu_total_ticks", "nomad_client_allocs_cpu_allocated"),
+                        "CPU",
+                        unit=Unit.RATIO,
+                        steps=none_is_good(Color.CAUTION),
+                    )
                 ),
-                Series(
-                    _share("outrider:task_memory_bytes", "outrider:task_memory_reserved_bytes"),
-                    "memory",
-                    unit=Unit.RATIO,
-                    steps=MEMORY_STEPS,
+                _column(
+                    Series(
+                        _share("outrider:task_memory_bytes", "outrider:task_memory_reserved_bytes"),
+                        "memory",
+                        unit=Unit.RATIO,
+                        steps=MEMORY_STEPS,
+                    )
                 ),
             ),
             highest_first=("missing", "restarts", "memory"),
@@ -210,6 +247,6 @@ JOBS = Dashboard(
         REGION,
         Choice("namespace", "Namespace", f"nomad_nomad_job_summary_running{{{SERVERS}}}", "namespace", has_all=True),
     ),
-    notes=NOTES,
+    notes=(alerts_note(f'exported_job!="", {_ALL}'),),
     rows=(_SUMS, _TABLE, _TIME, _CAUSES),
 )

@@ -33,6 +33,8 @@ VARIABLES = {
     "$job": "job",
     "${job:regex}": "job",
     "$namespace": "namespace",
+    "$alias": "alias",
+    "${alias:regex}": "alias",
 }
 """Grafana's variables that a query may hold, with a value that stands for each when the query is checked."""
 
@@ -268,7 +270,8 @@ class Row:
 class Choice:
     """A variable at the top of a dashboard, filled from the values of *label* on *series*.
 
-    *has_all* adds "All", which is chosen at first, and lets several be chosen: queries match it with `=~`.
+    *has_all* adds "All", which is chosen at first, and lets several be chosen: queries match it with `=~`. One that
+    *is_hidden* follows from the choices before it.
     """
 
     name: str
@@ -276,6 +279,7 @@ class Choice:
     series: str
     label: str
     has_all: bool = False
+    is_hidden: bool = False
 
     def __post_init__(self) -> None:
         if f"${self.name}" not in VARIABLES:

@@ -4,7 +4,19 @@ from alert_rules import views
 from alert_rules.alerts.raft import LAGGING, LOG_GROWING, SATURATED
 from alert_rules.settings import RuleSettings
 from dashboards.panel import Color, Dashboard, Limit, Panel, PanelKind, Row, Series
-from dashboards.selecting import CLUSTER, LED, NOTES, PICKED, REGION, SERVER, SERVERS, WHERE, mean
+from dashboards.selecting import (
+    CLUSTER,
+    LEADERS_NOTE,
+    LED,
+    PICKED,
+    REGION,
+    SERVER,
+    SERVERS,
+    WHERE,
+    alerts_note,
+    concerning,
+    mean,
+)
 from dashboards.shared import commit_latency, elections_started, elections_won, last_contact, leases_lost, server_state
 from telemetry.catalogue.metric import Unit
 
@@ -277,10 +289,12 @@ _OURS = Row(
     is_ours=True,
 )
 
+_ROWS = (_WHO, _LOG, _REPLICATION, _SNAPSHOTS, _OURS)
+
 RAFT_QUORUM = Dashboard(
     view=views.RAFT,
     description="Leadership, log, replication and gossip of the servers of one region.",
     choices=(CLUSTER, REGION, SERVER),
-    notes=NOTES,
-    rows=(_WHO, _LOG, _REPLICATION, _SNAPSHOTS, _OURS),
+    notes=(alerts_note(f"{concerning(_ROWS)}, {WHERE}"), LEADERS_NOTE),
+    rows=_ROWS,
 )

@@ -191,6 +191,7 @@ def _choice(choice: Choice, dialect: Dialect) -> core.Template:
         sort=core.SORT_ASC,
         includeAll=choice.has_all,
         multi=choice.has_all,
+        hide=core.HIDE_VARIABLE if choice.is_hidden else core.SHOW,
     )
 
 

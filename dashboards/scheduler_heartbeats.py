@@ -4,7 +4,17 @@ from alert_rules import views
 from alert_rules.alerts.clients import HEARTBEATS_STRETCHED
 from alert_rules.alerts.scheduler import BACKLOG, PLAN_QUEUE, SCHEDULING_SLOW
 from dashboards.panel import Dashboard, Limit, Panel, PanelKind, Row, Series
-from dashboards.selecting import CLUSTER, LED, NOTES, REGION, SERVERS, WHERE, mean
+from dashboards.selecting import (
+    CLUSTER,
+    LEADERS_NOTE,
+    LED,
+    REGION,
+    SERVERS,
+    WHERE,
+    alerts_note,
+    concerning,
+    mean,
+)
 from telemetry.catalogue.metric import Unit
 
 
@@ -256,10 +266,12 @@ _OURS = Row(
     is_ours=True,
 )
 
+_ROWS = (_BROKER, _TROUBLE, _HEARTBEATS, _OURS)
+
 SCHEDULER_HEARTBEATS = Dashboard(
     view=views.SCHEDULER,
     description="Evaluations, plans, workers and heartbeats of one region.",
     choices=(CLUSTER, REGION),
-    notes=NOTES,
-    rows=(_BROKER, _TROUBLE, _HEARTBEATS, _OURS),
+    notes=(alerts_note(f"{concerning(_ROWS)}, {WHERE}"), LEADERS_NOTE),
+    rows=_ROWS,
 )

@@ -5,10 +5,13 @@ values for a minute, and a sum would count them twice.
 """
 
 from collections.abc import Callable
+from dataclasses import replace
 
 from alert_rules import views
+from alert_rules.alerts import SPECS
 from alert_rules.recording.rules import events
-from dashboards.panel import Choice, Color, Lead, Note
+from alert_rules.spec import OUTAGE
+from dashboards.panel import Choice, Color, Lead, Note, Row, Series
 
 WHERE = 'cluster="$cluster", region="$region"'
 SERVERS = f'role="server", {WHERE}'
@@ -35,7 +38,24 @@ def marked(alerts: str) -> str:
     return f"{alerts} or last_over_time({alerts}[$__interval])"
 
 
-ALERTS_NOTE = Note("Alerts", marked(FIRING), "{{alertname}}", "{{severity}}")
+def alerts_note(matchers: str, text: str = "{{severity}}") -> Note:
+    """Return the marks of the critical and warning alerts that *matchers* select."""
+    firing = f'ALERTS{{alertstate="firing", severity=~"critical|warning", {matchers}}}'
+    return Note("Alerts", marked(firing), "{{alertname}}", text)
+
+
+def concerning(rows: tuple[Row, ...]) -> str:
+    """Return the matcher of the alerts that concern *rows*: those with a panel there, their causes, and a lost leader."""
+    titles = {panel.title for row in rows for panel in row.panels}
+    own = [spec for spec in SPECS if any(panel.title in titles for panel in spec.all_panels)]
+    names = {*OUTAGE, *(name for spec in own for name in (spec.alert, *spec.silenced_by))}
+    return f'alertname=~"{"|".join(sorted(names))}"'
+
+
+NOT_OF_JOBS = 'exported_job=""'
+"""Selects the alerts about the cluster itself. Among many jobs, one always has an alert, which would mark every graph."""
+
+ALERTS_NOTE = alerts_note(f"{NOT_OF_JOBS}, {WHERE}")
 LEADERS_NOTE = Note(
     "New leaders",
     # `$__interval` is one step of the graph, so that each change is marked once.
@@ -63,6 +83,31 @@ def counted(found: str, where: str, by: tuple[str, ...] = ()) -> str:
 def none_is_good(otherwise: Color) -> tuple[tuple[float | None, Color], ...]:
     """Return the steps of a number that is good at 0, *otherwise* from 1 on, and suspicious when it is missing."""
     return (None, Color.CAUTION), (0, Color.GOOD), (1, otherwise)
+
+
+UNKNOWN = -1
+"""The value of a cell for which Prometheus has nothing. It is shown as a dash, and sorts below 0."""
+
+
+def column(series: Series, *, rows: str, by: str, otherwise: int = UNKNOWN) -> Series:
+    """Return *series* with the value *otherwise* for each of *rows* that it lacks. Both have only the labels *by*.
+
+    Grafana joins the queries of a table by the labels that all results have. An empty result has none, so Grafana would
+    compare every row with every other.
+    """
+    words = (*series.words, (UNKNOWN, "-", Color.PLAIN)) if otherwise == UNKNOWN else series.words
+    return replace(series, expr=f"max by ({by}) ({series.expr} or {otherwise} * {rows})", words=words)
+
+
+def out_of(part: str, whole: str, verdict: str, otherwise: str) -> Series:
+    """Return the series of a stat that reads "2 of 3"; the value of *verdict* gives its color.
+
+    Each of the three queries has one series without labels. Where they find none, it reads *otherwise* with the value -2.
+    """
+    both = f'count_values("part", {part}) * on () group_left (whole) count_values("whole", {whole})'
+    found = f'label_join({both}, "text", " of ", "part", "whole") * on () group_left () ({verdict})'
+    nothing = f'-2 * label_replace(group(up{{{SERVERS}}}), "text", "{otherwise}", "", "")'
+    return Series(f"{found} or on () {nothing}", "{{text}}")
 
 
 SHOWN_MAX = 12
@@ -146,6 +191,12 @@ def oom_kills(of: str, seen: Seen = _as_it_is) -> str:
 
 def _of_groups(exporters: str, nomads: str) -> str:
     return f"max by ({_GROUP}) ({exporters}) or max by ({_GROUP}) ({nomads} {LED})"
+
+
+def task_memory(of: str, seen: Seen = _as_it_is) -> str:
+    """Return PromQL for the memory of each task. Under cgroup v2, Nomad before 1.10.1 reports no RSS, or 0."""
+    rss, usage = (seen(f"nomad_client_allocs_memory_{name}{{{of}}}") for name in ("rss", "usage"))
+    return f"({rss} > 0 or {usage})"
 
 
 MEMORY_STEPS = ((None, Color.GOOD), (0.9, Color.CAUTION), (1, Color.BAD))

@@ -129,7 +129,7 @@ def _fields(panel: Panel, settings: RuleSettings, dialect: Dialect) -> dict[str,
         defaults |= {"min": 0, "max": 1}
     return {
         "defaults": defaults,
-        "overrides": list(_columns(panel, settings)) if panel.kind is PanelKind.TABLE else [],
+        "overrides": list(_columns(panel, settings, dialect)) if panel.kind is PanelKind.TABLE else [],
     }
 
 
@@ -177,8 +177,12 @@ def _custom(panel: Panel) -> dict[str, Any]:
             assert_never(panel.kind)
 
 
-def _columns(panel: Panel, settings: RuleSettings) -> Iterator[dict[str, Any]]:
+def _columns(panel: Panel, settings: RuleSettings, dialect: Dialect) -> Iterator[dict[str, Any]]:
     """Yield what is said of single columns: unit, colors and words of a query's, the runbook behind an alert's name."""
+    for label in dialect.grouping(panel.columns):
+        # Grafana formats text that looks like a number in the panel's unit, also in links: the job 2024 would be "2.02 K".
+        matcher = {"id": "byName", "options": _HEADINGS.get(label, label)}
+        yield {"matcher": matcher, "properties": [{"id": "unit", "value": "string"}]}
     for series in panel.series:
         properties = list(_of_column(series, panel.unit_of(series)))
         if properties:

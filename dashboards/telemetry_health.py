@@ -6,8 +6,18 @@ from alert_rules import views
 from alert_rules.alerts.agents import CERTIFICATE_ALMOST_EXPIRED, CERTIFICATE_EXPIRING, DESCRIPTORS, SCRAPE_SLOW
 from alert_rules.owners import SEES_NO_JOB
 from alert_rules.settings import RuleSettings
-from dashboards.panel import Choice, Color, Dashboard, Limit, Note, Panel, PanelKind, Row, Series
-from dashboards.selecting import CLUSTER, PICKED, SHOWN_MAX, Seen, foremost, highest, last, marked
+from dashboards.panel import Choice, Color, Dashboard, Limit, Panel, PanelKind, Row, Series
+from dashboards.selecting import (
+    CLUSTER,
+    PICKED,
+    SHOWN_MAX,
+    Seen,
+    alerts_note,
+    concerning,
+    foremost,
+    highest,
+    last,
+)
 from telemetry.catalogue.metric import Unit
 
 _WHERE = 'cluster="$cluster"'
@@ -376,6 +386,8 @@ _OURS = Row(
     is_ours=True,
 )
 
+_ROWS = (_TARGETS, _TRUST, _RULES, _OURS)
+
 TELEMETRY_HEALTH = Dashboard(
     view=views.TELEMETRY,
     description="Targets, scrapes, rules and notifications: what all other dashboards and alerts rely on.",
@@ -384,13 +396,6 @@ TELEMETRY_HEALTH = Dashboard(
         Choice("role", "Role", f"up{{{_WHERE}}}", "role", has_all=True),
         Choice("instance", "Instance", f'up{{{_WHERE}, role=~"$role"}}', "instance", has_all=True),
     ),
-    notes=(
-        Note(
-            "Alerts",
-            marked('ALERTS{alertstate="firing", severity=~"critical|warning", cluster="$cluster"}'),
-            "{{alertname}}",
-            "{{severity}}",
-        ),
-    ),
-    rows=(_TARGETS, _TRUST, _RULES, _OURS),
+    notes=(alerts_note(f'{concerning(_ROWS)}, cluster="$cluster"'),),
+    rows=_ROWS,
 )

@@ -523,13 +523,18 @@ _SCHEDULER: list[tuple[Metric, str]] = [
     ),
     (recorded.PLAN_QUEUE, "max by (cluster, region) (nomad_nomad_plan_queue_depth)"),
     # For dashboards: of thousands of jobs they ask only for those that lack something.
+    # Every run of a periodic or parameterized job is starting for a moment, so only queued runs count.
     (
         recorded.JOB_MISSING,
         f"""
         sum by (cluster, region, namespace, exported_job) (
-          max by ({OF_A_GROUP}) (outrider_job_missing)
-          or
-          max by ({OF_A_GROUP}) (nomad_nomad_job_summary_queued > 0)
+          (
+            max by ({OF_A_GROUP}) (outrider_job_wanted - outrider_job_running)
+            or
+            max by ({OF_A_GROUP}) (nomad_nomad_job_summary_queued + nomad_nomad_job_summary_starting{{parent_id=""}})
+            or
+            max by ({OF_A_GROUP}) (nomad_nomad_job_summary_queued{{parent_id!=""}})
+          ) > 0
         )
         """,
     ),

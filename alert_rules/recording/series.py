@@ -255,7 +255,10 @@ CLIENTS_CONNECTED = _recorded(
 
 _of_task = partial(_recorded, labels=_TASK, present=Presence.WHEN_CONFIGURED)
 TASK_MEMORY = _of_task(
-    "outrider:task_memory_bytes", "Memory that a task holds in its fullest allocation; once a minute.", unit=Unit.BYTES
+    "outrider:task_memory_bytes",
+    "Memory that a task holds in its fullest allocation; once a minute. Where Nomad reports no RSS, this includes the"
+    " file cache.",
+    unit=Unit.BYTES,
 )
 TASK_MEMORY_RESERVED = _of_task(
     "outrider:task_memory_reserved_bytes", "Memory that a task reserves; once a minute.", unit=Unit.BYTES
@@ -263,7 +266,7 @@ TASK_MEMORY_RESERVED = _of_task(
 TASK_MEMORY_RATIO = _of_task(
     "outrider:task_memory_ratio",
     "Memory that a task holds of what it may have, in its fullest allocation, once a minute; absent below a half, and where"
-    " the driver sets no limit.",
+    " the driver sets no limit or reports no RSS.",
     unit=Unit.RATIO,
 )
 TASK_MEMORY_FILLING = _of_task(
@@ -313,7 +316,8 @@ EVALUATIONS_BLOCKED = _recorded(
 PLAN_QUEUE = _recorded("outrider:plan_queue", "Plans that wait to be applied.", present=Presence.WHEN_CONFIGURED)
 JOB_MISSING = _recorded(
     "outrider:job_missing",
-    "Allocations that a job lacks; nothing for jobs that lack none. Without the exporter, those that wait to be placed.",
+    "Allocations that a job asks for and that do not run; absent at 0. Without the exporter, those that are queued or"
+    " starting; of runs, those that are queued.",
     labels=("cluster", "region", "namespace", "exported_job"),
     present=Presence.AFTER_FIRST_EVENT,
 )

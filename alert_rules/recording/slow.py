@@ -20,7 +20,15 @@ _OF_A_TASK = "max by (cluster, region, namespace, exported_job, task_group, task
 # Reading the series of all allocations is most of what the rules cost. So each metric is read once, and reduced to one
 # series for each task of a group before anything is compared.
 _TASKS: list[tuple[Metric, str]] = [
-    (recorded.TASK_MEMORY, f"{_OF_A_TASK} ({_of_allocations('memory_rss')})"),
+    # Under cgroup v2, Nomad before 1.10.1 reports no RSS, or 0.
+    (
+        recorded.TASK_MEMORY,
+        f"""
+        {_OF_A_TASK} ({_of_allocations("memory_rss")}) > 0
+        or
+        {_OF_A_TASK} ({_of_allocations("memory_usage")})
+        """,
+    ),
     (recorded.TASK_MEMORY_RESERVED, f"{_OF_A_TASK} ({_of_allocations('memory_allocated')})"),
     # Without cgroups there is no limit, and no `usage`. Drivers that know nothing more say the same of both, the cache of
     # files included.

@@ -80,6 +80,13 @@ CHECKS_ROUND_SECONDS = _said(
 
 # While there is something to say.
 
+NAME = _said(
+    "outrider_job_name",
+    Unit.BOOLEAN,
+    "1 for a job whose `name` differs from its ID. Nomad's clients label the series of tasks with the name.",
+    *_JOB,
+    "name",
+)
 SETTING_REFUSED = _said(
     "outrider_job_setting_refused",
     Unit.BOOLEAN,

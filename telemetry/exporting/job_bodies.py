@@ -267,6 +267,7 @@ class Job(msgspec.Struct, frozen=True):
     ModifyIndex: int = 0
     CreateIndex: int = 0
     Version: int = 0
+    Name: str = ""
 
 
 class _Versions(msgspec.Struct, frozen=True):

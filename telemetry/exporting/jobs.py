@@ -39,6 +39,8 @@ class Known:
     lines: list[str] | None = None
     created: int = 0
     meta: dict[str, str] = field(default_factory=dict)
+    name: str = ""
+    """Empty unless it differs from the ID."""
 
     @property
     def size(self) -> int:
@@ -59,6 +61,7 @@ class Known:
     def register(self, job: Job, now: float, *, is_followed: bool) -> None:
         """Take in a version of the job. *is_followed* says that no version before it was missed."""
         self.modified, self.created, self.meta = job.JobModifyIndex, job.CreateIndex, job.Meta or {}
+        self.name = "" if job.Name == job.ID else job.Name
         self.problems = "; ".join(problems(self.meta))[:PROBLEM_LETTERS_MAX]
         if self.runs is not None:
             self.runs.register(job, now)

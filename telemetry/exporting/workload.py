@@ -258,6 +258,7 @@ class Workload:
                     ((*key, name), (group, known.owner)) for name, group in known.groups.items() if known.owner.alerts
                 )
         found += self._pages.samples(groups, self._owned, now)
+        found += (Sampled(series.NAME, 1.0, (*key, known.name)) for key, known in self._jobs.items() if known.name)
         if sight is None or sight.confirmed_at:
             found.append(Sampled(series.LEFT_OUT, float(len(self._left_out))))
         return found if sight is None else [*found, *self._sight_samples(now, sight)]

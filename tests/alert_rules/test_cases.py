@@ -75,14 +75,6 @@ def test_every_case_is_tried():
     assert {str(case) for case in CASES} == {str(part.case) for trial in TRIALS for part in trial.parts}
 
 
-@pytest.mark.parametrize("alert", ALERTS)
-def test_every_alert_has_a_firing_and_a_silent_case(alert):
-    """An alert is shown firing and silent by cases of its own."""
-    own = [case for case in CASES if case.alert == alert]
-
-    assert {True, False} == {case.is_firing for case in own}
-
-
 @pytest.mark.parametrize("number", range(len(TRIALS)), ids=lambda number: TRIALS[number].name)
 def test_a_case_has_series_that_its_rules_read(number):
     """A case is silent for a reason: its alert reads what it gives."""

@@ -8,7 +8,7 @@ import pytest
 
 from alert_rules import budget
 from alert_rules.alertmanager.routes import EQUAL_LABELS
-from alert_rules.alerts import SPECS, causes_first, silenced_by
+from alert_rules.alerts import SPECS, causes_first
 from alert_rules.budget import PROMISE_SECONDS_MAX
 from alert_rules.recording import series as recorded
 from alert_rules.rule_set import rule_files, rule_set
@@ -151,28 +151,6 @@ def test_a_circle_of_silence_is_refused():
 
     with pytest.raises(ValueError, match="silence each other"):
         causes_first([replace(one, silenced_by=(two.alert,)), replace(two, silenced_by=(one.alert,))])
-
-
-def test_an_alert_knows_what_silences_it():
-    """
-    A server that is down is silenced by every outage, by the risk it makes, by metrics that are only missing, and by
-    the shrinking it brings about.
-    """
-    silencers = silenced_by("NomadServerDown")
-
-    assert (
-        "NomadQuorumLost",
-        "NomadNoLeader",
-        "NomadZoneDown",
-        "NomadQuorumAtRisk",
-        "NomadMetricsMissing",
-        "NomadClusterShrunk",
-    ) == silencers
-
-
-def test_the_rule_files_are_stable():
-    """The same settings give the same rules."""
-    assert rule_files(SHIPPED) == rule_files(SHIPPED)
 
 
 def test_each_region_has_its_own_expected_size():

@@ -77,7 +77,7 @@ def questions(dashboard: Dashboard, end: float) -> list[Question]:
     settings = RuleSettings(cluster=CLUSTER, regions=(ExpectedRegion(name=REGION, expected_servers=SERVERS),))
     board = read_board(dashboard.uid, render(dashboard, settings))
     shown = Range(end - RANGE_SECONDS, end, "now-6h", "now")
-    values = {"cluster": CLUSTER, "region": REGION, "namespace": NAMESPACE, "job": ASKED_JOB}
+    values = {"cluster": CLUSTER, "region": REGION, "namespace": NAMESPACE, "job": ASKED_JOB, "alias": ""}
     chosen = {
         each.name: Chosen(each, (values[each.name],), (values[each.name],))
         for each in board.variables
@@ -132,7 +132,7 @@ class Asking:
 
 
 @contextmanager
-def prometheus_on(prometheus: Program, blocks: Path, folder: Path) -> Iterator[tuple[int, int]]:
+def prometheus_on(prometheus: Program, blocks: Path, folder: Path, *flags: str) -> Iterator[tuple[int, int]]:
     """Serve a copy of *blocks*; give its port and the process' id."""
     data = folder / f"data-{prometheus.version}"
     shutil.copytree(blocks, data)
@@ -147,6 +147,7 @@ def prometheus_on(prometheus: Program, blocks: Path, folder: Path) -> Iterator[t
         "--storage.tsdb.min-block-duration=2h",
         "--storage.tsdb.max-block-duration=2h",
         f"--web.listen-address=127.0.0.1:{port}",
+        *flags,
     ]
     with (folder / f"{prometheus}.log").open("w") as log:
         process = subprocess.Popen(command, stdout=log, stderr=log)

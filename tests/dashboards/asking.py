@@ -65,7 +65,7 @@ class Asker:
         values["$__interval"] = f"{STEP_SECONDS}s"
         values |= {f"${choice.name}": ".*" for choice in dashboard.choices if choice.has_all}
         # The page of one job takes a pattern: all are asked about at once.
-        values |= {"$namespace": values.get("$namespace", "default"), "${job:regex}": ".*"}
+        values |= {"$namespace": values.get("$namespace", "default"), "${job:regex}": ".*", "${alias:regex}": ""}
         interval = max(4 * self.scrape_seconds, STEP_SECONDS + self.scrape_seconds)
         values["$__rate_interval"] = f"{math.ceil(interval)}s"
         for row, panel, series in _queries(dashboard):
@@ -77,7 +77,9 @@ class Asker:
             asked = self._asked(dashboard, note.name, note.expr, is_sure=False)
             self._query(asked, filled(_SHIPPED.expression(note.expr), values), at, is_range=True)
         for choice in dashboard.choices:
-            asked = self._asked(dashboard, choice.name, f"{choice.label} of {choice.series}", is_sure=True)
+            asked = self._asked(
+                dashboard, choice.name, f"{choice.label} of {choice.series}", is_sure=not choice.is_hidden
+            )
             path = f"/api/v1/label/{choice.label}/values"
             series = filled(_SHIPPED.expression(choice.series), values)
             answer = self._get(asked, path, {"match[]": series, "start": at - 3600, "end": at})

@@ -103,6 +103,14 @@ class Browser:
             while await self.value(is_drawn) != "yes":  # noqa: ASYNC110 - the page has no event for us
                 await asyncio.sleep(0.1)
 
+    async def show(self, html, *, width):
+        """Show *html* in a light window so wide, and return its height in pixels."""
+        size = {"width": width, "height": 100, "deviceScaleFactor": 1, "mobile": False}
+        await self._send("Emulation.setDeviceMetricsOverride", size)
+        await self._send("Emulation.setEmulatedMedia", {"features": []})
+        await self.value(f"document.open(); document.write({json.dumps(html)}); document.close()")
+        return await self.value("document.documentElement.scrollHeight")
+
     async def value(self, expression):
         """Return the value of JavaScript in the page; raises AssertionError for an exception there."""
         found = await self._send(

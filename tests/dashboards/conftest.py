@@ -1,7 +1,8 @@
-"""What tests of dashboards share: a browser."""
+"""What tests of dashboards share: a browser, and Grafana's own code."""
 
 import pytest
 
+from tests.dashboards import grafana_data
 from tests.dashboards.chromium import NoChromium, fetch
 
 
@@ -12,3 +13,9 @@ def chromium():
         fetch()
     except NoChromium as error:
         pytest.skip(f"no pictures of the dashboards: {error}")
+
+
+@pytest.fixture(scope="session")
+def node():
+    """Node.js with `@grafana/data`. Its installation takes too long for `make test`."""
+    return grafana_data.find() or pytest.skip("@grafana/data is not installed: `make dashboards-grafana` installs it")

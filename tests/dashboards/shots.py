@@ -4,9 +4,6 @@ Light, dark, and 390 pixels wide; of all dashboards, or of those that `--only` n
 started that has jobs, one of which finds no place, and loses its leader and a client on the way.
 Each page is looked at as well: a query that failed, or a page wider than its window, makes the exit code 1. Without
 Chromium the reason is printed and the exit code is 0.
-
-With `--readme` two pictures are made instead, those of the docs in `dashboards/pictures`: of a drill in which a real
-Nomad lost its quorum, replayed to a Prometheus and an Alertmanager in five minutes.
 """
 
 import argparse
@@ -15,9 +12,6 @@ import contextlib
 import sys
 import tempfile
 import threading
-import time
-from dataclasses import dataclass, replace
-from datetime import UTC, datetime
 from pathlib import Path
 
 from compose.drill.jobs import FAIL, Jobs, job, unplaceable_job
@@ -29,13 +23,9 @@ from dashboards.preview.server import Preview, PreviewServer
 from telemetry.clock import SystemClock
 from telemetry.nomad_api import ApiSettings
 from telemetry.prometheus_api import Prometheus
-from tests.alert_rules.timeline import SHIPPED
 from tests.compose.free_ports import free_base
 from tests.conftest import ROOT
 from tests.dashboards.chromium import NoChromium, browser, fetch
-from tests.detection.recordings import load
-from tests.detection.replay_stage import Stage, replay
-from tests.tools import find_or_explain
 
 OUT = ROOT / ".outrider/shots"
 LOOKS = (("light", 1_500, False), ("dark", 1_500, True), ("phone", 390, True))
@@ -43,29 +33,6 @@ LOOKS = (("light", 1_500, False), ("dark", 1_500, True), ("phone", 390, True))
 
 HEALTHY_SECONDS, WITHOUT_SECONDS = 90.0, 60.0
 """How long the cluster is watched whole, and then without the server that led."""
-
-README_OUT = ROOT / "dashboards/pictures"
-README_RECORDING = "iib-quorum-lost-kill-leader-and-follower"
-README_HEALTHY_SECONDS, README_SHOWN_BEFORE_SECONDS = 160, 120.0
-"""How much health is put before the recording, and how much of it is shown."""
-
-
-@dataclass(frozen=True)
-class Picture:
-    """One of the README: the first *height* pixels of a page, which end below a panel; until *after* seconds of the fault."""
-
-    uid: str
-    height: int
-    is_dark: bool
-    after: float
-    width: int = 1_200
-
-
-README_PICTURES = (
-    # The quorum is gone, its page has fired; the servers are started again 68 s after they were killed.
-    Picture("outrider-cluster", 994, is_dark=False, after=60.0),
-    Picture("outrider-review", 800, is_dark=True, after=125.0),
-)
 
 FAILED = "[...document.querySelectorAll('.failed')].map((each) => each.textContent)"
 THEME = "document.documentElement.dataset.theme"
@@ -78,7 +45,6 @@ def main(arguments=None):
     parser.add_argument("--prometheus", help="one that watches a cluster of yours")
     parser.add_argument("--dir", type=Path, default=ROOT / "compose/generated/dashboards", help="folder of dashboards")
     parser.add_argument("--out", type=Path, help="where pictures are put")
-    parser.add_argument("--readme", action="store_true", help="only the two of the docs, in their place")
     parser.add_argument("--only", nargs="+", metavar="UID", help="only these dashboards")
     parser.add_argument("--last", default="15m", help="how much is shown of a Prometheus of yours")
     chosen = parser.parse_args(arguments)
@@ -93,10 +59,8 @@ def main(arguments=None):
     if unknown:
         parser.error(f"--only {' '.join(unknown)}: {chosen.dir} has {', '.join(uids)}")
     wanted = chosen.only or uids
-    out = chosen.out or (README_OUT if chosen.readme else OUT)
+    out = chosen.out or OUT
     out.mkdir(parents=True, exist_ok=True)
-    if chosen.readme:
-        return _ended(len(README_PICTURES), out, take_for_readme(boards, out))
     with contextlib.ExitStack() as stack:
         url, start = (chosen.prometheus, f"now-{chosen.last}") if chosen.prometheus else stack.enter_context(_cluster())
         served = stack.enter_context(serving(boards, url, start))
@@ -128,40 +92,6 @@ async def take(url, uids, folder, looks=LOOKS):
                 if seen > width:
                     problems.append(f"{uid}, {look}: {seen} pixels wide in a window of {width}")
                 print(f"{uid}-{look}.png", flush=True)
-    return problems
-
-
-def take_for_readme(boards, folder):
-    """Replay the drill of the README, put its pictures into *folder*, and return what is wrong with them."""
-    (prometheuses, absent), (alertmanagers, also_absent) = map(find_or_explain, ("prometheus", "alertmanager"))
-    if not prometheuses or not alertmanagers:
-        return [also_absent if prometheuses else absent]
-    recording = replace(load(README_RECORDING), name="global").with_health(README_HEALTHY_SECONDS)
-    moment = recording.fault + max(picture.after for picture in README_PICTURES)
-    problems = []
-
-    def look(address):
-        fault = time.time() - moment + recording.fault
-        with serving(boards, f"http://{address}", "now-1h") as url:
-            problems.extend(asyncio.run(_shoot(url, folder, fault)))
-
-    with tempfile.TemporaryDirectory(prefix="readme-") as scratch:
-        stage = Stage(prometheuses[-1], alertmanagers[-1], SHIPPED)
-        replay([recording], [stage], Path(scratch), moment, {moment: look})
-    return problems
-
-
-async def _shoot(url, folder, fault):
-    """Take the pictures of the README of a fault at so many Unix seconds; return what is wrong with them."""
-    problems = []
-    async with browser() as page:
-        for picture in README_PICTURES:
-            ends = (fault - README_SHOWN_BEFORE_SECONDS, fault + picture.after)
-            start, end = (datetime.fromtimestamp(at, UTC).strftime("%Y-%m-%dT%H:%M:%SZ") for at in ends)
-            address = f"{url}/d/{picture.uid}?from={start}&to={end}"
-            await page.open(address, width=picture.width, is_dark=picture.is_dark)
-            await page.shot(folder / f"{picture.uid}.png", width=picture.width, height=picture.height)
-            problems += [f"{picture.uid}: {text}" for text in await page.value(FAILED)]
     return problems
 
 

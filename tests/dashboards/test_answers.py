@@ -6,6 +6,7 @@ import pytest
 import yaml
 
 from alert_rules.settings import Choice, ExpectedRegion, RuleSettings
+from dashboards.clients_work import CLIENTS_WORK
 from dashboards.cluster_overview import CLUSTER_OVERVIEW
 from dashboards.job import JOB
 from dashboards.jobs import JOBS
@@ -100,6 +101,7 @@ def test_no_elections_are_told_only_where_somebody_counts(answers):
 
 
 OF = f'{PLACE}, namespace="namespace", exported_job="job", task_group="web"'
+LISTED = series("outrider_job_wanted", "1x300", OF)
 ROW = '{namespace="namespace", exported_job="job"}'
 
 
@@ -127,7 +129,7 @@ def test_what_a_job_is_to_have_is_known_without_the_exporter_too(answers, has_ex
 
     answers(column("running"), told, {"1m": [(ROW, 1)]})
     answers(column("wanted"), told, {"1m": [(ROW, wanted)]})
-    answers(exprs(JOB, "Running allocations")[1], told, {"1m": [("{}", wanted)]})
+    answers(exprs(JOB, "Running and wanted allocations")[1], told, {"1m": [("{}", wanted)]})
 
 
 def test_a_job_uses_a_share_of_what_all_its_tasks_reserve(answers):
@@ -149,8 +151,23 @@ def test_a_job_uses_a_share_of_what_all_its_tasks_reserve(answers):
         for name, value in zip(names, values, strict=True)
     ]
 
-    answers(column("CPU"), told, {"1m": [(ROW, 0.3)]})
-    answers(column("memory"), told, {"1m": [(ROW, 0.25)]})
+    answers(column("CPU"), [*told, LISTED], {"1m": [(ROW, 0.3)]})
+    answers(column("memory"), [*told, LISTED], {"1m": [(ROW, 0.25)]})
+
+
+@pytest.mark.parametrize(("rss", "used"), [("30 30", 30), ("0 0", 50), ("_ _", 50)])
+def test_memory_is_the_usage_where_nomad_reports_no_rss(answers, rss, used):
+    """Under cgroup v2 the RSS is missing or 0 before Nomad 1.10.1."""
+    task = f'{OF}, task="t", alloc_id="0123abcd-1", role="client", instance="instance"'
+    told = [
+        series(f"nomad_client_allocs_memory_{name}", values, task)
+        for name, values in {"rss": rss, "usage": "50 50", "allocated": "100 100"}.items()
+    ]
+    allocation = 'allocation="0123abcd", task="t"'
+
+    answers(exprs(JOB, "Memory usage by allocation")[0], told, {"1m": [(f"{{{allocation}}}", used)]})
+    answers(exprs(JOB, "Allocations")[-1], told, {"1m": [(f'{{{allocation}, instance="instance"}}', used / 100)]})
+    answers(exprs(CLIENTS_WORK, "Task memory usage")[0], told, {"1m": [('{exported_job="job", task="t"}', used)]})
 
 
 @pytest.mark.parametrize("name", ["outrider_job_oom_kills", "outrider:group_oom_kills"])
@@ -170,7 +187,7 @@ def test_restarts_are_counted_although_their_counter_ends_after_a_minute(answers
         series("nomad_client_allocs_restart", "_x110 1 stale", f'{OF}, task="t", alloc_id="b"'),
     ]
 
-    answers(column("restarts"), told, {"140m": [(ROW, 4)], "250m": []})
+    answers(column("restarts"), [*told, LISTED], {"140m": [(ROW, 4)], "250m": [(ROW, 0)]})
 
 
 @pytest.mark.parametrize(("status", "value"), [("running", 1), ("promotion", 2), ("failed", 3), ("", 0)])

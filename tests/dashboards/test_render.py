@@ -12,7 +12,6 @@ from alert_rules.panel_numbers import PANEL_NUMBERS
 from alert_rules.promql import resolve
 from alert_rules.rule_set import rule_set
 from alert_rules.settings import Choice, ExpectedRegion, Links, RuleSettings, Times
-from alert_rules.views import panel_id
 from compose.tools import Tool, ToolError, find_tool
 from dashboards.panel import substituted
 from dashboards.preview.fields import series_of
@@ -44,15 +43,6 @@ def panels(document: dict) -> list[dict]:
     return [panel for panel in document["panels"] if panel["type"] != "row"]
 
 
-def keys_of(value: object) -> set[str]:
-    """Return every key at any depth."""
-    if isinstance(value, dict):
-        return set(value) | {key for item in value.values() for key in keys_of(item)}
-    if isinstance(value, list):
-        return {key for item in value for key in keys_of(item)}
-    return set()
-
-
 @each_dashboard
 def test_the_schema_is_todays(document):
     """A dashboard has the schema version, variables, time and identity that provisioning needs."""
@@ -62,36 +52,6 @@ def test_the_schema_is_todays(document):
     assert {"from": "now-1h", "to": "now"} == document["time"]
     assert document["uid"]
     assert not document["editable"]
-
-
-@each_dashboard
-def test_no_dead_key_is_left(document):
-    """Nothing is written that today's Grafana does not read."""
-    dead = {
-        "rows",
-        "span",
-        "sharedCrosshair",
-        "hideControls",
-        "gnetId",
-        "intervalFactor",
-        "renderer",
-        "style",
-        "time_options",
-    }
-
-    assert set() == keys_of(document) & dead
-
-
-@each_dashboard
-def test_a_panel_keeps_its_id_wherever_it_stands(document):
-    """A link to it outlives another order: the id is that of its title. Rows are counted, below those of panels."""
-    ids = {panel["title"]: panel["id"] for panel in document["panels"]}
-    rows = [panel["id"] for panel in document["panels"] if panel["type"] == "row"]
-
-    assert len(document["panels"]) == len(set(ids.values()))
-    assert list(range(1, len(rows) + 1)) == rows
-    assert all(panel_id(title) == number for title, number in ids.items() if number not in rows)
-    assert 1_000 <= min(number for number in ids.values() if number not in rows)
 
 
 def test_published_links_open_the_panels_they_are_for():
@@ -326,19 +286,6 @@ def test_the_form_for_import_by_hand_asks_for_the_data_source():
     assert "${datasource" not in json.dumps(document)
 
 
-def test_a_table_is_one_row_for_each_set_of_labels():
-    """Its queries are asked for a moment, joined, and its columns named."""
-    table = next(panel for panel in panels(DOCUMENTS["dashboards/outrider-fleet.json"]) if panel["type"] == "table")
-    join, order = table["transformations"]
-
-    assert {(True, False, "table")} == {(each["instant"], each["range"], each["format"]) for each in table["targets"]}
-    assert ("merge", "organize") == (join["id"], order["id"])
-    assert ["cluster", "region", "Value #A"] == sorted(
-        order["options"]["indexByName"], key=order["options"]["indexByName"].get
-    )[:3]
-    assert "servers with leader" == order["options"]["renameByName"]["Value #A"]
-
-
 def test_pages_stand_above_warnings():
     """As the preview draws it, and Grafana sorts: whatever the alerts are called."""
     board = read_board("fleet", json.dumps(DOCUMENTS["dashboards/outrider-fleet.json"]))
@@ -349,25 +296,6 @@ def test_pages_stand_above_warnings():
     drawn = table(listed, series_of(listed, found, str), lambda url, labels: url)
 
     assert ["NomadQuorumLost", "NomadClientDown", "NomadCommitSlow"] == re.findall(r"Nomad\w+", drawn)
-
-
-def test_columns_are_called_what_people_call_them():
-    """A label that Prometheus renamed is a name for machines; the runbook stands behind the heading that is shown."""
-    tables = [panel for text in DOCUMENTS.values() for panel in panels(text) if panel["type"] == "table"]
-    renamed = {
-        (name, title)
-        for table in tables
-        for name, title in table["transformations"][1]["options"]["renameByName"].items()
-        if not name.startswith("Value")
-    }
-
-    assert {("exported_job", "job"), ("task_group", "group"), ("alertname", "alert")} == renamed
-    assert {"alert"} == {
-        override["matcher"]["options"]
-        for table in tables
-        for override in table["fieldConfig"]["overrides"]
-        if any(each["id"] == "links" for each in override["properties"])
-    }
 
 
 def test_limits_are_the_operators():

@@ -70,10 +70,10 @@ def test_links_lead_to_files():
 
 
 def test_the_pictures_are_small():
-    """The README has one, with a text for who does not see it, and no picture takes more than 150 kB to load."""
-    assert 1 == README.count("![") == len(re.findall(r"!\[[^\]]{20,}\]", README))
+    """Each is shown on a page, with a text for who does not see it, and none takes more than 150 kB to load."""
+    pages = README + (ROOT / "compose/DASHBOARDS.md").read_text("utf-8")
     pictures = list((ROOT / "dashboards/pictures").glob("*.png"))
-    assert 2 == len(pictures)
+    assert {picture.name for picture in pictures} == set(re.findall(r"!\[[^\]]{20,}\]\(\S*/([^/)]+)\)", pages))
     for picture in pictures:
         content = picture.read_bytes()
         assert content.startswith(b"\x89PNG\r\n")

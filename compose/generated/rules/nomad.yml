@@ -388,9 +388,11 @@ groups:
   - record: outrider:job_missing
     expr: |-
       sum by (cluster, region, namespace, exported_job) (
-        max by (cluster, region, namespace, exported_job, task_group) (outrider_job_missing{cluster="demo"})
-        or
-        max by (cluster, region, namespace, exported_job, task_group) (nomad_nomad_job_summary_queued{cluster="demo"} > 0)
+        (
+          max by (cluster, region, namespace, exported_job, task_group) (outrider_job_wanted{cluster="demo"} - outrider_job_running{cluster="demo"})
+          or
+          max by (cluster, region, namespace, exported_job, task_group) (nomad_nomad_job_summary_queued{cluster="demo"} + nomad_nomad_job_summary_starting{cluster="demo"})
+        ) > 0
       )
   - record: outrider:group_oom_kills
     expr: |-
@@ -2801,7 +2803,10 @@ groups:
   interval: 1m
   rules:
   - record: outrider:task_memory_bytes
-    expr: max by (cluster, region, namespace, exported_job, task_group, task) (last_over_time(nomad_client_allocs_memory_rss{cluster="demo"}[1m]))
+    expr: |-
+      max by (cluster, region, namespace, exported_job, task_group, task) (last_over_time(nomad_client_allocs_memory_rss{cluster="demo"}[1m])) > 0
+      or
+      max by (cluster, region, namespace, exported_job, task_group, task) (last_over_time(nomad_client_allocs_memory_usage{cluster="demo"}[1m]))
   - record: outrider:task_memory_reserved_bytes
     expr: max by (cluster, region, namespace, exported_job, task_group, task) (last_over_time(nomad_client_allocs_memory_allocated{cluster="demo"}[1m]))
   - record: outrider:task_memory_ratio

@@ -19,6 +19,6 @@ def test_threads_never_get_the_same_id():
 
 def test_an_id_that_is_derived_stays():
     """A repeated request makes the same evaluation, on whichever server it ends."""
-    assert derived_id("request") == derived_id("request")
+    assert "1f58b914-5b24-d108-d7ac-38887338b3ea" == derived_id("request")
     assert derived_id("request") != derived_id("another")
     assert SHAPE.fullmatch(derived_id("request"))

@@ -189,18 +189,62 @@ CLIENTS = (
         ),
     ),
     Case(
-        name="a job that lacks allocations: by the exporter, and by what waits to be placed where there is none",
+        name="a job that lacks allocations: by the exporter, and by what is queued or starting where there is none",
         series={
-            'outrider_job_missing{namespace="n",exported_job="a",task_group="g",type="service"}': flat(2, 750),
-            'outrider_job_missing{namespace="n",exported_job="a",task_group="h",type="service"}': flat(1, 750),
-            'nomad_nomad_job_summary_queued{role="server",namespace="n",exported_job="a",task_group="g"}': flat(1, 750),
-            'nomad_nomad_job_summary_queued{role="server",namespace="n",exported_job="b",task_group="g"}': flat(4, 750),
-            'nomad_nomad_job_summary_queued{role="server",namespace="n",exported_job="c",task_group="g"}': flat(0, 750),
+            f'{name}{{role="{role}",instance="{instance}",namespace="n",exported_job="{job}",task_group="{group}"}}': flat(
+                value, 750
+            )
+            for role, names, rows in (
+                (
+                    "exporter",
+                    ("outrider_job_wanted", "outrider_job_running"),
+                    (
+                        ("e1", "a", "g", 3, 1),
+                        ("e2", "a", "g", 3, 2),
+                        ("e1", "a", "h", 1, 0),
+                        ("e1", "a", "canaries", 2, 3),
+                        ("e1", "well", "g", 1, 1),
+                    ),
+                ),
+                (
+                    "server",
+                    ("nomad_nomad_job_summary_queued", "nomad_nomad_job_summary_starting"),
+                    (
+                        ("s1", "a", "g", 1, 0),
+                        ("s1", "well", "g", 0, 1),
+                        ("s1", "b", "g", 3, 1),
+                        ("s2", "b", "g", 1, 1),
+                        ("s1", "b", "h", 0, 1),
+                        ("s1", "c", "g", 0, 0),
+                    ),
+                ),
+            )
+            for instance, job, group, *values in rows
+            for name, value in zip(names, values, strict=True)
         },
         recorded=(
             recorded("outrider:job_missing", 100.0, 3, namespace="n", exported_job="a"),
-            recorded("outrider:job_missing", 100.0, 4, namespace="n", exported_job="b"),
+            recorded("outrider:job_missing", 100.0, 5, namespace="n", exported_job="b"),
             recorded("outrider:job_missing", 100.0, None, namespace="n", exported_job="c"),
+            recorded("outrider:job_missing", 100.0, None, namespace="n", exported_job="well"),
+        ),
+    ),
+    Case(
+        name="a run lacks what is queued, and not what is starting",
+        series={
+            f'nomad_nomad_job_summary_{state}{{role="server",instance="{instance}",namespace="n",'
+            f'exported_job="p/periodic-{run}",parent_id="p",task_group="{group}"}}': flat(value, 750)
+            for instance, run, group, *values in (
+                ("s1", 1, "g", 0, 1),
+                ("s1", 2, "g", 2, 1),
+                ("s2", 2, "g", 1, 1),
+                ("s1", 2, "h", 1, 0),
+            )
+            for state, value in zip(("queued", "starting"), values, strict=True)
+        },
+        recorded=(
+            recorded("outrider:job_missing", 100.0, None, namespace="n", exported_job="p/periodic-1"),
+            recorded("outrider:job_missing", 100.0, 3, namespace="n", exported_job="p/periodic-2"),
         ),
     ),
     Case(

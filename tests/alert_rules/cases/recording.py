@@ -465,6 +465,25 @@ TASKS = (
         ),
     ),
     Case(
+        name="a task without RSS holds its usage, which includes the file cache and so has no ratio",
+        series={
+            **_memory("absent", "a", usage=90, allocated=100),
+            **_memory("absent", "b", usage=80, allocated=100),
+            **_memory("zero", "a", rss=0, usage=70, allocated=100),
+            **_memory("both", "a", rss=1, usage=70, allocated=100),
+            f"nomad_client_allocs_memory_usage{{{_task('ended', 'a')}}}": "200x4 60x5 stale",
+        },
+        recorded=(
+            recorded("outrider:task_memory_bytes", 60.0, 90, task="absent", task_group="g", exported_job="web"),
+            recorded("outrider:task_memory_bytes", 60.0, 70, task="zero"),
+            recorded("outrider:task_memory_bytes", 60.0, 1, task="both"),
+            recorded("outrider:task_memory_bytes", 60.0, 60, task="ended"),
+            recorded("outrider:task_memory_bytes", 100.0, 60, task="ended"),
+            recorded("outrider:task_memory_bytes", 125.0, None, task="ended"),
+            recorded("outrider:task_memory_ratio", 60.0, None, task="absent"),
+        ),
+    ),
+    Case(
         name="an allocation that has ended counts for a minute, with its last values",
         series={
             f"nomad_client_allocs_{what}{{{_task(task, 'a')}}}": f"{2 * value + 50}x4 {value}x5 stale"

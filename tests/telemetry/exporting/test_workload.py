@@ -308,6 +308,19 @@ def test_no_more_groups_are_followed_than_promised():
     assert 1.0 == life.said(4.0)["outrider_jobs_left_out"]
 
 
+@pytest.mark.parametrize("kind", ["service", "batch"])
+def test_a_name_is_exported_while_it_differs_from_the_id(kind):
+    """Dashboards need it to find the series of the job's tasks."""
+    life = Life()
+    life.job(kind=kind, Name="Shop")
+
+    assert [{("Shop",): 1.0}] * 2 == [life.said(at).get("name") for at in (1.0, 900.0)]
+
+    life.job(901.0, kind=kind, Name="web")
+
+    assert "name" not in life.said(902.0)
+
+
 def test_a_label_is_left_out_where_it_says_nothing(life):
     """Prometheus' text format, with the signs of names escaped."""
     life.job(50.0, name='a"b')
