@@ -90,6 +90,9 @@ dashboards-grafana: $(TESTS) tools ## Install @grafana/data, and run every panel
 dashboards-scene: $(TESTS) tools ## Break jobs and servers of a real Nomad; renew the docs' pictures and the recording that panels are tested on.
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.dashboards.scene "$$program"
 
+rule-check: $(TESTS) tools ## Say whether an alert or a recording rule is complete: make rule-check ONLY=NomadNoLeader
+	@$(BIN)/python -m tests.alert_rules.complete $(ONLY)
+
 rules-test: $(TESTS) tools ## Run every case of every alert, and every wrong form of every rule on the cases. One rule: make rules-test ONLY=NomadNoLeader
 	@$(BIN)/python -m tests.alert_rules.prove $(ONLY)
 

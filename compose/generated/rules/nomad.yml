@@ -391,7 +391,9 @@ groups:
         (
           max by (cluster, region, namespace, exported_job, task_group) (outrider_job_wanted{cluster="demo"} - outrider_job_running{cluster="demo"})
           or
-          max by (cluster, region, namespace, exported_job, task_group) (nomad_nomad_job_summary_queued{cluster="demo"} + nomad_nomad_job_summary_starting{cluster="demo"})
+          max by (cluster, region, namespace, exported_job, task_group) (nomad_nomad_job_summary_queued{cluster="demo"} + nomad_nomad_job_summary_starting{cluster="demo", parent_id=""})
+          or
+          max by (cluster, region, namespace, exported_job, task_group) (nomad_nomad_job_summary_queued{cluster="demo", parent_id!=""})
         ) > 0
       )
   - record: outrider:group_oom_kills

@@ -1,0 +1,138 @@
+"""Whether an alert or a recording rule is complete: `python -m tests.alert_rules.complete NAME`.
+
+Three steps, the fastest first: its parts exist, the tests of the rules pass, and its cases notice the wrong forms of its
+rule. The first step with a problem lists all of its problems, and the exit code is 1.
+"""
+
+import difflib
+import subprocess
+import sys
+
+from alert_rules.alerts import BY_NAME, blindness
+from alert_rules.recording.series import RECORDED
+from alert_rules.settings import Choice
+from compose.drill.matrix import FAULTS
+from dashboards.render import DASHBOARDS
+from tests.alert_rules import runbook_rules
+from tests.alert_rules.collection import cases
+from tests.alert_rules.mutation import mutants_of
+from tests.alert_rules.mutation_running import Check
+from tests.alert_rules.prove import all_trials, known_survivors
+from tests.alert_rules.trial import case_settings, rule_graph
+from tests.tools import find_or_explain
+
+PANELS = {(board.view, panel.title) for board in DASHBOARDS for panel in board.panels}
+NEEDS_OUTRIDER = {
+    (board.view, panel.title) for board in DASHBOARDS for row in board.rows if row.is_ours for panel in row.panels
+}
+PROVEN = {
+    (fault.name, alert)
+    for fault in FAULTS
+    for arrivals in fault.arrives.values()
+    for arrival in arrivals
+    for alert in arrival.alerts
+}
+TESTS = (
+    "tests/alert_rules",
+    "tests/house",
+    "tests/dashboards/test_render.py",
+    "tests/dashboards/test_uses.py",
+    "tests/compose/drill/test_matrix.py",
+    "tests/compose/check/test_silent.py",
+)
+"""The tests that go through all alerts."""
+
+
+def missing(spec):
+    """Yield each part that an alert is missing, with where it belongs."""
+    yield from runbook_rules.problems(spec.alert)
+    for part in (_cases, _panels, _fault):
+        yield from (f"{spec.alert} needs {what}" for what in part(spec))
+    for cause in {*spec.silenced_by, spec.same_onset_as} - BY_NAME.keys() - {""}:
+        yield f"{spec.alert} is inhibited by {cause}, which does not exist: correct `silenced_by` or `same_onset_as`"
+
+
+def _cases(spec):
+    kinds = {case.is_firing for case in cases() if case.alert == spec.alert}
+    if True not in kinds:
+        yield "a case in which it fires: add it to the subject's module in tests/alert_rules/cases"
+    if False not in kinds:
+        yield "a case in which it stays silent: add it to the subject's module in tests/alert_rules/cases"
+    if {number.name for number in spec.numbers} != case_settings().choices.get(spec.alert, Choice()).numbers.keys():
+        yield "the numbers for which its cases are written: add them to `NUMBERS` beside the cases"
+
+
+def _panels(spec):
+    if not spec.panels or spec.own_panels[0].dashboard is not spec.dashboard:
+        yield f"a first panel: put the title of a panel of {spec.dashboard.title!r} into `panels`"
+    elif (spec.dashboard, spec.own_panels[0].title) in NEEDS_OUTRIDER and spec not in blindness.ALERTS:
+        yield "a first panel that shows something on every Nomad, without Outrider's agent or exporter"
+    for panel in spec.all_panels:
+        if (panel.dashboard, panel.title) not in PANELS:
+            yield f"the panel {panel.title!r}, which {panel.dashboard.title!r} does not have"
+
+
+def _fault(spec):
+    if bool(spec.fault) == bool(spec.no_fault):
+        yield "either a fault of the drill in `fault`, or in `no_fault` the reason why there is none"
+    if spec.fault and (spec.fault, spec.alert) not in PROVEN:
+        yield f"a fault {spec.fault!r} that lists it in `arrives`: see compose/drill/matrix.py"
+    if spec.no_fault and any(spec.alert == alert for _, alert in PROVEN):
+        yield "`fault` instead of `no_fault`: the drill has a fault that expects it"
+
+
+def _parts(name):
+    if name in BY_NAME:
+        yield from missing(BY_NAME[name])
+    elif name not in {rule["record"] for rule in rule_graph(case_settings()).documents if "record" in rule}:
+        yield f"{name} needs a rule: add it to alert_rules/recording/rules.py or slow.py"
+
+
+def _tests(name):
+    """Run the unit tests, and of those that start promtool the ones about *name*."""
+    if subprocess.run(["make", "--no-print-directory", "generated"], stdout=subprocess.DEVNULL, check=False).returncode:
+        yield "`make generated` fails; see above"
+        return
+    chosen = f"not integration or {name if name in BY_NAME else 'recorded'}"
+    if subprocess.run([sys.executable, "-m", "pytest", "-k", chosen, *TESTS], check=False).returncode:
+        yield "tests fail; see above"
+
+
+def _wrong_forms(name):
+    promtools, absent = find_or_explain("promtool")
+    if not promtools:
+        yield absent
+        return
+    accepted = known_survivors()
+    mutants, _ = mutants_of(rule_graph(case_settings()))
+    check = Check(promtools[0], [mutant for mutant in mutants if mutant.rule == name and str(mutant) not in accepted])
+    check.run(all_trials(promtools[0]))
+    yield from (f"no case notices this wrong form: {mutant}" for mutant in check.survivors)
+    if check.survivors:
+        yield f"add cases that do, or accept the wrong forms that make no difference: make rules-test ONLY={name}"
+
+
+STEPS = (("its parts", _parts), ("the tests of the rules", _tests), ("wrong forms of its rule", _wrong_forms))
+
+
+def main(arguments):
+    """Check one alert or recorded series, and return the exit code."""
+    known = [*BY_NAME, *(metric.name for metric in RECORDED)]
+    if len(arguments) != 1 or arguments[0] not in known:
+        near = difflib.get_close_matches(" ".join(arguments), known, n=1) or ["NomadNoLeader"]
+        print(
+            f"name an alert that is in `ALERTS`, or a recorded series: make rule-check ONLY={near[0]}", file=sys.stderr
+        )
+        return 2
+    [name] = arguments
+    for title, step in STEPS:
+        print(f"checking {title}", flush=True)
+        if problems := list(step(name)):
+            print(f"{name} is not complete:", *problems, sep="\n  ")
+            return 1
+    print(f"{name} is complete")
+    return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))
