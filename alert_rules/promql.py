@@ -183,7 +183,7 @@ class _Reader:
         unit = _aggregated_unit(operation, inner.unit)
         if operation in _KEEPS_ALL_LABELS:
             return Shape(inner.labels, unit)
-        added = frozenset({tree.param.val} if operation == "count_values" else ())
+        added = frozenset({tree.param.val} if tree.param is not None and operation == "count_values" else ())
         if tree.modifier is None:
             return Shape(added, unit)
         named = frozenset(tree.modifier.labels)

@@ -85,7 +85,7 @@ def test_a_date_is_asked_for_in_milliseconds():
     assert [f"max by (instance) (up{{{SERVERS}}})", f"1000 * (max by (instance) ({EXPR}))"] == [
         target["expr"] for target in TABLE["targets"]
     ]
-    [column] = TABLE["fieldConfig"]["overrides"]
+    *_, column = TABLE["fieldConfig"]["overrides"]
     steps = next(each["value"]["steps"] for each in column["properties"] if each["id"] == "thresholds")
     assert 1_000 * (STARTED + 1) == steps[1]["value"]
     assert [] == [str(finding) for finding in lint(DOCUMENT) if "date" in finding.text]

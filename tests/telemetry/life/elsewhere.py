@@ -97,6 +97,10 @@ PROVEN: dict[Metric, Proven] = {
             f"{_JOB_READER}::test_what_cannot_be_read_is_said_until_it_can", "of a server that refuses and then answers"
         ),
     ),
+    workload.NAME: Proven(
+        "tests/telemetry/exporting/test_workload.py::test_a_name_is_exported_while_it_differs_from_the_id",
+        "against the name that the job was registered with",
+    ),
     workload.PARTIAL: Proven(
         f"{_JOB_READER}::test_a_token_for_some_namespaces_watches_those_and_says_so",
         "against the namespaces that the token allows",
