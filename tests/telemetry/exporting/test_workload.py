@@ -310,7 +310,7 @@ def test_no_more_groups_are_followed_than_promised():
 
 @pytest.mark.parametrize("kind", ["service", "batch"])
 def test_a_name_is_exported_while_it_differs_from_the_id(kind):
-    """Dashboards need it to find the series of the job's tasks."""
+    """Dashboards need `outrider_job_name` to find the series of the job's tasks."""
     life = Life()
     life.job(kind=kind, Name="Shop")
 
