@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from outrider.__main__ import PACKAGES
+from compose.entry.outrider.__main__ import PACKAGES
 
 ROOT = Path(__file__).parents[2]
 
@@ -16,7 +16,7 @@ ROOT = Path(__file__).parents[2]
 def site(tmp_path):
     """A folder with the few files of an installed Outrider that `--version` reads."""
     site = tmp_path / "site"
-    shutil.copytree(ROOT / "outrider", site / "outrider")
+    shutil.copytree(ROOT / "compose/entry/outrider", site / "outrider")
     for name in PACKAGES:
         (site / name).mkdir()
         for path in (ROOT / name).iterdir():

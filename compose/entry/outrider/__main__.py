@@ -7,15 +7,17 @@ same folder, as docker-compose is.
 import sys
 from collections.abc import Sequence
 from importlib.machinery import ModuleSpec, PathFinder
-from importlib.util import spec_from_file_location
+from importlib.util import find_spec, spec_from_file_location
 from pathlib import Path
 
 PACKAGES = ("agent", "alert_rules", "compose", "dashboards", "telemetry")
-_HOME = Path(__file__).resolve().parent.parent
+_OURS = find_spec("alert_rules")
+"""The one of them whose name is rare."""
+_HOME = Path((_OURS and _OURS.origin) or __file__).parent.parent
 
 
 class _OwnPackages:
-    """Finds our packages beside this one, whatever the path says."""
+    """Finds our packages in their own folder, whatever the path says."""
 
     def find_spec(self, name: str, _path: Sequence[str] | None = None, _target: object = None) -> ModuleSpec | None:
         if name == "compose.cli":

@@ -1,0 +1,1 @@
+"""Holds the package `outrider`, which is installed at the top level."""

@@ -1,1 +1,0 @@
-"""Starts the `outrider` command. The code is in the packages beside this one."""
