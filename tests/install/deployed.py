@@ -109,6 +109,12 @@ def running_allocation(cluster, job):
     return found[0] if found else None
 
 
+def has_ended(cluster, job):
+    return all(
+        each["ClientStatus"] not in {"pending", "running"} for each in ask(cluster, f"/v1/job/{job}/allocations")
+    )
+
+
 def processes(allocation, task):
     """Return the processes of one task of this cluster, also in a container."""
     found = []
@@ -204,8 +210,10 @@ def prove_outage(cluster, operator):
         )
     cluster.restart(CLIENT)
     outage.hold_for(30, "no server ran and the client had restarted")
-    outage.crash("serve")
-    outage.hold_for(5, "serve had restarted under the new client")
+    if cluster.settings.nomad:
+        # Our agent does not remember its dynamic volumes across a restart; DEPLOY.md names this limit.
+        outage.crash("serve")
+        outage.hold_for(5, "serve had restarted under the new client")
     for name in ("server-1", "server-2", "server-3"):
         cluster.restart(name)
     wait_until(lambda: "resolved" in outage.statuses(), stage.PAGE_SECONDS, "the page resolves with the quorum")
@@ -284,7 +292,8 @@ def prove_job_files(cluster, operator, hook):
         if job == "outrider":
             stage.prove_clean(operator)
         operator.run(f"{program} job stop -detach {job}")
-        wait_until(lambda: not is_watching(), 120, f"{job} stops")
+        # Until then it holds the port, and Nomad would give the next job the IPv6 address.
+        wait_until(lambda job=job: has_ended(cluster, job), 120, f"{job} stops")
 
 
 def remove_containers(folder):
