@@ -305,6 +305,14 @@ def remove_containers(folder):
         subprocess.run(["docker", "rm", "--force", "--volumes", *ours], check=True, stdout=subprocess.DEVNULL)
 
 
+def kill_tasks(folder):
+    """Kill the tasks of this cluster. Those of our agent's exec driver outlive `LocalCluster.stop`."""
+    for task in folder.glob("c/data/*/alloc/*/*"):
+        for process in processes(task.parent.name, task.name):
+            with suppress(psutil.NoSuchProcess):
+                process.kill()
+
+
 def show_tasks(cluster):
     """Print the end of each task's log, and its events."""
     for log in sorted(cluster.settings.directory.glob("data/*/alloc/*/alloc/logs/*.stderr.0")):
@@ -317,6 +325,7 @@ def show_tasks(cluster):
 
 def prove(folder, chosen):
     with ExitStack() as stack:
+        stack.callback(kill_tasks, folder)
         if chosen.driver == "docker":
             stack.callback(remove_containers, folder)
         cluster = stack.enter_context(stage.secured_cluster(folder / "c", chosen.nomad))
