@@ -148,6 +148,7 @@ def test_a_token_file_that_cannot_be_used(consul, token, text):
 
 
 def test_a_reader_that_follows_changes_finds_what_a_new_one_does(server, consul):
+    """Checks come, go and fail at random, and so does a node."""
     random, nodes = Random(1), [of_node(), of_node(node="n2")]
     for index in range(1, 60):
         if random.random() < 0.2:
