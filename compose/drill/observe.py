@@ -142,7 +142,8 @@ class Traces:
                 region=region,
                 severity=seen.severity,
                 pending_at=since(seen.pending_at),
-                firing_at=since(seen.firing_at),
+                # A notification can come before the poll that sees the alert fire.
+                firing_at=since(seen.firing_at and min([seen.firing_at, *seen.received_at])),
                 received_at=tuple(round(moment - self._began, 3) for moment in seen.received_at),
                 resolved_at=since(seen.resolved_at),
             )

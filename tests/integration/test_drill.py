@@ -76,7 +76,7 @@ def test_a_drill_tells_what_arrived_and_when(tmp_path, prometheus_tools):
     [run] = board.runs
     (line,) = run.judgement.lines
     assert "NomadClientDown" == line.trace.alert
-    assert 0 < line.trace.pending_at < line.trace.firing_at < line.trace.received_at[0] < run.healed_at
+    assert 0 < line.trace.pending_at < line.trace.firing_at <= line.trace.received_at[0] < run.healed_at
     assert run.healed_at < line.trace.resolved_at
     for name in ("scoreboard.html", "scoreboard.txt", "board.md"):
         assert "kill-client" in (tmp_path / name).read_text()

@@ -45,6 +45,15 @@ def test_an_alert_is_followed_from_pending_to_its_end():
     assert not traces.unresolved()
 
 
+def test_an_alert_fires_no_later_than_it_is_received():
+    """Also when the poll that sees it is slow."""
+    traces = begun()
+    traces.polled(1_086.0, [active("A", "firing", 1_005.5)])
+    traces.received(told(1_085.0, alert("A")))
+
+    assert [85.0] == [each.firing_at for each in traces.traces()]
+
+
 def test_a_repeated_notification_is_no_news():
     """The same alert told again, alone or beside a new one, counts once; another subject is news."""
     traces = begun()
