@@ -24,12 +24,13 @@ _EXPIRY_MINUTES = 3
 _TEXT = f"""\
 ## Promises
 
-The promises about jobs need `outrider exporter`. They use these terms:
+The promises about jobs need `outrider serve` or `outrider exporter`. They use these terms:
 
 - An allocation *serves* while all its main tasks run, which are those without `lifecycle`.
-- A service group *serves* while one of its allocations does, and each service whose checks once passed passes on some
-  serving allocation. It *has served* after {STEADY_SECONDS:g} s of that, or once Nomad calls it healthy, counted from when the job was
-  created, started after a stop, or scaled up from zero. System and batch jobs get warnings, not NomadJobDown.
+- A service group *serves* while one of its allocations does, and each service passes its checks on at least one of
+  those. A service that has never passed is ignored.
+- A group *has served* once it has done so for {STEADY_SECONDS:g} s, or Nomad has called it healthy. A stop or a count of zero
+  resets that. System and batch jobs get warnings, not NomadJobDown.
 - An *outage* begins when a group that has served stops serving. It ends when the group has served for {RECOVERED_SECONDS:g} s without a
   break. A shorter run does not count.
 - NomadJobDown is *due* once an outage has lasted {DOWN_AFTER_SECONDS:g} s (`outrider_down_after`), at a moment when nothing serves.
@@ -37,26 +38,26 @@ The promises about jobs need `outrider exporter`. They use these terms:
 Outrider knows what Nomad reports. If an overloaded client reports a crash late, the page comes that much later, and an
 open one can end meanwhile and come back. The table below gives the usual time of a page; the promises give its limit.
 
-1. **No missed page.** NomadJobDown is received within {_PAGE_SECONDS:g} s of the start of an outage. For a failing check, the check's
-   own interval comes on top.
+1. **No missed page.** NomadJobDown is received within {_PAGE_SECONDS:g} s of the start of an outage. For a failing check, add the
+   check's interval.
    - Add any time in which Outrider is blind: while the exporter, its token, Prometheus, Alertmanager or a leader is
      missing, and up to {SETTLE_SECONDS:g} s after one of them is back. After Alertmanager is back it is up to 65 s, because
      Prometheus repeats an alert that it could not deliver after a minute.
-   - A healthy group gets a grace when a deployment, a drain or `alloc stop` stops it and Nomad places a replacement.
+   - A healthy group gets a grace period when a deployment, a drain or `alloc stop` stops it and Nomad places a replacement.
      The {DOWN_AFTER_SECONDS:g} s then start when a task of the group fails, when a check fails that had passed, or at the
-     `healthy_deadline`. A check that has not been seen to pass on the replacement counts as a slow start, and
-     one that fails in the last {READ_SECONDS + 1:g} s before the stop can go unread. Without a
-     placed replacement there is no grace. A grace ends when the replacement serves, and never ends an open page.
+     `healthy_deadline`. Until a check has passed on the replacement, its failure counts as a slow start.
+     The exporter can miss a check that fails in the last {READ_SECONDS + 1:g} s before the stop. Without a
+     placed replacement there is no grace period. It ends when the replacement serves, and never ends an open page.
    - An allocation that Nomad has stopped counts as serving for at most {STOPPING_SECONDS:g} s more, unless its client reports a later end.
    - Allocations on a disconnected client are unknown. They open no page, and an open page stays open.
-   - An allocation that Nomad marks lost counts as not serving from {LOST_SECONDS:g} s before that, even if its process lives on.
+   - A lost allocation counts as having stopped {LOST_SECONDS:g} s before Nomad marked it, even if its process lives on.
      Nomad needs 10 to 30 s to notice a lost client, longer with over 500 clients, and `failover_heartbeat_ttl` (5 minutes)
-     if a leader is elected meanwhile. That time comes on top; NomadClientDown warns sooner.
+     if a leader is elected meanwhile. Add that time; NomadClientDown warns sooner.
    - The exporter reads Nomad's checks of {_CHECKED_GROUPS:g} groups in time. For more, raise its `-checks-per-second`.
    - If the exporter restarts before a page is due, and Nomad has neither the allocation that served nor a stable version
      of the job, the group counts as never having served. Only warnings fire.
    - Nomad keeps no history of checks. If the exporter is blind or restarts before the page about a failing check is due,
-     the outage counts from when it sees again, and a replacement made meanwhile gets the grace. If deployments do not wait
+     the outage counts from when it sees again, and a replacement made meanwhile gets the grace period. If deployments do not wait
      for that check (`on_update = "ignore"`, `health_check = "task_states"`), a restarted exporter needs its `-state-file`
      to know that the check ever passed. Without the file only NomadJobServiceFailing warns.
 2. **No false "resolved".** The page ends only after the group has served for {RECOVERED_SECONDS:g} s, or was stopped, purged, scaled to
@@ -79,7 +80,7 @@ open one can end meanwhile and come back. The table below gives the usual time o
      no exporter ran.
 4. **Never blind in silence.** A warning is received within {{warned:g}} s: OutriderExporterDown if the exporter is dead or its
    target is gone, OutriderJobsUnwatched if it runs and cannot see. OutriderBlind pages after {{paged:g}} minutes in which no
-   exporter of the region sees.
+   exporter can read the region's jobs.
    - While a majority of the servers tells the exporter that there is no leader, the alerts about the leader and the
      quorum report it instead. If Prometheus cannot reach most servers, a quorum alert or NomadMetricsMissing fires instead.
    - A target that is gone is reported for {_HOURS:g} hours. A target that Prometheus never had is not reported.
@@ -87,7 +88,7 @@ open one can end meanwhile and come back. The table below gives the usual time o
 5. **The notification names what broke.** The job is in the title. Namespace, group and cause are in the text, and the
    silence link covers that job alone.
    - If more than {TOGETHER_JOBS} jobs go down within {TOGETHER_SECONDS:g} s of a job, its page has the label `together="yes"` until it ends.
-     Operators get those pages in one notification that lists those that are still down. Receivers with `teams` still get one for each job.
+     Operators get those pages in one notification, which lists the jobs that are down. Receivers with `teams` still get one for each job.
    - While the exporter is dead, a repeated notification says so and has no cause.
 """
 

@@ -59,7 +59,7 @@ def cause_of(group: Group) -> str:
     failing = sorted(group.checks.failing(group.members).keys() & group.checks.passed)
     waiting = sorted(each.waiting for each in group.members.values() if each.is_wanted and each.waiting)
     if failing:
-        sentences.append(f"The checks of service {', '.join(failing[:NAMES_MAX])} pass on no allocation.")
+        sentences.append(f"The checks of service {', '.join(failing[:NAMES_MAX])} fail on every allocation.")
     elif group.queued and group.unplaced:
         sentences.append(f"Nomad cannot place it: {group.unplaced}.")
     elif group.unknown:
@@ -67,7 +67,7 @@ def cause_of(group: Group) -> str:
     elif waiting and not group.running:
         sentences.append(waiting[0])
     elif group.running and group.verdict.state is not State.STARTING:
-        sentences.append("It runs again, but not yet for 30 s.")
+        sentences.append("It has been running again for less than 30 s.")
     return " ".join(filter(None, sentences))[:LETTERS_MAX] or "No allocation runs."
 
 

@@ -193,7 +193,7 @@ def test_a_service_whose_checks_pass_no_more_is_down():
     stage = Stage(count=3, has_check=True)
     stage.nomad.check_passes = False
 
-    assert ("down", "The checks of service web pass on no allocation.") == stage.state_after(36)
+    assert ("down", "The checks of service web fail on every allocation.") == stage.state_after(36)
 
 
 @pytest.mark.parametrize(("before", "state"), [(True, "serving"), (False, "down")])
