@@ -60,8 +60,8 @@ _EXIT = Output(bad=r"Exit Code: 1\b")
 OUTPUTS = {
     # Servers.
     "Raft peers": Output(r"(leader|follower) +true", r"No cluster leader|follower +false"),
-    "Server health": Output(r"^Healthy: true", r"^Healthy: false", is_timed=True),
-    "Failures tolerated": Output(r"FailureTolerance: [1-9]", r"FailureTolerance: 0", is_timed=True),
+    "Server health": Output(r"^Healthy: true", r'"Healthy":false', is_timed=True),
+    "Failures tolerated": Output(r"FailureTolerance: [1-9]", r'FailureTolerance"?: ?0', is_timed=True),
     "Servers that Prometheus cannot scrape": _LISTS,
     "Agents that Prometheus cannot scrape": _LISTS,
     "Missing servers": _COUNTS,

@@ -117,7 +117,7 @@ def test_outriders_agent_has_the_commands_of_the_checks():
     commands = {each for look in LOOKS.values() for each in nomad_commands(look.command)}
 
     for text in sorted(commands - {'plugin status -- "$PLUGIN"'}):
-        words = shlex.split(text.replace('"$LOG"', "-stderr"))
+        words = shlex.split(text.replace('"$LOG"', "-stderr").replace("2>&1", ""))
         command, context = outrider, click.Context(outrider, info_name="outrider")
         while isinstance(command, click.Group):
             command = command.get_command(context, words.pop(0))
