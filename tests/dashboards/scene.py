@@ -49,6 +49,13 @@ def _never_starting(name):
     return with_group(_service(name), Tasks=[task, task | {"Name": "migrate", "Lifecycle": {"Hook": "prestart"}}])
 
 
+def _register(api, body):
+    """Register a job of the drill with names that read well in a notification."""
+    [group] = body["Job"]["TaskGroups"]
+    [main, *others] = group["Tasks"]
+    api.put("/v1/jobs", with_group(body, Name="app", Tasks=[main | {"Name": "server"}, *others]))
+
+
 def _start_jobs(api):
     api.put("/v1/namespace/archive", {"Name": "archive"})
     every_20_seconds = {"Enabled": True, "SpecType": "cron", "Spec": "*/20 * * * * * *"}
@@ -62,7 +69,7 @@ def _start_jobs(api):
         with_job(batch_job("report", ("/bin/sleep", "5")), Periodic=every_20_seconds),
         with_job(batch_job("export", SLEEP), ParameterizedJob={}),
     ):
-        api.put("/v1/jobs", body)
+        _register(api, body)
     for _ in range(2):
         api.put("/v1/job/export/dispatch", {})
 
@@ -75,7 +82,7 @@ def _break_jobs(api):
         _never_starting("billing"),
         with_group(batch_job("import", FAIL), **once),
     ):
-        api.put("/v1/jobs", body)
+        _register(api, body)
     allocation = api.get("/v1/job/api/allocations").value[0]["ID"]
     api.put(f"/v1/client/allocation/{allocation}/restart", {})
 
