@@ -6,6 +6,7 @@ from alert_rules.alerts.jobs import DOWN, RESTART_SECONDS
 from alert_rules.budget import PROMISE_SECONDS_MAX
 from alert_rules.rule_set import rule_set
 from alert_rules.settings import RuleSettings, Severity
+from telemetry.exporting.groups import SIDECAR_SECONDS
 from telemetry.exporting.job_bodies import STEADY_SECONDS
 from telemetry.exporting.members import LOST_SECONDS, RECOVERED_SECONDS, STOPPING_SECONDS
 from telemetry.exporting.owner import DOWN_AFTER_SECONDS
@@ -63,6 +64,7 @@ open one can end meanwhile and come back. The table below gives the usual time o
 2. **No false "resolved".** The page ends only after the group has served for {RECOVERED_SECONDS:g} s, or was stopped, purged, scaled to
    zero, removed from the job or had its alerts turned off.
    - Allocations that Nomad has stopped do not count towards those {RECOVERED_SECONDS:g} s.
+   - While a sidecar keeps failing on every allocation, the page stays open for up to {SIDECAR_SECONDS:g} s longer.
    - It stays open through up to {_HOURS:g} hours of blindness, and across a restart of Prometheus.
    - A new team, severity or runbook applies from the next page. If the exporter restarts first, the page is replaced.
    - Start Alertmanager with `{START_DELAY}`, which needs version 0.30. It forgets all alerts in a restart, and

@@ -77,11 +77,11 @@ def _what_ended(group: Group) -> str:
     for member in group.counted():
         # A dead sidecar is a cause only where it took the allocation with it.
         is_fatal = member.client_status == "failed"
-        ends += [
-            (failure.at / NANOSECONDS, f"Task {failure.task} failed: {failure.reason}.")
-            for failure in member.failures
-            if is_fatal or failure.task not in member.dead_sidecars
-        ]
+        fatal = [each for each in member.failures if is_fatal or each.task not in member.dead_sidecars]
+        if fatal:
+            # The main tasks end a moment after the sidecar that failed their allocation.
+            at = max(fatal[-1].at / NANOSECONDS, member.spans[-1].end if is_fatal and member.spans else 0.0)
+            ends.append((at, f"Task {fatal[-1].task} failed: {fatal[-1].reason}."))
         if member.client_status == "lost":
             ends.append((member.since, "Its client was lost."))
         elif is_fatal and not member.failures:

@@ -28,6 +28,8 @@ WELL_SECONDS = 300.0
 """How long an allocation has to run after a failure to be well again."""
 FIRST_PROGRESS_SECONDS = 600.0
 """The `progress_deadline` of a job that says nothing, for a deployment that has not placed anything yet."""
+SIDECAR_SECONDS = 45.0
+"""How much longer failing sidecars can keep a page open."""
 OOM_SECONDS = 3_600.0
 REMEMBERED_MAX = 200
 """Allocations that Nomad has collected and that a group in trouble still remembers."""
@@ -312,7 +314,6 @@ class Group:
         has_served = has_served or (past.was_stable and not any(each.was_healthy for each in members))
         signs = (each.failed_at if each.has_forgotten else each.standing.created_at for each in members)
         past.began_at = min(past.began_at, now, *signs)
-        wanted = union(span for each in members if each.desired == "run" for span in each.spans)
         history = History(
             served=served,
             members=members,
@@ -320,7 +321,7 @@ class Group:
             began_at=past.began_at,
             down_after_seconds=self.down_after_seconds,
             broken_at=self.checks.broken_at,
-            wanted_since=wanted[-1].start if wanted and wanted[-1].end > now else OPEN,
+            wanted_since=_wanted_since(members, now),
             update_deadline_seconds=_deadline(self.spec.Update),
             migrate_deadline_seconds=_deadline(self.spec.Migrate),
         )
@@ -349,6 +350,18 @@ class Group:
         for name in collected:
             del self.members[name]
         self.checks.keep_only(self.members)
+
+
+def _wanted_since(members: Sequence[Member], now: float) -> float:
+    """Return from when the present service counts towards the end of a page; `OPEN` if there is none.
+
+    A sidecar that keeps failing usually ends its allocation: by Nomad's defaults, after about 35 s.
+    """
+    wanted = union(span for each in members if each.desired == "run" for span in each.spans)
+    if not wanted or wanted[-1].end <= now:
+        return OPEN
+    failures = (each.failures[-1].at / NANOSECONDS if each.failures else 0.0 for each in members if each.serves)
+    return max(wanted[-1].start, min([*failures, wanted[-1].start + SIDECAR_SECONDS]))
 
 
 def _deadline(strategy: Strategy | None) -> float:

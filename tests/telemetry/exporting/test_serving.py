@@ -57,6 +57,40 @@ def test_a_dead_sidecar_is_named_and_pages_nobody():
     assert (1, "sidecar") == (stage.said[series.SIDECARS_DOWN].value, stage.said[series.SIDECARS_DOWN].labels[3])
 
 
+def test_a_sidecar_that_ends_each_allocation_is_one_page_that_names_it():
+    """With Nomad's default restarts, the main task of each replacement runs for a little over 30 s."""
+    stage = Stage(others=["sidecar"], attempts=2, restart_delay=17)
+    nomad, said = stage.nomad, []
+    nomad.reschedule_delay, kill = 40, nomad._kill
+
+    def kill_a_moment_later(*arguments):
+        nomad.now += 1
+        kill(*arguments)
+
+    nomad._kill = kill_a_moment_later
+    for _ in range(300):
+        for allocation in nomad.live():
+            nomad.crash(allocation, "sidecar")
+        said.append(stage.state_after(1))
+
+    paged = [each[0] in {"down", "recovering"} for each in said]
+    assert all(paged[paged.index(True) :])
+    assert ("down", "Task sidecar failed: exit code 1.") in said
+
+
+def test_a_sidecar_that_never_ends_its_allocation_keeps_a_page_open_for_45_s_more():
+    """From then on it is a warning."""
+    stage = Stage(others=["sidecar"], attempts=99, restart_delay=40)
+    stage.crash()
+    assert "recovering" == stage.state_after(42)[0]
+    stage.nomad.restart_delay, states = 10, []
+    for _ in range(80):
+        stage.crash("sidecar")
+        states.append(stage.state_after(1)[0])
+
+    assert ["recovering", "serving"] == [states[65], states[-1]]
+
+
 def test_a_prestart_task_that_hangs_is_named_when_the_grace_ends():
     """The allocation counts as pending although Nomad calls it running."""
     stage = Stage(others=["prestart"])
