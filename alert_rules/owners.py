@@ -57,13 +57,13 @@ _JOB = (*_REGION, "namespace", "exported_job")
 _GROUP = (*_JOB, "task_group")
 
 _REMEDIES = {
-    "starting": "Read the exporter's log: it has not finished reading the jobs.",
+    "starting": "Read the exporter's log. The exporter has not finished reading the jobs.",
     "denied": "Give the exporter a token with its policy.hcl. The current token expired, was revoked or lacks permissions.",
     "unreachable": "Check the server addresses, the firewall and the TLS settings: the exporter reaches no Nomad server.",
     "no leader": "Check the Nomad servers: they report no leader to the exporter.",
     "unreadable": "Read the exporter's log: it names a response from Nomad that the exporter cannot parse.",
     "too many jobs": "Purge dead jobs with `nomad system gc`: there are more jobs than the exporter can follow.",
-    "checks": "Check the exporter's token, and that the servers reach the clients: it cannot read Nomad's check results.",
+    "checks": "Check the exporter's token, and that the servers reach the clients. The exporter cannot read Nomad's check results.",
     "consul": "Check Consul's address and token in outrider.yaml: the exporter cannot read Consul's checks.",
 }
 """For each `reason` of `outrider_jobs_blind`."""

@@ -41,8 +41,8 @@ MISSING = AlertSpec(
     severity=Severity.WARNING,
     summary="Metrics of Nomad cluster {{ $labels.cluster }} are missing in region {{ $labels.region }}.",
     description="""
-    Run `outrider check`. Prometheus does not scrape some servers, or a filter drops their Raft metrics. The cluster may
-    be healthy, but an outage would be detected late or not at all. Servers whose Raft metrics arrive: {{ $value }}.
+    Run `outrider check`. Either Prometheus does not scrape some servers, or a filter drops their Raft metrics. The
+    cluster may be healthy, but an outage would be detected late or not at all. Servers with Raft metrics: {{ $value }}.
     """,
     dashboard=TELEMETRY,
     panels=(
@@ -210,8 +210,8 @@ CERTIFICATE_ALMOST_EXPIRED = AlertSpec(
     summary="A certificate of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is about to expire.",
     description="""
     Renew this agent's certificate or its CA certificate now, and reload the agent. The certificate expires in
-    {{ $value | humanizeDuration }}; a negative time means that it has expired. Servers with expired certificates cannot
-    connect to each other, so region {{ $labels.region }} can lose its quorum.
+    {{ $value | humanizeDuration }}. A negative time means that it has already expired. Servers with expired
+    certificates cannot connect to each other, so region {{ $labels.region }} can lose its quorum.
     """,
     dashboard=TELEMETRY,
     panels=("Certificate expiry",),
@@ -244,9 +244,9 @@ DESCRIPTORS = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is running out of file descriptors.",
     description="""
-    Raise LimitNOFILE for this agent in region {{ $labels.region }}, and look for programs that leave connections to it
-    open. It uses {{ $value | humanizePercentage }} of its file descriptors (limit $share). When they run out, it
-    accepts no new connections.
+    Raise LimitNOFILE for this agent in region {{ $labels.region }}, and look for programs that leave connections open.
+    The agent uses {{ $value | humanizePercentage }} of its file descriptors (limit $share). When they run out, the
+    agent accepts no new connections.
     """,
     dashboard=TELEMETRY,
     panels=("File descriptor usage",),

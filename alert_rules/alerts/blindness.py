@@ -54,9 +54,9 @@ EXPORTER_DOWN = AlertSpec(
     severity=Severity.WARNING,
     summary=f"The exporter {_NAMED} is down.",
     description="""
-    Start the exporter. Prometheus cannot scrape it, or no longer has it as a target (up is {{ $value }}). Unless a
-    second exporter runs, no page is sent when a job in region {{ $labels.region }} goes down. Job alerts that
-    are already firing do not resolve.
+    Start the exporter. Either its scrape fails, or its target is gone from Prometheus (up is {{ $value }}). Unless a
+    second exporter runs, no page is sent when a job in region {{ $labels.region }} goes down. Job alerts that are
+    already firing do not resolve.
     """,
     dashboard=TELEMETRY,
     panels=("Target availability", _SIGHT, "Servers reached by the exporter"),
@@ -193,10 +193,10 @@ DISCOVERY_STALE = AlertSpec(
     unit=Unit.BOOLEAN,
     numbers=(_LIST_AGE,),
     severity=Severity.WARNING,
-    summary=f"The discovery {_NAMED} cannot list the agents of region {{{{ $labels.region }}}}.",
+    summary=f"The discovery service {_NAMED} cannot list the agents of region {{{{ $labels.region }}}}.",
     description="""
-    Read the discovery's log, and check its token. The discovery is down, or no server has answered it for more than
-    $age. Prometheus keeps its targets, but does not scrape new clients.
+    Read the log of `outrider serve`, and check its Nomad token. Either the discovery service is down, or no Nomad
+    server has answered it for more than $age. Prometheus keeps its targets, but does not scrape new clients.
     """,
     dashboard=TELEMETRY,
     panels=("Target availability",),

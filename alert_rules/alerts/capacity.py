@@ -21,9 +21,10 @@ NO_SPARE_CLIENT = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} has too little spare capacity to lose a client in region {{ $labels.region }}.",
     description="""
-    Add a client{{ with $labels.node_pool }} to node pool {{ . }}{{ end }}, or lower the `resources` of jobs. For longer
-    than $hold, the allocations of the largest client would not have fit on the other clients. If it fails, some jobs
-    stay down. Its memory or CPU is {{ $value | printf "%.1f" }} times the free capacity of all clients.
+    Add a client{{ with $labels.node_pool }} to node pool {{ . }}{{ end }}, or lower the `resources` of jobs. If the
+    largest client fails, the others cannot fit its allocations, and some jobs stay down. Spare capacity has been too
+    low for longer than $hold. That client's memory or CPU is {{ $value | printf "%.1f" }} times the free capacity of
+    all clients.
     """,
     dashboard=CLIENTS,
     panels=(
@@ -54,8 +55,8 @@ DISK_FILLING = AlertSpec(
     severity=Severity.WARNING,
     summary="Disk {{ $labels.disk }} of {{ $labels.instance }} in Nomad cluster {{ $labels.cluster }} will be full within four hours, in region {{ $labels.region }}.",
     description="""
-    Free space on this disk: look for logs, old allocations and images. It is {{ $value | printf "%.0f" }} % full, and
-    the forecast uses its growth in the last half hour. Allocations fail when the disk is full.
+    Free space on this disk: look for logs, old allocations and images. The disk is {{ $value | printf "%.0f" }} % full.
+    The forecast is based on its growth in the last half hour. Allocations fail when the disk is full.
     """,
     dashboard=CLIENTS,
     panels=("Host disk usage",),
@@ -84,8 +85,8 @@ NODE_PRESSURE = AlertSpec(
     summary="Client {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is running out of memory or inodes in region {{ $labels.region }}.",
     description="""
     Run `free -m` and `df -i` on this client, then stop tasks or delete files. {{ $value | printf "%.0f" }} % of its
-    memory or inodes are in use (limit $used). Without memory the kernel kills tasks, and without inodes no file can be
-    created.
+    memory or inodes are in use (limit $used). When memory runs out, the kernel kills tasks. When inodes run out, tasks
+    cannot create files.
     """,
     dashboard=CLIENTS,
     panels=(
@@ -129,9 +130,10 @@ MEMORY_FILLING = AlertSpec(
     summary=_task_summary("will reach its memory limit within four hours"),
     description="""
     The task uses {{ $value | printf "%.0f" }} % of its memory limit, and its usage has grown for longer than $hold. At
-    the limit the kernel kills it. `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}`
-    lists the allocations, and `nomad alloc status -stats ID` shows the usage of one. Raise the task's `memory`, or
-    restart it if it leaks.
+    the limit, the kernel kills the task.
+    `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` lists the allocations, and
+    `nomad alloc status -stats ID` shows the usage of one. Raise the task's `memory`, or restart the task if it leaks
+    memory.
     """,
     dashboard=CLIENTS,
     panels=("Task memory usage",),
@@ -159,9 +161,9 @@ THROTTLED = AlertSpec(
     severity=Severity.INFO,
     summary=_task_summary("is throttled by its CPU limit"),
     description="""
-    The kernel has throttled the task for longer than $hold, now in {{ $value | printf "%.0f" }} % of its CPU periods.
-    `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` lists the allocations. Raise the
-    task's `cpu`, or set `cpu_hard_limit = false` to let it use idle CPU.
+    The kernel has throttled the task for longer than $hold. It is throttled in {{ $value | printf "%.0f" }} % of its
+    CPU periods. `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` lists the allocations.
+    Raise the task's `cpu`, or set `cpu_hard_limit = false` to let it use idle CPU.
     """,
     dashboard=CLIENTS,
     panels=("Task CPU usage",),

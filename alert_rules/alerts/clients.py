@@ -98,8 +98,8 @@ CLIENT_DOWN = AlertSpec(
     summary="Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.",
     description="""
     Check this client's host and its Nomad agent. Prometheus cannot scrape it in region {{ $labels.region }} (up is
-    {{ $value }}). Nomad reschedules its allocations once it misses its heartbeat. If only the agent died, its tasks are
-    still running.
+    {{ $value }}). Nomad reschedules the allocations once the client misses a heartbeat. If only the agent died, the
+    tasks are still running.
     """,
     dashboard=CLIENTS,
     panels=(
@@ -192,9 +192,9 @@ HEARTBEATS_STRETCHED = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} has too many clients for its heartbeat limit in region {{ $labels.region }}.",
     description="""
-    Raise max_heartbeats_per_second on the servers. To stay below $rate heartbeats a second, Nomad has stretched the
-    heartbeat interval to {{ $value | printf "%.0f" }} s (limit $limit) for longer than $hold. Lost clients are detected
-    that much later.
+    Raise max_heartbeats_per_second on the servers. Nomad takes longer to detect a lost client, because the heartbeat
+    interval is {{ $value | printf "%.0f" }} s. Nomad stretches the interval to stay below $rate heartbeats a second.
+    The interval has been above $limit for longer than $hold.
     """,
     dashboard=SCHEDULER,
     panels=("Heartbeat TTL",),

@@ -64,8 +64,8 @@ FLAPPING = AlertSpec(
     severity=Severity.WARNING,
     summary="Servers of Nomad cluster {{ $labels.cluster }} keep failing and coming back in region {{ $labels.region }}.",
     description="""
-    Look for UDP packet loss between the servers, and for a host that pauses. Gossip marked a server failed and soon
-    alive again {{ $value | printf "%.0f" }} times within $events. Prometheus could scrape the servers all that time.
+    Look for UDP packet loss between the servers, and for a host that pauses. A server dropped out of gossip and came
+    back {{ $value | printf "%.0f" }} times within $events. Prometheus could scrape the servers all that time.
     """,
     dashboard=RAFT,
     panels=("Gossip member changes",),

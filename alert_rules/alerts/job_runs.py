@@ -52,7 +52,7 @@ MISSED = AlertSpec(
     severity=Severity.WARNING,
     summary=job_summary("{job} did not start when it was due"),
     description=f"""
-    It should have started {{{{ $value | humanizeDuration }}}} ago. {WAIT} {_LOOK}
+    The job should have started {{{{ $value | humanizeDuration }}}} ago. {WAIT} {_LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -90,8 +90,8 @@ SLOW = AlertSpec(
     severity=Severity.WARNING,
     summary=job_summary("A run of {job} takes far longer than usual"),
     description=f"""
-    It has been running for {{{{ $value | humanizeDuration }}}}. That is more than $times times the longest of the last
-    ten successful runs. {_LOOK}
+    This run has taken {{{{ $value | humanizeDuration }}}} so far, more than $times times as long as usual. The usual
+    duration is the longest of the last ten successful runs. {_LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -119,7 +119,7 @@ NOT_STARTING = AlertSpec(
     severity=Severity.WARNING,
     summary=job_summary("A run of {job} does not start"),
     description=f"""
-    It has waited for {{{{ $value | humanizeDuration }}}}. {WAIT}
+    The run has waited for {{{{ $value | humanizeDuration }}}}. {WAIT}
     """,
     is_owned=True,
     dashboard=JOB,

@@ -170,8 +170,8 @@ OUT_OF_MEMORY = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("ran out of memory"),
     description=f"""
-    The kernel killed at least {{{{ $value }}}} of its tasks within the last hour for reaching their memory limit.
-    {LOOK} Raise `memory` in the task's `resources`, or fix the leak.
+    The kernel killed at least {{{{ $value }}}} of the group's tasks within the last hour, because they reached their
+    memory limit. {LOOK} Raise `memory` in the task's `resources`, or fix the leak.
     """,
     is_owned=True,
     dashboard=JOB,
@@ -191,7 +191,7 @@ DEPLOYMENT_FAILED = AlertSpec(
     severity=Severity.WARNING,
     summary=job_summary("The last deployment of {job} failed"),
     description=f"""
-    Nomad marked it failed {{{{ $value | humanizeDuration }}}} ago, because the new version did not become healthy.
+    The deployment failed {{{{ $value | humanizeDuration }}}} ago, because the new version did not become healthy.
     {REVERTED} {UNPLACED} Without `auto_revert`, old and new allocations run side by side until the next deployment.
     {LOOK}
     """,
@@ -238,8 +238,8 @@ DEPLOYMENT_STUCK = AlertSpec(
     severity=Severity.WARNING,
     summary=job_summary("The deployment of {job} is stuck"),
     description=f"""
-    It has made no progress for {{{{ $value | humanizeDuration }}}}. Either its allocations cannot be placed, or it is
-    paused, or healthy canaries are waiting for `nomad deployment promote`. {UNPLACED} {LOOK}
+    The deployment has made no progress for {{{{ $value | humanizeDuration }}}}. It may be paused, or unable to place
+    its allocations. Healthy canaries may also be waiting for `nomad deployment promote`. {UNPLACED} {LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -269,7 +269,7 @@ NOT_STARTING = AlertSpec(
     description=f"""
     An allocation was placed {{{{ $value | humanizeDuration }}}} ago, and a main task has not started. Either a prestart
     task hangs, or an image, artifact, template, secret or volume is missing. `nomad job status {_JOB}` lists the
-    allocations, and `nomad alloc status ID` shows what one is waiting for.
+    allocations, and `nomad alloc status ID` shows what an allocation is waiting for.
     """,
     is_owned=True,
     dashboard=JOB,
@@ -323,8 +323,9 @@ SYSTEM_MISSING = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("is missing on clients"),
     description=f"""
-    It should run on every client, but is missing on {{{{ $value }}}} of them. Either they have no capacity, or the
-    allocation failed there. Nomad does not reschedule failed system allocations. {UNPLACED} {REASON} {LOOK}
+    The group should run on every client, but is missing on {{{{ $value }}}} of them. Either those clients have no
+    capacity, or the allocation failed there. Nomad does not reschedule failed system allocations. {UNPLACED} {REASON}
+    {LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -379,8 +380,8 @@ SERVICE_FAILING = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("fails its checks"),
     description=f"""
-    {SERVICE} They have failed for $hold, and Outrider has never seen them pass. Allocations affected: {{{{ $value }}}}.
-    {LOOK} Compare the port and path of the check with what the task serves.
+    {SERVICE} The checks have failed for $hold, and Outrider has never seen them pass. Allocations affected:
+    {{{{ $value }}}}. {LOOK} Compare the port and path of the check with what the task serves.
     """,
     is_owned=True,
     dashboard=JOB,

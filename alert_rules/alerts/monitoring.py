@@ -68,8 +68,9 @@ CONFIG_REJECTED = AlertSpec(
     severity=Severity.WARNING,
     summary="{{ $labels.instance }} rejected its new configuration and runs with the old one.",
     description="""
-    Read the error in its log, or run `promtool check config` or `amtool check-config`. The last reload failed
-    (config_last_reload_successful is {{ $value }}). Recent changes have no effect, and a restart would fail.
+    Read the error in the log of this Prometheus or Alertmanager, or run `promtool check config` or
+    `amtool check-config`. The last reload failed (config_last_reload_successful is {{ $value }}). Recent changes have
+    no effect, and a restart would fail.
     """,
     dashboard=TELEMETRY,
     panels=("Configuration reloads",),
@@ -105,9 +106,9 @@ NOTIFICATIONS_FAILING = AlertSpec(
     severity=Severity.WARNING,
     summary="{{ $labels.instance }} cannot deliver notifications.",
     description="""
-    Read its log to find the receiver that fails, then test with `outrider alert test`. {{ $value | printf "%.0f" }}
-    notifications failed within $recent, between Prometheus and Alertmanager or between Alertmanager and a receiver.
-    Alerts may not reach anyone.
+    Read this instance's log to find the failing receiver, then run `outrider alert test`. {{ $value | printf "%.0f" }}
+    notifications failed within $recent. Either Prometheus cannot deliver to Alertmanager, or Alertmanager cannot
+    deliver to a receiver. Alerts may not reach anyone.
     """,
     dashboard=TELEMETRY,
     panels=("Notifications by receiver type",),
@@ -140,8 +141,8 @@ ALERTMANAGER_DOWN = AlertSpec(
     summary="An Alertmanager is down, or missing from Prometheus: {{ $labels.instance }}.",
     description="""
     Start this Alertmanager, or check `alerting` in the configuration of Prometheus. Either the scrape fails, or
-    Prometheus has discovered too few Alertmanagers (value: {{ $value }}). If none is left, no notification is sent, and
-    only the dead-man's switch shows it.
+    Prometheus has discovered too few Alertmanagers (value: {{ $value }}). If no Alertmanager is left, no notification
+    is sent. Only your dead-man's switch would then warn you.
     """,
     dashboard=TELEMETRY,
     panels=(
@@ -172,8 +173,8 @@ PROMETHEUS_DOWN = AlertSpec(
     severity=Severity.WARNING,
     summary="Prometheus {{ $labels.instance }} is down.",
     description="""
-    Start this Prometheus. The other Prometheus of the pair cannot scrape it (up is {{ $value }}), and is now the only
-    one that evaluates alerts.
+    Start this Prometheus. The other Prometheus of the pair cannot scrape it (up is {{ $value }}). Alerting now depends
+    on that other Prometheus alone.
     """,
     dashboard=TELEMETRY,
     panels=(
@@ -194,8 +195,8 @@ DEAD_MANS_SWITCH = AlertSpec(
     severity=Severity.NONE,
     summary="Alerting for Nomad cluster {{ $labels.cluster }} works.",
     description="""
-    Do nothing while this alert keeps arriving: it always fires, with the value {{ $value }}. If it stops, check
-    Prometheus, Alertmanager and the connection to the receiver, because no other alert would arrive either.
+    Do nothing: this alert always fires (value: {{ $value }}). If it stops arriving, no other alert can reach you
+    either. In that case, check Prometheus, Alertmanager and the connection to the receiver.
     """,
     dashboard=TELEMETRY,
     panels=("Alerts sent to Alertmanager", "All firing alerts"),

@@ -161,7 +161,7 @@ TWO_LEADERS = AlertSpec(
     description="""
     Compare `nomad operator raft list-peers` on each server. {{ $value }} servers have acted as leader for longer than a
     failover takes. Either two clusters were bootstrapped instead of one, or an old leader has not stepped down. Both
-    accept changes, and the changes of one side will be lost.
+    leaders accept changes, and one leader's changes will be lost.
     """,
     dashboard=RAFT,
     panels=(
@@ -321,8 +321,8 @@ SERVER_UNHEALTHY = AlertSpec(
     severity=Severity.WARNING,
     summary="A server of Nomad cluster {{ $labels.cluster }} is unhealthy or has no vote in region {{ $labels.region }}.",
     description="""
-    Run `nomad operator autopilot health` to find the server. It answers too slowly, lags behind or is not a voter, so
-    the region tolerates fewer failures than it should. Failures tolerated: {{ $value }}.
+    Run `nomad operator autopilot health` to find the server. That server answers too slowly, lags behind or is not a
+    voter. The region tolerates fewer failures than it should. Failures tolerated: {{ $value }}.
     """,
     dashboard=RAFT,
     panels=(
@@ -354,8 +354,9 @@ EXPECTED_OUTDATED = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} has more servers than expected in region {{ $labels.region }}.",
     description="""
-    Raise expected_servers in outrider.yaml and run `outrider build`. {{ $value }} servers have answered for longer than
-    $hold, which is more than expected. The quorum alerts rely on the expected number and would fire too late.
+    Raise expected_servers in outrider.yaml and run `outrider build`. {{ $value }} servers answer, which is more than
+    expected. The extra servers have been up for longer than $hold. The quorum alerts rely on the expected number and
+    would fire too late.
     """,
     dashboard=FLEET,
     panels=(
@@ -387,8 +388,8 @@ COUNT_UNWISE = AlertSpec(
     severity=Severity.INFO,
     summary="Nomad cluster {{ $labels.cluster }} expects an even number of servers, or too many.",
     description="""
-    Run three or five servers. Region {{ $labels.region }} expects {{ $value }}. Four servers tolerate one failure, as
-    three do, and the same holds for every even number. With more than $most servers, writes are slower.
+    Run three or five servers. Region {{ $labels.region }} expects {{ $value }}. An even number adds no failure
+    tolerance: three and four servers both tolerate one failure. With more than $most servers, writes are slower.
     """,
     dashboard=FLEET,
     panels=(

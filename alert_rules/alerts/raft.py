@@ -82,7 +82,7 @@ LEASE_LOST = AlertSpec(
     summary="The leader of Nomad cluster {{ $labels.cluster }} keeps losing its lease in region {{ $labels.region }}.",
     description="""
     Check the network between the servers, and whether the leader's host pauses. A leader stepped down {{ $value }}
-    times within $events because it did not reach a majority in time.
+    times within $events, because it lost contact with a majority of servers.
     """,
     dashboard=REVIEW,
     panels=(
@@ -126,8 +126,8 @@ FOLLOWERS_SLOW = AlertSpec(
     severity=Severity.WARNING,
     summary="Followers in Nomad cluster {{ $labels.cluster }} answer their leader slowly in region {{ $labels.region }}.",
     description="""
-    Check the network between the servers and the load on their hosts. The leader's last contact with a follower is
-    {{ $value | printf "%.0f" }} ms old on average (limit $limit). At 500 ms the leader steps down.
+    Check the network between the servers and the load on their hosts. On average, the leader last heard from a follower
+    {{ $value | printf "%.0f" }} ms ago (limit $limit). At 500 ms the leader steps down.
     """,
     dashboard=RAFT,
     panels=(
@@ -255,8 +255,8 @@ LAGGING = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} lags behind its leader.",
     description="""
-    Check this server's disk and its network to the leader. It is {{ $value | printf "%.0f" }} Raft entries behind in
-    region {{ $labels.region }} (limit $entries) and is not catching up. Its schedulers work with stale state.
+    Check this server's disk and its network to the leader. The server is {{ $value | printf "%.0f" }} Raft entries
+    behind in region {{ $labels.region }} (limit $entries) and is not catching up. Its schedulers work with stale state.
     """,
     dashboard=RAFT,
     panels=(

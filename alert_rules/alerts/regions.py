@@ -67,9 +67,9 @@ CUT_OFF = AlertSpec(
     severity=Severity.WARNING,
     summary="Region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} is cut off from the other regions.",
     description="""
-    Check ports 4647 and 4648 between the regions. The servers of this region see only each other in gossip (live
-    members: {{ $value }}), although another region is running. Each region still runs and accepts jobs. Requests
-    between regions fail, and ACL changes are not replicated.
+    Check ports 4647 and 4648 between the regions. Another region is running, but this region's servers see only each
+    other in gossip (live members: {{ $value }}). Each region still runs and accepts jobs. Requests between regions
+    fail, and ACL changes are not replicated.
     """,
     dashboard=RAFT,
     panels=("Gossip members", On(FLEET, "Region status")),

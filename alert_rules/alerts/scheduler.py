@@ -80,8 +80,9 @@ STUCK = AlertSpec(
     severity=Severity.WARNING,
     summary="Evaluations of Nomad cluster {{ $labels.cluster }} do not finish in region {{ $labels.region }}.",
     description="""
-    Check the servers' logs for scheduler workers that hang on the plan queue, a Raft write or an evaluation. No
-    evaluation has finished for $patience, so nothing new is placed. Evaluations in progress: {{ $value }}.
+    Check the servers' logs for hung scheduler workers. A worker can hang on the plan queue, a Raft write or an
+    evaluation. No evaluation has finished for $patience, so nothing new is placed. Evaluations in progress:
+    {{ $value }}.
     """,
     dashboard=SCHEDULER,
     panels=(
@@ -111,7 +112,7 @@ PLAN_QUEUE = AlertSpec(
     summary="Plans pile up on the leader of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
     description="""
     Check the leader's CPU and the servers' disks. {{ $value }} plans are waiting in the plan queue (limit $plans). The
-    leader applies plans one at a time and commits each through Raft, and it cannot keep up.
+    leader cannot keep up, because it must apply and commit plans one at a time.
     """,
     dashboard=SCHEDULER,
     panels=(
@@ -145,7 +146,7 @@ BACKLOG = AlertSpec(
     summary="Evaluations pile up in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
     description="""
     Look for a flood of job registrations, jobs in a crash loop, and slow schedulers. {{ $value }} evaluations are
-    waiting for a worker (limit $evaluations). Starting, stopping and replacing allocations is delayed.
+    waiting for a worker (limit $evaluations). Nomad is slow to start, stop and replace allocations.
     """,
     dashboard=SCHEDULER,
     panels=(

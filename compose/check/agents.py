@@ -81,10 +81,14 @@ def _collection_interval(agent: AgentFacts, facts: Facts) -> Iterator[Seen]:
         return
     place = f"{agent.place}, telemetry.collection_interval"
     if seconds >= PROMETHEUS_EXPIRY_SECONDS:
-        seen = f"it is {seconds:g} s, but series expire {PROMETHEUS_EXPIRY_SECONDS:g} s after their last update"
+        seen = (
+            f"the interval is {seconds:g} s, but series expire {PROMETHEUS_EXPIRY_SECONDS:g} s after their last update"
+        )
         yield Seen(Weight.ERROR, place, seen, why="Gauges disappear between updates, so the alerts that use them flap.")
     else:
-        yield Seen(Weight.WARNING, place, f"it is {seconds:g} s, but the agent is scraped every {scraped:g} s")
+        yield Seen(
+            Weight.WARNING, place, f"the interval is {seconds:g} s, but the agent is scraped every {scraped:g} s"
+        )
 
 
 def _scrape_seconds(agent: AgentFacts, facts: Facts) -> float:
@@ -145,7 +149,7 @@ def _filters(agent: AgentFacts, facts: Facts) -> Iterator[Seen]:
 
 
 def _needed(agent: AgentFacts, facts: Facts) -> Iterator[Seen]:
-    assert agent.scrape is not None, "only agents that were scraped are looked at"
+    assert agent.scrape is not None, "only agents that could be scraped are checked"
     needed = {metric.name for metric in needed_metrics(facts)}
     seen = seen_names(agent.scrape)
     for metric in required(agent.state()):
@@ -252,7 +256,7 @@ AGENT_CHECKS = (
     ),
     Check(
         name="needed-metrics",
-        what="Each agent exports the metrics that rules and panels need from an agent of its role and state.",
+        what="Each agent exports the metrics that rules and panels need. The list depends on the agent's role and state.",
         why="Alerts that use this metric never fire, and its panels stay empty.",
         remedy="Check the agent's telemetry block. `outrider check catalogue` lists every missing metric.",
         subjects=_scraped,

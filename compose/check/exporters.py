@@ -250,7 +250,7 @@ EXPORTER_CHECKS = (
     ),
     Check(
         name="exporter-sees",
-        what="Each exporter may read everything, watches all namespaces and all checks of services, and reads each "
+        what="Each exporter has full read access, and watches all namespaces and service checks. It reads each "
         f"group's checks at least every {ROUND_SECONDS_MAX:g} s.",
         why="No alert fires for jobs, checks or nodes that the exporter cannot read.",
         remedy="The finding names what to change: the token, `consul_checks` or `-checks-per-second`.",

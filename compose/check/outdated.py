@@ -55,7 +55,7 @@ def _routes(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
 OUTDATED_CHECKS = (
     Check(
         name="loaded-alerts",
-        what="The loaded alerts have the `for`, labels and texts that outrider.yaml gives, and none is switched off there.",
+        what="The loaded alerts match outrider.yaml in their `for`, labels and texts. No disabled alert is still loaded.",
         why="A change in outrider.yaml has no effect until it is built and loaded.",
         remedy="Run `outrider deploy` or `outrider build --merge-prometheus YOURS.yml --apply`, or load generated/rules/nomad.yml again.",
         subjects=with_settings,
@@ -63,8 +63,8 @@ OUTDATED_CHECKS = (
     ),
     Check(
         name="loaded-routes",
-        what="Alertmanager's configuration was built from today's outrider.yaml.",
-        why="Notifications go to the old receivers until it is built and loaded.",
+        what="Alertmanager's configuration was built from the current outrider.yaml.",
+        why="Notifications go to the old receivers until you build and load the new configuration.",
         remedy="Run `outrider deploy` or `outrider build --merge-alertmanager YOURS.yml --apply`, or load generated/alertmanager.yml again.",
         subjects=_with_routing,
         look=_routes,

@@ -48,21 +48,21 @@ def _interval(seconds: float, place: str, facts: Facts) -> Iterator[Seen]:
     expected = facts.longest_scrape_interval_seconds
     said = format_duration(seconds)
     if seconds >= PROMETHEUS_EXPIRY_SECONDS / SCRAPES_OF_AN_EVENT:
-        seen = f"it is {said}, but Nomad exports an event's counter for only {PROMETHEUS_EXPIRY_SECONDS:g} s"
+        seen = f"the interval is {said}, but Nomad exports an event's counter for only {PROMETHEUS_EXPIRY_SECONDS:g} s"
         yield Seen(Weight.ERROR, place, seen, why="Prometheus can miss an event, and its alert then never fires.")
     elif seconds > expected:
         window = format_duration(facts.shortest_window_seconds)
         yield Seen(
             Weight.ERROR,
             place,
-            f"it is {said}, but the rules were built for {format_duration(expected)}: their "
+            f"the interval is {said}, but the rules were built for {format_duration(expected)}. Their "
             f"shortest range is {window} and must contain {WINDOW_SCRAPES:g} scrapes",
         )
     elif 0 < seconds < expected and facts.settings is not None:
         yield Seen(
             Weight.WARNING,
             place,
-            f"it is {said}, but outrider.yaml says {format_duration(expected)}",
+            f"the interval is {said}, but outrider.yaml says {format_duration(expected)}",
             why="Alerts fire later than they could, because the rules are built for the scrape_interval in outrider.yaml.",
             remedy=f"Set `scrape_interval: {said}` in outrider.yaml. Then run `outrider build` and reload Prometheus.",
         )
@@ -84,7 +84,7 @@ def _rules(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
                 f"{prometheus.url}, rule {rule.name}",
                 f"its last evaluation failed: {rule.error}",
                 why="Alerts that depend on this rule cannot fire.",
-                remedy="Give each target a unique `instance` label: the usual cause is two targets with the same labels.",
+                remedy="The usual cause is two targets with the same labels. Give each target a unique `instance` label.",
             )
 
 
@@ -108,7 +108,7 @@ def _as_built(prometheus: PrometheusFacts, settings: RuleSettings, lacking: Sequ
         yield Seen(
             Weight.ERROR if seconds > expected else Weight.WARNING,
             f"{prometheus.url}, interval of the rule group",
-            f"it is {format_duration(seconds)}, but outrider.yaml says {format_duration(expected)}",
+            f"the interval is {format_duration(seconds)}, but outrider.yaml says {format_duration(expected)}",
             why="The detection times of the alerts depend on this interval.",
             remedy="Load generated/rules/nomad.yml unchanged, or set evaluation_interval in outrider.yaml to this interval.",
         )
@@ -160,7 +160,7 @@ PROMETHEUS_CHECKS = (
     ),
     Check(
         name="scrape-intervals",
-        what="The scrape interval is the one that the rules were built for, and is below 30 s.",
+        what="The scrape interval is below 30 s, and matches the interval in the rules.",
         why="With too few samples in a range, rates are wrong or missing.",
         remedy="Use the same scrape_interval in Prometheus and in outrider.yaml. If you change outrider.yaml, run `outrider build`.",
         subjects=answering,

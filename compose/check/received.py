@@ -90,7 +90,7 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             f"they {' and '.join(said)}, which rules need",
             names,
             facts,
-            "Keep these metrics: exclude them from every `drop` and `replace` action, and include them in every `keep`.",
+            "Exclude these metrics from every `drop` and `replace` action, and include them in every `keep`.",
         )
     explained = {name for names in relabelled.values() for name in names}
     missing = {name: targets for name, targets in _missing(prometheus, facts).items() if name not in explained}
@@ -113,7 +113,7 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             + (f"; also incomplete: {some(gone[1:])}" if gone[1:] else ""),
             [name for name in gone if not received.get(name)],
             facts,
-            "Check that the job's metric_relabel_configs, params and metrics_path do not drop or change these series.",
+            "Check that the scrape job's metric_relabel_configs, params and metrics_path do not drop or change these series.",
         )
 
 
@@ -157,7 +157,7 @@ def _labels(stray: Mapping[str, str], prometheus: PrometheusFacts, facts: Facts)
 RECEIVED_CHECKS = (
     Check(
         name="series",
-        what="The series that rules need arrive from every agent that exports them, with the labels of its target.",
+        what="Prometheus stores every series that the rules need, from every agent, with the target's labels.",
         why="Rules join series with `up` by cluster, region and instance.",
         remedy="Remove honor_labels, and any metric_relabel_configs that drop, rename or relabel these series.",
         subjects=with_settings,

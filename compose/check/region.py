@@ -238,7 +238,7 @@ def _snapshot(agent: AgentFacts, entries: int) -> Iterator[Seen]:
         yield Seen(
             Weight.WARNING,
             agent.place,
-            f"its last snapshot is {age / 3_600:.1f} h and {entries} entries old; a snapshot is due every {due} entries",
+            f"its last snapshot was {age / 3_600:.1f} h and {entries} entries ago; a snapshot is due every {due} entries",
             metric=outrider.RAFT_SNAPSHOT_AGE_SECONDS.name,
         )
 
@@ -254,7 +254,7 @@ REGION_CHECKS = (
     ),
     Check(
         name="members",
-        what="All servers are alive, and their number is the one that outrider.yaml expects.",
+        what="All servers are alive, and their number matches outrider.yaml.",
         why="While a server is down, the region tolerates fewer failures.",
         remedy="Start the server, or remove it with `server force-leave` and add a new one.",
         subjects=_regions,

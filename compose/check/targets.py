@@ -125,9 +125,12 @@ def _selectors(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     lacking = unmatched(prometheus, facts)
     if Role.SERVER in lacking:
         also = (CLIENT_ROLE,) if Role.CLIENT in lacking else ()
-        yield _matches_nothing((SERVER_ROLE, *also), "no alert can fire", prometheus, facts)
+        yield _matches_nothing(
+            (SERVER_ROLE, *also), "the rules see no Nomad server, so no alert can fire", prometheus, facts
+        )
     elif lacking:
-        yield _matches_nothing((CLIENT_ROLE,), "no alert about clients can fire", prometheus, facts)
+        silent = "the rules see no Nomad client, so no alert about clients can fire"
+        yield _matches_nothing((CLIENT_ROLE,), silent, prometheus, facts)
     for role, shipped in SHIPPED_SELECTORS.items():
         is_chosen = selector_of(role, facts.dialect) != shipped
         if is_chosen and not any(takes(facts.dialect, role, target) for target in prometheus.targets):
@@ -153,23 +156,23 @@ _SETTINGS = {SERVER_ROLE: "servers", CLIENT_ROLE: "clients", **{role: role for r
 def _matches_nothing(roles: Sequence[str], silent: str, prometheus: PrometheusFacts, facts: Facts) -> Seen:
     """Return that no target is of the first of *roles*, nor of the others."""
     settings = {f"selectors.{_SETTINGS[role]}": selector_of(role, facts.dialect) for role in roles}
-    first, *others = settings
+    first = next(iter(settings))
+    unmatched_settings = " or ".join(f"{setting} ({selector})" for setting, selector in settings.items())
     of_agents = _agents(prometheus, facts) if roles[0] in _ROLES else []
     jobs = sorted({target.labels.get("job", target.pool) for target in of_agents or prometheus.targets})
-    said = [f"its scrape jobs are: {some(jobs, _JOBS_SHOWN)}" if jobs else "it has no targets"]
+    said = [f"The scrape jobs are: {some(jobs, _JOBS_SHOWN)}." if jobs else "Prometheus has no targets."]
     for matcher in _matchers(settings[first]):
         if matcher[0] != "job" and of_agents and not any(_holds(matcher, target) for target in of_agents):
             values = sorted({target.labels.get(matcher[0], "") for target in of_agents} - {""})
             said.append(
-                f"the agents' label {matcher[0]} is {some(values)}"
+                f"The agents' label {matcher[0]} is {some(values)}."
                 if values
-                else f"the agents have no label {matcher[0]}"
+                else f"The agents have no label {matcher[0]}."
             )
-    said += [f"no target matches {other} either" for other in others]
     return Seen(
         Weight.ERROR if roles[0] in _ROLES else Weight.WARNING,
-        "outrider.yaml, " + " and ".join(f"{setting} ({selector})" for setting, selector in settings.items()),
-        f"no target of {prometheus.url} matches {first}, so {silent}; {'; '.join(said)}",
+        prometheus.url,
+        f"{silent}. No target matches {unmatched_settings} in outrider.yaml. {' '.join(said)}",
         remedy=_remedy(roles[0], of_agents, facts),
     )
 
@@ -190,7 +193,7 @@ def _remedy(role: str, of_agents: Sequence[ScrapeTarget], facts: Facts) -> str:
     return (
         f"If this job scrapes all agents, set `selectors: {{servers: {job}, clients: {job}}}` in outrider.yaml. "
         "List every server with the name or address in its `instance` label. "
-        + (f"Also list under clients the agents that are both server and client: {some(both)}. " if both else "")
+        + (f"These agents are both server and client, so list them under clients too: {some(both)}. " if both else "")
         + _RELOAD
     )
 
@@ -209,10 +212,10 @@ def _same_targets(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             Weight.ERROR,
             f"outrider.yaml, selectors.servers ({selector_of(SERVER_ROLE, facts.dialect)}) and selectors.clients "
             f"({selector_of(CLIENT_ROLE, facts.dialect)})",
-            f"both selectors match these targets of {prometheus.url}, although each has only one role: "
+            f"the rules count these targets of {prometheus.url} as both server and client, because both selectors match: "
             f"{some([agent.name for agent in halves])}",
             why="Clients are counted as servers, so a lost quorum is not detected.",
-            remedy=f"List all servers in outrider.yaml, or use one selector that matches only servers and one for only clients. {_RELOAD}",
+            remedy=f"List all servers in outrider.yaml, or use selectors that separate servers from clients. {_RELOAD}",
         )
 
 
@@ -239,7 +242,7 @@ def _labels(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             f"{prometheus.url}, job {pool}",
             f'its targets {some(agents)} {has}, but the rules select {label}="{value}"',
             remedy=f"Give these targets the label `{label}: {value}`. If another label holds the {name}, set labels.{name} in "
-            f'outrider.yaml to its name. If there is only one {name} and no such label, set it to "". {_RELOAD}',
+            f'outrider.yaml to its name. If you have only one {name} and no label for it, set labels.{name} to "". {_RELOAD}',
         )
 
 
@@ -326,7 +329,7 @@ def _role(target: ScrapeTarget, agent: AgentFacts, place: str, facts: Facts, sai
         yield Seen(
             Weight.WARNING,
             place,
-            f"the rules treat it as a {word}, but it is both server and client",
+            f"the agent is both server and client, but the rules treat it only as a {word}",
             why="The rules watch only one of its roles, or count the agent twice.",
             remedy=f"List the agent under both servers and clients in outrider.yaml. {_RELOAD}",
         )
@@ -334,7 +337,7 @@ def _role(target: ScrapeTarget, agent: AgentFacts, place: str, facts: Facts, sai
         yield Seen(
             Weight.ERROR,
             place,
-            f"the rules treat it as a {word}, but it is not a {word}",
+            f"the agent is not a {word}, but the rules treat it as one",
             why="The alerts count the wrong number of servers and clients.",
             remedy=f"In outrider.yaml, move the agent between servers and clients, or correct selectors. {_RELOAD}",
         )

@@ -25,7 +25,7 @@ def _merged_zones(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
 ZONE_CHECKS = (
     Check(
         name="zone-labels",
-        what="Agents in different datacenters of Nomad have different values of the target label `datacenter`.",
+        what="The target label `datacenter` differs for each Nomad datacenter.",
         why="NomadZoneDown cannot fire for a zone that shares its label with another zone.",
         remedy=(
             'With Consul discovery, add `tags = ["datacenter=ZONE"]` to the `consul` block of each Nomad agent. '

@@ -199,8 +199,8 @@ def notes(settings: Settings) -> Iterator[str]:
         if expected <= _SMALL:
             page = rule_set(settings.rules).alert("NomadQuorumLost").promised_seconds(settings.rules.times)
             yield (
-                f"{where} expects {expected} server{'s' if expected > 1 else ''}, so any restart is an outage, which pages "
-                f"after up to {round(page)} s; use three servers to survive the loss of one"
+                f"{where} expects only {expected} server{'s' if expected > 1 else ''}, so every restart is an outage. "
+                f"It pages within {round(page)} s. Use three servers to survive the loss of one."
             )
         elif expected % 2 == 0 or expected > _MOST:
             yield (

@@ -305,8 +305,8 @@ def test_an_amtool_that_is_older_than_the_alertmanager_does_not_judge(file, tmp_
 @pytest.mark.parametrize(
     ("expected", "said"),
     [
-        (1, "any restart is an outage, which pages after up to"),
-        (2, "any restart is an outage"),
+        (1, "every restart is an outage. It pages within"),
+        (2, "every restart is an outage"),
         (4, "an even number tolerates no more failures than one server less"),
         (9, "more than 7 slow down every write"),
         (3, None),

@@ -140,7 +140,7 @@ def test_a_healthy_cluster_brings_no_finding(check, name):
 @pytest.mark.parametrize(
     ("name", "check_name", "said"),
     [
-        ("nothing-matches", "selectors", " matches selectors.servers, so no alert can fire; "),
+        ("nothing-matches", "selectors", "so no alert can fire. No target matches selectors.servers "),
         ("same-targets", "selectors", ": s1, s2, s3 and 2 more"),
         ("dropped", "series", "they drop nomad_nomad_heartbeat_active"),
         (
@@ -148,7 +148,7 @@ def test_a_healthy_cluster_brings_no_finding(check, name):
             "series",
             'the rules do not receive nomad_raft_appliedIndex, because no target has the same instance="elsewhere"',
         ),
-        ("slow", "scrape-intervals", "it is 6s, but the rules were built for 3s"),
+        ("slow", "scrape-intervals", "the interval is 6s, but the rules were built for 3s"),
     ],
 )
 def test_what_keeps_series_from_the_rules_is_one_finding(check, name, check_name, said):

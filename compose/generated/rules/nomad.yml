@@ -544,7 +544,7 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.
       description: Compare `nomad operator raft list-peers` on each server. {{ $value }} servers have acted as leader for
         longer than a failover takes. Either two clusters were bootstrapped instead of one, or an old leader has not stepped
-        down. Both accept changes, and the changes of one side will be lost.
+        down. Both leaders accept changes, and one leader's changes will be lost.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTwoLeaders.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -558,8 +558,9 @@ groups:
       severity: warning
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has more servers than expected in region {{ $labels.region }}.
-      description: Raise expected_servers in outrider.yaml and run `outrider build`. {{ $value }} servers have answered for
-        longer than 10m, which is more than expected. The quorum alerts rely on the expected number and would fire too late.
+      description: Raise expected_servers in outrider.yaml and run `outrider build`. {{ $value }} servers answer, which is
+        more than expected. The extra servers have been up for longer than 10m. The quorum alerts rely on the expected number
+        and would fire too late.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadExpectedServersOutdated.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -574,8 +575,8 @@ groups:
       severity: info
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} expects an even number of servers, or too many.
-      description: Run three or five servers. Region {{ $labels.region }} expects {{ $value }}. Four servers tolerate one
-        failure, as three do, and the same holds for every even number. With more than 7 servers, writes are slower.
+      description: 'Run three or five servers. Region {{ $labels.region }} expects {{ $value }}. An even number adds no failure
+        tolerance: three and four servers both tolerate one failure. With more than 7 servers, writes are slower.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerCountUnwise.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -627,7 +628,7 @@ groups:
     annotations:
       summary: The leader of Nomad cluster {{ $labels.cluster }} keeps losing its lease in region {{ $labels.region }}.
       description: Check the network between the servers, and whether the leader's host pauses. A leader stepped down {{ $value
-        }} times within 10m because it did not reach a majority in time.
+        }} times within 10m, because it lost contact with a majority of servers.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadLeaseLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-review?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -763,9 +764,9 @@ groups:
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has too many clients for its heartbeat limit in region {{ $labels.region
         }}.
-      description: Raise max_heartbeats_per_second on the servers. To stay below 50 heartbeats a second, Nomad has stretched
-        the heartbeat interval to {{ $value | printf "%.0f" }} s (limit 1m) for longer than 10m. Lost clients are detected
-        that much later.
+      description: Raise max_heartbeats_per_second on the servers. Nomad takes longer to detect a lost client, because the
+        heartbeat interval is {{ $value | printf "%.0f" }} s. Nomad stretches the interval to stay below 50 heartbeats a second.
+        The interval has been above 1m for longer than 10m.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsStretched.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -862,8 +863,9 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Evaluations of Nomad cluster {{ $labels.cluster }} do not finish in region {{ $labels.region }}.
-      description: 'Check the servers'' logs for scheduler workers that hang on the plan queue, a Raft write or an evaluation.
-        No evaluation has finished for 2m, so nothing new is placed. Evaluations in progress: {{ $value }}.'
+      description: 'Check the servers'' logs for hung scheduler workers. A worker can hang on the plan queue, a Raft write
+        or an evaluation. No evaluation has finished for 2m, so nothing new is placed. Evaluations in progress: {{ $value
+        }}.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsStuck.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -894,7 +896,7 @@ groups:
     annotations:
       summary: Plans pile up on the leader of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
       description: Check the leader's CPU and the servers' disks. {{ $value }} plans are waiting in the plan queue (limit
-        10). The leader applies plans one at a time and commits each through Raft, and it cannot keep up.
+        10). The leader cannot keep up, because it must apply and commit plans one at a time.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanQueueBacklog.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -925,7 +927,7 @@ groups:
     annotations:
       summary: Evaluations pile up in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
       description: Look for a flood of job registrations, jobs in a crash loop, and slow schedulers. {{ $value }} evaluations
-        are waiting for a worker (limit 100). Starting, stopping and replacing allocations is delayed.
+        are waiting for a worker (limit 100). Nomad is slow to start, stop and replace allocations.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationBacklog.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1171,8 +1173,8 @@ groups:
     annotations:
       summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
       description: Check this client's host and its Nomad agent. Prometheus cannot scrape it in region {{ $labels.region }}
-        (up is {{ $value }}). Nomad reschedules its allocations once it misses its heartbeat. If only the agent died, its
-        tasks are still running.
+        (up is {{ $value }}). Nomad reschedules the allocations once the client misses a heartbeat. If only the agent died,
+        the tasks are still running.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1217,8 +1219,8 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Servers of Nomad cluster {{ $labels.cluster }} keep failing and coming back in region {{ $labels.region }}.
-      description: Look for UDP packet loss between the servers, and for a host that pauses. Gossip marked a server failed
-        and soon alive again {{ $value | printf "%.0f" }} times within 10m. Prometheus could scrape the servers all that time.
+      description: Look for UDP packet loss between the servers, and for a host that pauses. A server dropped out of gossip
+        and came back {{ $value | printf "%.0f" }} times within 10m. Prometheus could scrape the servers all that time.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMemberFlapping.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1258,9 +1260,9 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} is cut off from the other regions.
-      description: 'Check ports 4647 and 4648 between the regions. The servers of this region see only each other in gossip
-        (live members: {{ $value }}), although another region is running. Each region still runs and accepts jobs. Requests
-        between regions fail, and ACL changes are not replicated.'
+      description: 'Check ports 4647 and 4648 between the regions. Another region is running, but this region''s servers see
+        only each other in gossip (live members: {{ $value }}). Each region still runs and accepts jobs. Requests between
+        regions fail, and ACL changes are not replicated.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadRegionCutOff.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1335,9 +1337,9 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Metrics of Nomad cluster {{ $labels.cluster }} are missing in region {{ $labels.region }}.
-      description: 'Run `outrider check`. Prometheus does not scrape some servers, or a filter drops their Raft metrics. The
-        cluster may be healthy, but an outage would be detected late or not at all. Servers whose Raft metrics arrive: {{
-        $value }}.'
+      description: 'Run `outrider check`. Either Prometheus does not scrape some servers, or a filter drops their Raft metrics.
+        The cluster may be healthy, but an outage would be detected late or not at all. Servers with Raft metrics: {{ $value
+        }}.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMetricsMissing.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=256574
@@ -1399,8 +1401,8 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Followers in Nomad cluster {{ $labels.cluster }} answer their leader slowly in region {{ $labels.region }}.
-      description: Check the network between the servers and the load on their hosts. The leader's last contact with a follower
-        is {{ $value | printf "%.0f" }} ms old on average (limit 250 ms). At 500 ms the leader steps down.
+      description: Check the network between the servers and the load on their hosts. On average, the leader last heard from
+        a follower {{ $value | printf "%.0f" }} ms ago (limit 250 ms). At 500 ms the leader steps down.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadFollowersSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1439,8 +1441,8 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: A server of Nomad cluster {{ $labels.cluster }} is unhealthy or has no vote in region {{ $labels.region }}.
-      description: 'Run `nomad operator autopilot health` to find the server. It answers too slowly, lags behind or is not
-        a voter, so the region tolerates fewer failures than it should. Failures tolerated: {{ $value }}.'
+      description: 'Run `nomad operator autopilot health` to find the server. That server answers too slowly, lags behind
+        or is not a voter. The region tolerates fewer failures than it should. Failures tolerated: {{ $value }}.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1471,8 +1473,9 @@ groups:
         instance=%q}) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} lags behind its leader.
-      description: Check this server's disk and its network to the leader. It is {{ $value | printf "%.0f" }} Raft entries
-        behind in region {{ $labels.region }} (limit 1000) and is not catching up. Its schedulers work with stale state.
+      description: Check this server's disk and its network to the leader. The server is {{ $value | printf "%.0f" }} Raft
+        entries behind in region {{ $labels.region }} (limit 1000) and is not catching up. Its schedulers work with stale
+        state.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadFollowerLagging.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1665,8 +1668,8 @@ groups:
     annotations:
       summary: A certificate of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is about to expire.
       description: Renew this agent's certificate or its CA certificate now, and reload the agent. The certificate expires
-        in {{ $value | humanizeDuration }}; a negative time means that it has expired. Servers with expired certificates cannot
-        connect to each other, so region {{ $labels.region }} can lose its quorum.
+        in {{ $value | humanizeDuration }}. A negative time means that it has already expired. Servers with expired certificates
+        cannot connect to each other, so region {{ $labels.region }} can lose its quorum.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCertificateAlmostExpired.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -1735,8 +1738,8 @@ groups:
     annotations:
       summary: Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is running out of file descriptors.
       description: Raise LimitNOFILE for this agent in region {{ $labels.region }}, and look for programs that leave connections
-        to it open. It uses {{ $value | humanizePercentage }} of its file descriptors (limit 80 %). When they run out, it
-        accepts no new connections.
+        open. The agent uses {{ $value | humanizePercentage }} of its file descriptors (limit 80 %). When they run out, the
+        agent accepts no new connections.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadFileDescriptorsLow.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -1776,7 +1779,7 @@ groups:
         }}{{ end }}'
     annotations:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is down.
-      description: Start the exporter. Prometheus cannot scrape it, or no longer has it as a target (up is {{ $value }}).
+      description: Start the exporter. Either its scrape fails, or its target is gone from Prometheus (up is {{ $value }}).
         Unless a second exporter runs, no page is sent when a job in region {{ $labels.region }} goes down. Job alerts that
         are already firing do not resolve.
       runbook_url: runbooks/OutriderExporterDown.md
@@ -1803,17 +1806,17 @@ groups:
       description: '{{ range query (printf "max by (reason) (outrider_jobs_blind{cluster=%q, region=%q, instance=%q} or label_replace(outrider_exporter_source_denied{cluster=%q,
         region=%q, instance=%q, source=''workload''} == 1, ''reason'', ''denied'', '''', ''''))" $labels.cluster $labels.region
         $labels.instance $labels.cluster $labels.region $labels.instance) }}{{ if eq .Labels.reason "starting" }}Read the
-        exporter''s log: it has not finished reading the jobs. {{ end }}{{ if eq .Labels.reason "denied" }}Give the exporter
-        a token with its policy.hcl. The current token expired, was revoked or lacks permissions. {{ end }}{{ if eq .Labels.reason
-        "unreachable" }}Check the server addresses, the firewall and the TLS settings: the exporter reaches no Nomad server.
-        {{ end }}{{ if eq .Labels.reason "no leader" }}Check the Nomad servers: they report no leader to the exporter. {{
-        end }}{{ if eq .Labels.reason "unreadable" }}Read the exporter''s log: it names a response from Nomad that the exporter
-        cannot parse. {{ end }}{{ if eq .Labels.reason "too many jobs" }}Purge dead jobs with `nomad system gc`: there are
-        more jobs than the exporter can follow. {{ end }}{{ if eq .Labels.reason "checks" }}Check the exporter''s token, and
-        that the servers reach the clients: it cannot read Nomad''s check results. {{ end }}{{ if eq .Labels.reason "consul"
-        }}Check Consul''s address and token in outrider.yaml: the exporter cannot read Consul''s checks. {{ end }}Reason:
-        {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. {{ else }}Check why the exporter is restarting.{{ end }} If a job
-        goes down now, the page may be missed. Job alerts that are already firing do not resolve.'
+        exporter''s log. The exporter has not finished reading the jobs. {{ end }}{{ if eq .Labels.reason "denied" }}Give
+        the exporter a token with its policy.hcl. The current token expired, was revoked or lacks permissions. {{ end }}{{
+        if eq .Labels.reason "unreachable" }}Check the server addresses, the firewall and the TLS settings: the exporter reaches
+        no Nomad server. {{ end }}{{ if eq .Labels.reason "no leader" }}Check the Nomad servers: they report no leader to
+        the exporter. {{ end }}{{ if eq .Labels.reason "unreadable" }}Read the exporter''s log: it names a response from Nomad
+        that the exporter cannot parse. {{ end }}{{ if eq .Labels.reason "too many jobs" }}Purge dead jobs with `nomad system
+        gc`: there are more jobs than the exporter can follow. {{ end }}{{ if eq .Labels.reason "checks" }}Check the exporter''s
+        token, and that the servers reach the clients. The exporter cannot read Nomad''s check results. {{ end }}{{ if eq
+        .Labels.reason "consul" }}Check Consul''s address and token in outrider.yaml: the exporter cannot read Consul''s checks.
+        {{ end }}Reason: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. {{ else }}Check why the exporter is restarting.{{
+        end }} If a job goes down now, the page may be missed. Job alerts that are already firing do not resolve.'
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -1834,18 +1837,18 @@ groups:
       summary: The jobs of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }} are not watched.
       description: '{{ range query (printf "max by (reason) (outrider_jobs_blind{cluster=%q, region=%q} or label_replace(outrider_exporter_source_denied{cluster=%q,
         region=%q, source=''workload''} == 1, ''reason'', ''denied'', '''', ''''))" $labels.cluster $labels.region $labels.cluster
-        $labels.region) }}{{ if eq .Labels.reason "starting" }}Read the exporter''s log: it has not finished reading the jobs.
-        {{ end }}{{ if eq .Labels.reason "denied" }}Give the exporter a token with its policy.hcl. The current token expired,
-        was revoked or lacks permissions. {{ end }}{{ if eq .Labels.reason "unreachable" }}Check the server addresses, the
-        firewall and the TLS settings: the exporter reaches no Nomad server. {{ end }}{{ if eq .Labels.reason "no leader"
+        $labels.region) }}{{ if eq .Labels.reason "starting" }}Read the exporter''s log. The exporter has not finished reading
+        the jobs. {{ end }}{{ if eq .Labels.reason "denied" }}Give the exporter a token with its policy.hcl. The current token
+        expired, was revoked or lacks permissions. {{ end }}{{ if eq .Labels.reason "unreachable" }}Check the server addresses,
+        the firewall and the TLS settings: the exporter reaches no Nomad server. {{ end }}{{ if eq .Labels.reason "no leader"
         }}Check the Nomad servers: they report no leader to the exporter. {{ end }}{{ if eq .Labels.reason "unreadable" }}Read
         the exporter''s log: it names a response from Nomad that the exporter cannot parse. {{ end }}{{ if eq .Labels.reason
         "too many jobs" }}Purge dead jobs with `nomad system gc`: there are more jobs than the exporter can follow. {{ end
-        }}{{ if eq .Labels.reason "checks" }}Check the exporter''s token, and that the servers reach the clients: it cannot
-        read Nomad''s check results. {{ end }}{{ if eq .Labels.reason "consul" }}Check Consul''s address and token in outrider.yaml:
-        the exporter cannot read Consul''s checks. {{ end }}Reason: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. {{
-        else }}Check that the exporter runs, is a target of Prometheus and can reach Nomad.{{ end }} No exporter has seen
-        the jobs for 15m, so jobs may be down without a page. Job alerts that are already firing do not resolve.'
+        }}{{ if eq .Labels.reason "checks" }}Check the exporter''s token, and that the servers reach the clients. The exporter
+        cannot read Nomad''s check results. {{ end }}{{ if eq .Labels.reason "consul" }}Check Consul''s address and token
+        in outrider.yaml: the exporter cannot read Consul''s checks. {{ end }}Reason: {{ .Labels.reason | reReplaceAll "[`\\pC]"
+        "?" }}. {{ else }}Check that the exporter runs, is a target of Prometheus and can reach Nomad.{{ end }} No exporter
+        has seen the jobs for 15m, so jobs may be down without a page. Job alerts that are already firing do not resolve.'
       runbook_url: runbooks/OutriderBlind.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=628172
       __dashboardUid__: outrider-telemetry
@@ -1905,10 +1908,10 @@ groups:
       incident: '{{ range query (printf "floor(outrider:incident{alertname=''OutriderDiscoveryStale'', cluster=%q, region=%q,
         instance=%q}) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: The discovery {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} cannot list the agents of region
-        {{ $labels.region }}.
-      description: Read the discovery's log, and check its token. The discovery is down, or no server has answered it for
-        more than 1m. Prometheus keeps its targets, but does not scrape new clients.
+      summary: The discovery service {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} cannot list the agents
+        of region {{ $labels.region }}.
+      description: Read the log of `outrider serve`, and check its Nomad token. Either the discovery service is down, or no
+        Nomad server has answered it for more than 1m. Prometheus keeps its targets, but does not scrape new clients.
       runbook_url: runbooks/OutriderDiscoveryStale.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=256574
@@ -2028,15 +2031,16 @@ groups:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} ran out of memory (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}The kernel killed at least {{ $value }} of its tasks
-        within the last hour for reaching their memory limit. `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
-        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace
-        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the
-        logs. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}--
-        {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations. Raise `memory` in the task''s `resources`,
-        or fix the leak.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".."
-        "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        It keeps firing until an exporter sees the job again.{{ else }}The kernel killed at least {{ $value }} of the group''s
+        tasks within the last hour, because they reached their memory limit. `nomad alloc logs -stderr{{ range query (printf
+        "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster
+        $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task {{ template "word" .Labels.task
+        }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{
+        end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace {{ template "word"
+        $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}`
+        lists the allocations. Raise `memory` in the task''s `resources`, or fix the leak.{{ end }}{{ define "word" }}{{ if
+        match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]"
+        "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobOutOfMemory.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -2068,7 +2072,7 @@ groups:
       summary: The last deployment of Nomad job {{ $labels.exported_job }} failed (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}Nomad marked it failed {{ $value | humanizeDuration
+        It keeps firing until an exporter sees the job again.{{ else }}The deployment failed {{ $value | humanizeDuration
         }} ago, because the new version did not become healthy. {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q,
         region=%q, namespace=%q, exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
         }}Nomad automatically reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
@@ -2118,18 +2122,18 @@ groups:
       summary: The deployment of Nomad job {{ $labels.exported_job }} is stuck (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}It has made no progress for {{ $value | humanizeDuration
-        }}. Either its allocations cannot be placed, or it is paused, or healthy canaries are waiting for `nomad deployment
-        promote`. {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})"
-        $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group
-        | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `nomad alloc logs -stderr{{
-        range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
-        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task {{ template "word"
-        .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace {{ template
-        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
-        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        It keeps firing until an exporter sees the job again.{{ else }}The deployment has made no progress for {{ $value |
+        humanizeDuration }}. It may be paused, or unable to place its allocations. Healthy canaries may also be waiting for
+        `nomad deployment promote`. {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group
+        {{ .Labels.task_group | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
+        `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
+        }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if
+        match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job
+        status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
+        "word" $labels.exported_job }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
+        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadDeploymentStuck.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -2165,8 +2169,8 @@ groups:
         }} ago, and a main task has not started. Either a prestart task hangs, or an image, artifact, template, secret or
         volume is missing. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
         }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations, and `nomad alloc status ID` shows
-        what one is waiting for.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
-        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        what an allocation is waiting for.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . |
+        reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadAllocationNotStarting.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -2252,19 +2256,19 @@ groups:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is missing on clients (namespace {{
         $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}It should run on every client, but is missing on {{
-        $value }} of them. Either they have no capacity, or the allocation failed there. Nomad does not reschedule failed
-        system allocations. {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})"
-        $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group
-        | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} {{ range query (printf
-        "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster
-        $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Last failure of task {{ .Labels.task |
-        reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `nomad alloc logs -stderr{{
-        range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
-        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task {{ template "word"
-        .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace {{ template
-        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        It keeps firing until an exporter sees the job again.{{ else }}The group should run on every client, but is missing
+        on {{ $value }} of them. Either those clients have no capacity, or the allocation failed there. Nomad does not reschedule
+        failed system allocations. {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group
+        {{ .Labels.task_group | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
+        {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Last failure of task {{
+        .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `nomad alloc
+        logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q,
+        task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task
+        {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-"
+        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace
+        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
         ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadSystemJobMissing.md?cluster={{
@@ -2324,13 +2328,13 @@ groups:
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ range query (printf "max by (service) (outrider_job_service_failing{cluster=%q, region=%q, namespace=%q,
         exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }}The checks of service {{ .Labels.service | reReplaceAll "[`\\pC]" "?" }} fail on every allocation. {{ end }} They
-        have failed for 5m, and Outrider has never seen them pass. Allocations affected: {{ $value }}. `nomad alloc logs -stderr{{
-        range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
-        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task {{ template "word"
-        .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace {{ template
-        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}The checks of service {{ .Labels.service | reReplaceAll "[`\\pC]" "?" }} fail on every allocation. {{ end }} The
+        checks have failed for 5m, and Outrider has never seen them pass. Allocations affected: {{ $value }}. `nomad alloc
+        logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q,
+        task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task
+        {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-"
+        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace
+        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` lists the allocations. Compare the port and path of the check with what the task serves.{{ define "word" }}{{
         if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]"
         "\\$0" . }}{{ end }}{{ end }}'
@@ -2419,7 +2423,7 @@ groups:
       summary: Nomad job {{ $labels.exported_job }} did not start when it was due (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}It should have started {{ $value | humanizeDuration
+        It keeps firing until an exporter sees the job again.{{ else }}The job should have started {{ $value | humanizeDuration
         }} ago. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q, region=%q, namespace=%q, exported_job=%q})"
         $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Run {{ .Labels.run | reReplaceAll "[`\\pC]"
         "?" }}{{ with .Labels.task_group }}, group {{ . | reReplaceAll "[`\\pC]" "?" }}{{ end }}: {{ .Labels.reason | reReplaceAll
@@ -2457,12 +2461,12 @@ groups:
       summary: A run of Nomad job {{ $labels.exported_job }} takes far longer than usual (namespace {{ $labels.namespace }},
         cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}It has been running for {{ $value | humanizeDuration
-        }}. That is more than 3 times the longest of the last ten successful runs. `nomad job status -namespace {{ template
-        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` lists its runs, and `nomad alloc logs -namespace {{ template "word" $labels.namespace }} -job RUN` shows the logs
-        of a run.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
-        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        It keeps firing until an exporter sees the job again.{{ else }}This run has taken {{ $value | humanizeDuration }}
+        so far, more than 3 times as long as usual. The usual duration is the longest of the last ten successful runs. `nomad
+        job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{
+        template "word" $labels.exported_job }}` lists its runs, and `nomad alloc logs -namespace {{ template "word" $labels.namespace
+        }} -job RUN` shows the logs of a run.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" .
+        | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobSlow.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -2482,7 +2486,7 @@ groups:
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} does not start (namespace {{ $labels.namespace }}, cluster {{
         $labels.cluster }}, region {{ $labels.region }}).
-      description: 'It has waited for {{ $value | humanizeDuration }}. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q,
+      description: 'The run has waited for {{ $value | humanizeDuration }}. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q,
         region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
         }}Run {{ .Labels.run | reReplaceAll "[`\\pC]" "?" }}{{ with .Labels.task_group }}, group {{ . | reReplaceAll "[`\\pC]"
         "?" }}{{ end }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. `nomad job status -namespace {{ template "word"
@@ -2531,9 +2535,9 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} has too little spare capacity to lose a client in region {{ $labels.region
         }}.
       description: Add a client{{ with $labels.node_pool }} to node pool {{ . | reReplaceAll "[`\\pC]" "?" }}{{ end }}, or
-        lower the `resources` of jobs. For longer than 15m, the allocations of the largest client would not have fit on the
-        other clients. If it fails, some jobs stay down. Its memory or CPU is {{ $value | printf "%.1f" }} times the free
-        capacity of all clients.
+        lower the `resources` of jobs. If the largest client fails, the others cannot fit its allocations, and some jobs stay
+        down. Spare capacity has been too low for longer than 15m. That client's memory or CPU is {{ $value | printf "%.1f"
+        }} times the free capacity of all clients.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadNoRoomForLostClient.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&node_pool={{ $labels.node_pool | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2551,8 +2555,8 @@ groups:
     annotations:
       summary: Disk {{ $labels.disk }} of {{ $labels.instance }} in Nomad cluster {{ $labels.cluster }} will be full within
         four hours, in region {{ $labels.region }}.
-      description: 'Free space on this disk: look for logs, old allocations and images. It is {{ $value | printf "%.0f" }}
-        % full, and the forecast uses its growth in the last half hour. Allocations fail when the disk is full.'
+      description: 'Free space on this disk: look for logs, old allocations and images. The disk is {{ $value | printf "%.0f"
+        }} % full. The forecast is based on its growth in the last half hour. Allocations fail when the disk is full.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDiskFilling.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2571,8 +2575,8 @@ groups:
       summary: Client {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is running out of memory or inodes in
         region {{ $labels.region }}.
       description: Run `free -m` and `df -i` on this client, then stop tasks or delete files. {{ $value | printf "%.0f" }}
-        % of its memory or inodes are in use (limit 95 %). Without memory the kernel kills tasks, and without inodes no file
-        can be created.
+        % of its memory or inodes are in use (limit 95 %). When memory runs out, the kernel kills tasks. When inodes run out,
+        tasks cannot create files.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientExhausted.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2591,11 +2595,11 @@ groups:
         (group {{ $labels.task_group }}, namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region
         }}).
       description: The task uses {{ $value | printf "%.0f" }} % of its memory limit, and its usage has grown for longer than
-        30m. At the limit the kernel kills it. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if
-        match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations, and
-        `nomad alloc status -stats ID` shows the usage of one. Raise the task's `memory`, or restart it if it leaks.{{ define
-        "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll
-        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+        30m. At the limit, the kernel kills the task. `nomad job status -namespace {{ template "word" $labels.namespace }}
+        {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations,
+        and `nomad alloc status -stats ID` shows the usage of one. Raise the task's `memory`, or restart the task if it leaks
+        memory.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else
+        }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTaskMemoryFilling.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
         }}&task_group={{ $labels.task_group | urlquery }}&task={{ $labels.task | urlquery }}
@@ -2611,8 +2615,8 @@ groups:
     annotations:
       summary: Task {{ $labels.task }} of Nomad job {{ $labels.exported_job }} is throttled by its CPU limit (group {{ $labels.task_group
         }}, namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: The kernel has throttled the task for longer than 10m, now in {{ $value | printf "%.0f" }} % of its CPU
-        periods. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+      description: The kernel has throttled the task for longer than 10m. It is throttled in {{ $value | printf "%.0f" }}
+        % of its CPU periods. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
         }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations. Raise the task's `cpu`, or set `cpu_hard_limit
         = false` to let it use idle CPU.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll
         ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
@@ -2689,8 +2693,8 @@ groups:
         }}{{ end }}'
     annotations:
       summary: Prometheus {{ $labels.instance }} is down.
-      description: Start this Prometheus. The other Prometheus of the pair cannot scrape it (up is {{ $value }}), and is now
-        the only one that evaluates alerts.
+      description: Start this Prometheus. The other Prometheus of the pair cannot scrape it (up is {{ $value }}). Alerting
+        now depends on that other Prometheus alone.
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderPrometheusDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2711,8 +2715,8 @@ groups:
     annotations:
       summary: 'An Alertmanager is down, or missing from Prometheus: {{ $labels.instance }}.'
       description: 'Start this Alertmanager, or check `alerting` in the configuration of Prometheus. Either the scrape fails,
-        or Prometheus has discovered too few Alertmanagers (value: {{ $value }}). If none is left, no notification is sent,
-        and only the dead-man''s switch shows it.'
+        or Prometheus has discovered too few Alertmanagers (value: {{ $value }}). If no Alertmanager is left, no notification
+        is sent. Only your dead-man''s switch would then warn you.'
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderAlertmanagerDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2732,8 +2736,9 @@ groups:
         }}{{ end }}'
     annotations:
       summary: '{{ $labels.instance }} rejected its new configuration and runs with the old one.'
-      description: Read the error in its log, or run `promtool check config` or `amtool check-config`. The last reload failed
-        (config_last_reload_successful is {{ $value }}). Recent changes have no effect, and a restart would fail.
+      description: Read the error in the log of this Prometheus or Alertmanager, or run `promtool check config` or `amtool
+        check-config`. The last reload failed (config_last_reload_successful is {{ $value }}). Recent changes have no effect,
+        and a restart would fail.
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderConfigRejected.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2781,9 +2786,9 @@ groups:
         > 1" $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
       summary: '{{ $labels.instance }} cannot deliver notifications.'
-      description: Read its log to find the receiver that fails, then test with `outrider alert test`. {{ $value | printf
-        "%.0f" }} notifications failed within 5m, between Prometheus and Alertmanager or between Alertmanager and a receiver.
-        Alerts may not reach anyone.
+      description: Read this instance's log to find the failing receiver, then run `outrider alert test`. {{ $value | printf
+        "%.0f" }} notifications failed within 5m. Either Prometheus cannot deliver to Alertmanager, or Alertmanager cannot
+        deliver to a receiver. Alerts may not reach anyone.
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderNotificationsFailing.md?instance={{ $labels.instance | urlquery
         }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-instance={{ $labels.instance | urlquery }}&viewPanel=977050
@@ -2795,8 +2800,8 @@ groups:
       severity: none
     annotations:
       summary: Alerting for Nomad cluster {{ $labels.cluster }} works.
-      description: 'Do nothing while this alert keeps arriving: it always fires, with the value {{ $value }}. If it stops,
-        check Prometheus, Alertmanager and the connection to the receiver, because no other alert would arrive either.'
+      description: 'Do nothing: this alert always fires (value: {{ $value }}). If it stops arriving, no other alert can reach
+        you either. In that case, check Prometheus, Alertmanager and the connection to the receiver.'
       runbook_url: http://127.0.0.1:4650/runbooks/Watchdog.md?cluster={{ $labels.cluster | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=594582
       __dashboardUid__: outrider-telemetry

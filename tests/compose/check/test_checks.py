@@ -314,12 +314,12 @@ def test_a_client_that_is_scraped_as_a_server_is_an_error(facts):
     wrong = with_target(facts, "c1", labels={**labels, "role": "server"})
 
     assert ("targets", Weight.ERROR) == found(wrong)[0][:2]
-    assert Says("as a server", "not a server") == found(wrong)[0][3]
+    assert Says("not a server", "treat it as one") == found(wrong)[0][3]
 
 
 @pytest.mark.parametrize(
     ("label", "said"),
-    [("server-client", []), ("server", [Says("as a server", "server and client")])],
+    [("server-client", []), ("server", [Says("server and client", "as a server")])],
 )
 def test_an_agent_that_is_server_and_client_has_a_label_that_says_so(facts, label, said):
     """With another one the rules watch half of it, or count it twice."""

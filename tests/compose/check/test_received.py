@@ -51,8 +51,8 @@ def test_selectors_that_match_nothing_are_one_error(facts):
         (
             "selectors",
             Weight.ERROR,
-            'outrider.yaml, selectors.servers (job="nomad") and selectors.clients (job="nomad")',
-            Says(URL, "selectors.servers", "no alert can fire", JOBS, "selectors.clients"),
+            URL,
+            Says("no alert can fire", 'selectors.servers (job="nomad")', 'selectors.clients (job="nomad")', JOBS),
         )
     ] == without_rules(found(lost))
 
