@@ -1,10 +1,11 @@
 """How commands reach the agents that outrider.yaml names: as its `scrape` section says, unless they are told otherwise."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
+from compose.settings.file import Settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.nomad_api import ApiSettings
 from telemetry.scrape.access import Access
@@ -45,6 +46,30 @@ def with_access(given: ApiSettings, access: Access, file: Path) -> ApiSettings:
         client_cert=given.client_cert if has_pair else access.cert_file,
         client_key=given.client_key if has_pair else access.key_file,
     )
+
+
+def with_serve_token(given: ApiSettings, settings: Settings, note: Callable[[str], object]) -> ApiSettings:
+    """Return *given* with the token in `serve.token_file`, unless it has a token. For commands that only read.
+
+    The file may be on another machine or belong to another user, so a failure goes to *note* and is no error.
+    """
+    path = settings.serve.token_file if settings.serve else ""
+    if given.token or not path:
+        return given
+    try:
+        return replace(given, token=read_token(Path(path)))
+    except TokenError as error:
+        problem = str(error)
+    except OSError as error:
+        problem = f"{shown_path(path)}: {error.strerror}"
+    if not settings.description.access.token_file:
+        note(f"serve.token_file is not used ({problem}); set NOMAD_TOKEN instead")
+    return given
+
+
+def token_remedy(api: ApiSettings, needed: str) -> str:
+    """Return what to do after a 403. Nomad may answer a wrong token and a missing one alike."""
+    return f"the token was refused; use {needed}" if api.token else f"give {needed}"
 
 
 def named(given: ApiSettings, server_name: str) -> ApiSettings:

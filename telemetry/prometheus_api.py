@@ -128,7 +128,7 @@ class Prometheus:
             said = f"{body['errorType']}: {body['error']}"
         except (ValueError, KeyError, TypeError, RecursionError) as error:
             raise PrometheusUnreachable(
-                f"{self.shown} answered {status} and nothing of a Prometheus; is this its address?"
+                f"{self.shown} answered {status} but not with Prometheus's API; check the address"
             ) from error
         raise QueryRefused(said)
 

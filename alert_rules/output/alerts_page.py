@@ -124,7 +124,7 @@ def _by_version() -> Iterator[str]:
 def needed_nomad(spec: AlertSpec) -> str:
     """Return what *spec* needs to fire, such as "Nomad 1.8"."""
     ways = [f"Nomad {spec.oldest_nomad}"] if spec.oldest_nomad else []
-    return " or ".join([*ways, *["`outrider exporter`"] * spec.works_with_exporter]) or "Outrider's agent"
+    return " or ".join([*ways, *["`outrider serve`"] * spec.works_with_exporter]) or "Outrider's agent"
 
 
 _NEVER = (math.inf,)

@@ -8,11 +8,12 @@ import re
 import signal
 import threading
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
 
 import requests
 
+from alert_rules.alertmanager.routes import START_DELAY
 from compose.builder.merged import PROMETHEUS, Merged
 from telemetry.answer_time import cause_of
 from telemetry.clock import SystemClock
@@ -20,7 +21,11 @@ from telemetry.prometheus_api import Prometheus, PrometheusFailure
 from telemetry.whole_files import File, write_files
 
 BACKUP = ".before-outrider"
-RELOAD_SECONDS = 60.0
+RELOAD_SECONDS = 180.0
+"""Alertmanager answers a reload only after its start delay, for which the manual recommends 70 s."""
+ANSWER_SECONDS = 60.0
+SLOW_SECONDS = 3.0
+"""A reload that takes longer is announced."""
 SCRAPED_SECONDS = 30.0
 """Prometheus takes up new targets within 5 s, and scrapes them within an interval of 15 s at most."""
 _POLL_SECONDS = 0.25
@@ -39,8 +44,11 @@ class _Refused(Exception):
     """The program read the configuration, and keeps its old one."""
 
 
-def apply(merged: Merged, urls: Sequence[str]) -> Iterator[str]:
-    """Install *merged*, reload the programs at *urls*, and yield a line for each step. Raises NotApplied, NotWritten."""
+def apply(merged: Merged, urls: Sequence[str], on_wait: Callable[[str], object] = lambda _: None) -> Iterator[str]:
+    """Install *merged*, reload the programs at *urls*, and yield a line for each step. Raises NotApplied, NotWritten.
+
+    *on_wait* is called with the reason while a reload is slow.
+    """
     new = {merged.theirs.parent / name: text for name, text in merged.beside.items()} | {merged.theirs: merged.text}
     old = {path: path.read_bytes() for path in new if os.access(path, os.R_OK)}
     backup = merged.theirs.with_name(merged.theirs.name + BACKUP)
@@ -54,7 +62,8 @@ def apply(merged: Merged, urls: Sequence[str]) -> Iterator[str]:
     yield f"{'updated' if changed else 'unchanged:'} {merged.theirs}" + (f"; your old file is {backup}" if kept else "")
     for url in urls:
         try:
-            _reload(merged, url)
+            with _announcing_wait(merged, url, on_wait):
+                _reload(merged, url)
         except _Refused as error:
             write_files(File(path, content) for path, content in old.items())
             with suppress(_Refused, NotApplied):
@@ -84,8 +93,22 @@ def wait_for_scrapes(url: str, prefix: str, merged: Merged) -> None:
             _wait(is_scraped, SCRAPED_SECONDS)
 
 
+@contextmanager
+def _announcing_wait(merged: Merged, url: str, on_wait: Callable[[str], object]) -> Iterator[None]:
+    line = f"waiting up to {RELOAD_SECONDS:g} s for {merged.program} at {url} to reload"
+    if merged.program != PROMETHEUS:
+        line += f"; if it has just started with {START_DELAY}, it reloads when that delay ends"
+    timer = threading.Timer(SLOW_SECONDS, on_wait, [line])
+    timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()
+        timer.join()
+
+
 def _reload(merged: Merged, url: str) -> None:
-    answer = _ask(merged, "POST", url, "/-/reload")
+    answer = _ask(merged, "POST", url, "/-/reload", RELOAD_SECONDS)
     said = " ".join(answer.text.split())[:_SAID_MAX]
     if "failed to reload" in said:
         raise _Refused(said)
@@ -106,7 +129,7 @@ def _reload(merged: Merged, url: str) -> None:
         with suppress(ProcessLookupError, PermissionError):
             os.kill(pid, signal.SIGHUP)
     if before:
-        _wait(lambda: state() != before, RELOAD_SECONDS)
+        _wait(lambda: state() != before, ANSWER_SECONDS)
     if state().get("successful") == "0":
         raise _Refused("its log has the reason")
 
@@ -125,13 +148,21 @@ def _readers(file: Path) -> Iterator[int]:
                     break
 
 
-def _ask(merged: Merged, method: str, url: str, path: str) -> requests.Response:
+def _ask(merged: Merged, method: str, url: str, path: str, seconds: float = ANSWER_SECONDS) -> requests.Response:
     with requests.Session() as session:
         session.trust_env = False
         try:
-            return session.request(method, url.rstrip("/") + path, timeout=RELOAD_SECONDS, allow_redirects=False)
+            return session.request(
+                method, url.rstrip("/") + path, timeout=(ANSWER_SECONDS, seconds), allow_redirects=False
+            )
+        except requests.ReadTimeout:
+            raise NotApplied(
+                f"{merged.program} at {url} did not answer {path} within {seconds:g} s; see its log"
+            ) from None
         except requests.RequestException as error:
-            raise NotApplied(f"no {merged.program} answers at {url} ({cause_of(error)}); {_by_hand(merged)}") from None
+            raise NotApplied(
+                f"cannot connect to {merged.program} at {url} ({cause_of(error)}); start it, or correct its address in the settings"
+            ) from None
 
 
 def _by_hand(merged: Merged) -> str:

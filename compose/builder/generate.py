@@ -175,10 +175,10 @@ def foreign_inhibitions(settings: Settings, existing: Path) -> Iterator[str]:
         first, *others = found.alerts
         more = f" and {len(others)} more of our alerts" if others else ""
         if found.label:
-            why = f"it takes `{found.label}` for equal where both alerts lack it"
+            why = f"it treats `{found.label}` as equal when both alerts lack it"
             remedy = f"""add '{found.label}!=""' to its target_matchers"""
         else:
-            why = "any alert of the same cluster that its source matches will do"
+            why = "any alert of the same cluster that matches its source triggers it"
             remedy = """add 'alertname!~"Nomad.+|Outrider.+"' to its target_matchers"""
         yield f"{existing}:{found.line}: this inhibition can silence {first}{more}: {why}; {remedy}"
 
@@ -244,7 +244,7 @@ def check_merged_prometheus(out: Path, theirs: Path) -> Check:
     if said.passed or (original := checked(theirs)).passed:
         return _explained(said)
     reason = " ".join(original.output.partition("FAILED:")[2].split()) or original.output
-    return Check(said.name, None, f"{said.name} went unchecked, because promtool refuses {theirs} itself: {reason}")
+    return Check(said.name, None, f"{said.name} was not checked, because promtool refuses {theirs} itself: {reason}")
 
 
 def _explained(said: Check) -> Check:
@@ -271,7 +271,7 @@ def _too_old(settings: Settings) -> Check | None:
         return None
     if version >= wanted:
         return None
-    reason = f"{program} is {version} and alertmanager_version {wanted}, so alertmanager.yml went unchecked"
+    reason = f"{program} is {version} and alertmanager_version {wanted}, so alertmanager.yml was not checked"
     return Check("alertmanager.yml", None, reason)
 
 
@@ -283,7 +283,7 @@ def _pair_comment(settings: Settings) -> str:
     hosts = [watcher(address).address.rpartition(":")[0] for address in addresses]
     lines = [
         "Each of the Alertmanagers reads this same file. They gossip, so that only one of them notifies and a silence",
-        "holds on all; each needs to be told of the others when it starts:",
+        "applies to all. Start each with the addresses of the others:",
         *(
             f"  {address}: --cluster.listen-address=0.0.0.0:9094 --cluster.peer-timeout=5s "
             + " ".join(f"--cluster.peer={peer}:9094" for place, peer in enumerate(hosts) if place != number)

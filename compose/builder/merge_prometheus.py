@@ -27,9 +27,7 @@ from telemetry.scrape.configuration import fragment_scrape_configs, prometheus_c
 from telemetry.scrape.description import Discovery
 from telemetry.scrape.duration import format_duration, parse_duration
 
-HEAD = (
-    "# Merged by `outrider build --merge-prometheus`: what is named outrider/… is generated, all else is as it was.\n"
-)
+HEAD = "# Merged by `outrider build --merge-prometheus`: parts named outrider/… are generated; the rest is unchanged.\n"
 _SECTIONS = {"global", "scrape_configs", "scrape_config_files", "rule_files", "alerting", "remote_write", "storage"}
 _LISTS = (("rule_files",), ("scrape_config_files",), ("scrape_configs",), ("alerting", "alertmanagers"))
 _DEFAULT_INTERVAL = "1m"
@@ -76,7 +74,7 @@ def _configuration(text: str, file: Path) -> yaml.MappingNode:
     top = read_nodes(text, str(file))
     keys = set(as_written(top)) if isinstance(top, yaml.MappingNode) else set()
     if not isinstance(top, yaml.MappingNode) or "route" in keys or not keys & _SECTIONS:
-        raise SettingsError(f"{file}:1: this is no Prometheus configuration; name the file of its --config.file")
+        raise SettingsError(f"{file}:1: this is not a Prometheus configuration; name the file of its --config.file")
     for path, kind in ((("alerting",), yaml.MappingNode), *((path, yaml.SequenceNode) for path in _LISTS)):
         node = node_at(top, *path)
         if node is not None and not isinstance(node, kind) and not node.tag.endswith(":null"):
@@ -202,7 +200,7 @@ def _too_slow(agents: Sequence[TheirJob], top: yaml.Node, settings: Settings, fi
             seconds = parse_duration(interval)
         except ValueError:
             raise SettingsError(
-                f"{file}: job {job.name}: {interval!r} is no scrape_interval; write one like 15s"
+                f"{file}: job {job.name}: {interval!r} is not a valid scrape_interval; write one like 15s"
             ) from None
         if seconds > expected:
             yield (

@@ -48,7 +48,9 @@ def _of_prometheus(document: dict[str, Any]) -> Iterator[str]:
                 f"{where}: the target {each!r} is not host:port" for each in group["targets"] if not is_host_port(each)
             )
             yield from (
-                f"{where}: {name!r} is no name of a label" for name in group.get("labels", {}) if not _LABEL.match(name)
+                f"{where}: {name!r} is not a valid label name"
+                for name in group.get("labels", {})
+                if not _LABEL.match(name)
             )
         for rule in (*config.get("relabel_configs", []), *config.get("metric_relabel_configs", [])):
             yield from (f"{where}: {problem}" for problem in _pattern(rule.get("regex", "")))

@@ -20,8 +20,8 @@ _DASHBOARDS_COMMENT = f"""\
 # For /etc/grafana/provisioning/dashboards. Copy the folder `{FOLDER}` to the path below, or write yours there.
 """
 _SOURCE_COMMENT = """\
-# For /etc/grafana/provisioning/datasources. Of a data source that you have already set the scrape interval to this
-# timeInterval: rates are taken over four of it at least, and are empty where scrapes are rarer than it says.
+# For /etc/grafana/provisioning/datasources. If you already have a data source, set its scrape interval to this
+# timeInterval: rates span at least four intervals, and are empty if Prometheus scrapes less often.
 """
 
 

@@ -75,7 +75,7 @@ def unmet(description: ClusterDescription, dialect: Dialect) -> str:
     if not missing:
         return _contradiction(description, dialect)
     lines = [
-        "The rules ask for labels that cannot be written from a pattern. Add one to the targets so that it holds, or the",
+        "The rules ask for labels that cannot be written from a pattern. Add a matching label to the targets, or the",
         "rules see none of them:",
         *(f"  {role}: {matcher}" for role, matcher in missing.items()),
     ]

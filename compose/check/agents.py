@@ -56,7 +56,7 @@ def _answers(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
             agent.place,
             f"/v1/agent/self was refused: {agent.self_error}",
             why="Without this endpoint, the agent's settings and role cannot be checked.",
-            remedy="Set token_file under scrape in outrider.yaml, or pass --token.",
+            remedy="Put a valid token in NOMAD_TOKEN, or in the file that serve.token_file names in outrider.yaml.",
         )
 
 

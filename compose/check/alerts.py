@@ -136,7 +136,7 @@ class _Lacks:
 
     def _no_target(self, role: str) -> str:
         if role == EXPORTER_ROLE:
-            return "no `outrider exporter` is scraped"
+            return "Prometheus does not scrape `outrider serve`"
         if role in {CLIENT_ROLE, ONLY_CLIENT_ROLE} and not self._facts.clients:
             return "there are no clients"
         return f"no target matches {selector_of(role, self._facts.dialect)}"

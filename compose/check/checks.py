@@ -46,8 +46,9 @@ The command changes nothing. Each finding says what is wrong, where, why it matt
 findings as objects. An *error* means that something is broken now, and a *warning* that it may break. The exit code is 0
 without findings, 1 with findings, and 2 if nothing could be checked.
 
-With ACLs, the token needs `agent:read`, `node:read` and `operator:read`. The command uses the token and TLS files under
-`scrape` in outrider.yaml. `--token`, `--ca-cert`, `--client-cert`, `--client-key` and Nomad's environment variables
+With ACLs, the token needs `agent:read`, `node:read` and `operator:read`. The command uses the token in
+`serve.token_file` if it can read that file, or else the token under `scrape` in outrider.yaml. It also uses the TLS files
+under `scrape`. `--token`, `--ca-cert`, `--client-cert`, `--client-key` and Nomad's environment variables
 override them.
 
 From Prometheus it reads the targets, rules and configuration, and queries the series that the rules need. The number of

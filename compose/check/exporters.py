@@ -221,8 +221,7 @@ def _runs(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
                 Weight.ERROR,
                 prometheus.url,
                 f'outrider.yaml names an exporter for {region}, but no target there has role="{EXPORTER_ROLE}"',
-                remedy="run `outrider build`, add the exporter's job from generated/fragments/scrape_configs.yml to "
-                "Prometheus, and reload it",
+                remedy="add its scrape job with `outrider build --apply --merge-prometheus YOURS.yml`",
             )
     for each in exporters_of(prometheus, facts):
         if each.target.health == "down":

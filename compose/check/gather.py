@@ -9,7 +9,7 @@ from typing import Any
 
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from compose.alertmanager.notified import read_routing
-from compose.api_access import named
+from compose.api_access import named, token_remedy
 from compose.check.exporters import VIEW_QUERY
 from compose.check.facts import AgentFacts, AlertmanagerFacts, LoadedRule, PrometheusFacts, RegionFacts, ScrapeTarget
 from compose.check.needed import SeriesQueries
@@ -36,7 +36,7 @@ def ask_agent(
         try:
             answer = session.get("/v1/agent/self")
         except ApiFailure as error:
-            found["self_error"] = _said(error, "agent:read")
+            found["self_error"] = _said(error, api, "agent:read")
         else:
             found |= {"body": answer.value or {}, "served_at": answer.served_at}
         found["took_seconds"] = clock.monotonic() - before
@@ -92,7 +92,7 @@ def ask_region(name: str, address: str, api: ApiSettings) -> RegionFacts:
                 # Stale: a server without a leader holds every other question for five seconds, and answers none.
                 return session.get(path, stale=True, accept=accept).value or empty
             except ApiFailure as error:
-                errors.append(f"{path} of {address}: {_said(error, rule)}")
+                errors.append(f"{path} of {address}: {_said(error, api, rule)}")
                 return empty
 
         leader = ask("/v1/status/leader", "")
@@ -107,10 +107,10 @@ def ask_region(name: str, address: str, api: ApiSettings) -> RegionFacts:
         )
 
 
-def _said(error: ApiFailure, rule: str) -> str:
+def _said(error: ApiFailure, api: ApiSettings, rule: str) -> str:
     """Return what went wrong, and for a token that is not allowed it which *rule* of a policy it lacks."""
     is_denied = isinstance(error, ApiError) and error.status == HTTPStatus.FORBIDDEN
-    return f"{error}; give a token with {rule}" if is_denied else str(error)
+    return f"{error}; {token_remedy(api, f'a token with {rule}')}" if is_denied else str(error)
 
 
 def _members_of_region(body: Mapping[str, Any]) -> tuple[Mapping[str, Any], ...]:

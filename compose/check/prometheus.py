@@ -99,7 +99,7 @@ def _as_built(prometheus: PrometheusFacts, settings: RuleSettings, lacking: Sequ
             prometheus.url,
             f"it has an outdated version of {len(old)} of {len(written)} rules, such as {old[0]}",
             why="The loaded rules were built from other settings, or by another version of Outrider.",
-            remedy="Run `outrider build`, copy generated/rules/nomad.yml to where Prometheus reads it, and reload Prometheus.",
+            remedy="Run `outrider build --apply --merge-prometheus YOURS.yml` or `outrider deploy`, or load generated/rules/nomad.yml again.",
         )
     expected = settings.times.evaluation_interval_seconds
     # Some recording rules, whose names have a colon, are evaluated once a minute.
@@ -170,7 +170,7 @@ PROMETHEUS_CHECKS = (
         name="rules",
         what="Prometheus has loaded the current rules, and evaluates them at evaluation_interval without errors.",
         why="An alert cannot fire if its rules are not loaded.",
-        remedy="Run `outrider build`, add generated/rules/nomad.yml to rule_files, and reload Prometheus.",
+        remedy="Run `outrider build --apply --merge-prometheus YOURS.yml`, or add generated/rules/nomad.yml to rule_files and reload Prometheus.",
         subjects=answering,
         look=_rules,
     ),

@@ -146,7 +146,7 @@ def unscraped_watchers(facts: Facts) -> Iterator[str]:
             if not is_scraped and selector_of(role, facts.dialect) == shipped:
                 yield (
                     f"{prometheus.url} does not scrape {role.capitalize()} ({shipped}), so alerts about it cannot fire; "
-                    "add its job from generated/fragments/scrape_configs.yml"
+                    "add its job with `outrider build --apply --merge-prometheus YOURS.yml`"
                 )
 
 
@@ -180,9 +180,7 @@ def _matches_nothing(roles: Sequence[str], silent: str, prometheus: PrometheusFa
 def _remedy(role: str, of_agents: Sequence[ScrapeTarget], facts: Facts) -> str:
     """Return what to write: the one job that there is, for both roles where it is one for all agents."""
     if role in _ROLES and not of_agents:
-        return (
-            "Add the jobs of generated/fragments/scrape_configs.yml to the configuration of Prometheus, and reload it."
-        )
+        return "Add the scrape jobs with `outrider build --apply --merge-prometheus YOURS.yml`."
     if role == CLIENT_ROLE and facts.has_http_discovery:
         return "Start `outrider serve`, or the service at `http.url` in outrider.yaml. Prometheus gets the clients from it."
     jobs = sorted({target.labels.get("job", "") for target in of_agents} - {""})

@@ -4,6 +4,7 @@ import shlex
 import stat
 import sys
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from pathlib import Path
 from urllib.parse import urlsplit
 
@@ -31,6 +32,7 @@ from compose.settings.yaml_reader import SettingsError
 from dashboards.render import DASHBOARDS
 from telemetry.scrape.address import watcher
 from telemetry.terminal import say
+from telemetry.whole_files import NotWritten
 
 _SMALL, _MOST = 2, 7
 """Servers of a region: up to the first number, the loss of one is an outage; above the second, writes become slow."""
@@ -157,13 +159,29 @@ def _apply(settings: Settings, merges: Sequence[Merged]) -> None:
     if any(merged.dangers for merged in merges):
         fail("Error: nothing was applied, because the rules would page falsely; see the warning above")
     addresses = {PROMETHEUS: settings.description.prometheus_servers, ALERTMANAGER: settings.description.alertmanagers}
-    with errors_as_sentences(NotApplied):
+    loaded: list[Merged] = []
+    try:
         for merged in merges:
             urls = [watcher(address).url for address in addresses[merged.program]]
-            for line in apply(merged, urls):
+            for line in apply(merged, urls, say):
                 say(line)
+            loaded.append(merged)
             if merged.program == PROMETHEUS:
                 wait_for_scrapes(urls[0], prefix_of(settings.rules), merged)
+    except (NotApplied, NotWritten, KeyboardInterrupt) as error:
+        say(f"Error: {str(error) or 'interrupted'}", err=True)
+        say(*(f"  {each.theirs}: {_progress(each, is_loaded=each in loaded)}" for each in merges), err=True)
+        fail("The merge is not complete. Fix the cause and run the same command again.")
+
+
+def _progress(merged: Merged, *, is_loaded: bool) -> str:
+    """Return how far an `--apply` that stopped got with one file."""
+    if is_loaded:
+        return "merged and reloaded"
+    with suppress(OSError):
+        if merged.theirs.read_bytes() == merged.text.encode():
+            return f"merged, but {merged.program} may not have loaded it"
+    return "not changed"
 
 
 def _next_step(file: Path, out: Path, merges: Sequence[Merged], *, applies: bool) -> str:

@@ -10,7 +10,7 @@ import click
 from click.core import ParameterSource
 
 from alert_rules.settings import ExpectedRegion, RuleSettings, Severity
-from compose.api_access import named, prometheus_token_files, with_access
+from compose.api_access import named, prometheus_token_files, with_access, with_serve_token
 from compose.builder.generate import alertmanager_fragment, mark_in, unheard
 from compose.check import report
 from compose.check.alerts import verdicts
@@ -151,6 +151,7 @@ def _settings(file: Path | None, api: ApiSettings) -> tuple[Settings | None, Api
         return None, api
     with errors_as_sentences(SettingsError, code=report.COULD_NOT_LOOK):
         settings = load_settings(file)
+        api = with_serve_token(api, settings, lambda note: say(f"note: {note}", err=True))
         return settings, with_access(api, settings.description.access, file)
 
 

@@ -13,6 +13,7 @@ from compose.configure.ask_nomad import ask_nomad
 from compose.configure.ask_watchers import ask_alertmanager, ask_grafana, ask_prometheus
 from compose.configure.found import ConfigureError, Found
 from compose.configure.options import Asked, asks_around
+from compose.configure.refusals import MANAGEMENT_TOKEN, READING_TOKEN
 from compose.configure.renewal import NotOurs, Renewal, first, renewed
 from compose.configure.report import changes, next_steps, notes, token_notes
 from compose.configure.text import blocks, cluster_name
@@ -30,8 +31,8 @@ from telemetry.whole_files import NotWritten
 def configure_command(asked: Asked, file: Path) -> None:
     """Ask a running cluster, and what watches it, and write outrider.yaml; then `outrider build` works.
 
-    It asks only the addresses given and the servers that Nomad names, and changes nothing without --create-token. Run
-    again, it asks the same and keeps your edits. With ACLs the token needs agent:read and node:read.
+    It asks only the addresses given and the servers that Nomad names, and changes nothing without --create-token. A second
+    run keeps your edits. With ACLs the token needs agent:read and node:read; --create-token needs a management token.
     """
     try:
         found = _found(asked)
@@ -45,7 +46,7 @@ def configure_command(asked: Asked, file: Path) -> None:
     except (ConfigureError, NotWritten) as error:
         fail(f"Error: {error}")
     except SettingsError as error:
-        fail(f"Error: nothing was written, as it would not build: {error}")
+        fail(f"Error: nothing was written, because the settings would be invalid: {error}")
     tokens = token_notes(prometheus_token_files(settings.description))
     for line in (
         *changes(file, old, new),
@@ -58,7 +59,7 @@ def configure_command(asked: Asked, file: Path) -> None:
 
 
 def _found(asked: Asked) -> Found:
-    cluster = ask_nomad(asked.api)
+    cluster = ask_nomad(asked.api, MANAGEMENT_TOKEN if asked.create_token else READING_TOKEN)
     found = Found(cluster=cluster, token_file=asked.create_token if cluster.has_acl else "")
     if asked.prometheus:
         found = replace(found, prometheus=ask_prometheus(asked.prometheus, found.cluster))

@@ -9,13 +9,13 @@ from typing import Any
 
 import click
 
-from agent.cli.session import CREDENTIALS, taken_credentials
+from agent.cli.session import CREDENTIALS, fail, taken_credentials
 from compose.api_access import named, with_access
 from compose.commands.shared import errors_as_sentences, settings_file
 from compose.configure.ask_nomad import ask_nomad
 from compose.configure.found import ConfigureError, Found
 from compose.configure.options import Asked
-from compose.configure.refusals import explained
+from compose.configure.refusals import MANAGEMENT_TOKEN, explained
 from compose.configure.renewal import first
 from compose.configure.text import blocks
 from compose.deploy import deployment, rollout
@@ -130,7 +130,7 @@ def _api(options: dict[str, Any]) -> ApiSettings:
 
 def _configured(api: ApiSettings) -> str:
     """Return the file that `outrider configure` would write, without the advice on what this command sets itself."""
-    found = Found(cluster=ask_nomad(api))
+    found = Found(cluster=ask_nomad(api, MANAGEMENT_TOKEN))
     for server in found.cluster.servers:
         if server.problem:
             say(f"note: server {server.name}: {server.problem}")
@@ -167,7 +167,7 @@ def _connected(api: ApiSettings, settings: Settings, file: Path, *, has_address:
                 with NomadApi(chosen) as session:
                     session.get("/v1/status/leader", stale=True)
             except ApiFailure as error:
-                failures.append(explained(address, error))
+                failures.append(explained(address, error, api, MANAGEMENT_TOKEN))
             else:
                 return NomadApi(chosen)
     raise DeployError(failures[0])
@@ -225,9 +225,11 @@ def _carry_out(steps: Sequence[Step], warnings: Sequence[str], *, asks: bool) ->
     say("", *(f"WARNING: {each}" for each in warnings))
     if asks:
         try:
-            click.confirm("Apply this plan?", abort=True)
+            is_accepted = click.confirm("Apply this plan?")
         except click.Abort:
-            raise DeployError("nothing was changed; answer y, or add --yes") from None
+            raise DeployError("no answer, so nothing was changed; in a script, add --yes") from None
+        if not is_accepted:
+            fail("Cancelled. Nothing was changed.")
     for step in steps:
         step.run()
     say("Applied.")

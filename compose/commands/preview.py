@@ -83,7 +83,7 @@ def preview_command(
     if last is not None and (start is not None or end is not None):
         raise click.UsageError("--last cannot be combined with --from and --to: leave one of them out")
     if scrape_seconds <= 0:
-        raise click.BadParameter("0s is no interval: write 5s or 15s", param_hint="--scrape-interval")
+        raise click.BadParameter("the interval must be longer than 0s: write 5s or 15s", param_hint="--scrape-interval")
     begin = _before(last) if last is not None else start or ""
     server = _server(prometheus, folder or _folder(), port, begin, end or "", scrape_seconds)
     url = f"http://127.0.0.1:{server.server_port}/"

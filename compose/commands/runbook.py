@@ -20,6 +20,7 @@ from compose.settings.yaml_reader import SettingsError
 from telemetry.clock import SystemClock
 from telemetry.prometheus_api import PrometheusFailure
 from telemetry.scrape.address import watcher
+from telemetry.terminal import say
 
 OTHERS_MAX = 10
 
@@ -56,6 +57,9 @@ def runbook_command(
     found = [each for each in found if all(each.get(name, value) == value for name, value in chosen.items())]
     if url and not found:
         notes.append(f"{alert} is not firing{' with these labels' if chosen else ''}.")
+    # On standard output and first: a pager or `head` hides the list of options below the page.
+    if len(found) > 1:
+        say(_summary(alert, found), "")
     click.echo(_page(settings, alert, (found[0] if found else {}) | chosen, url or "".join(urls[:1])))
     for note in (*notes, *_others(found)):
         click.echo(note, err=True)
@@ -103,11 +107,25 @@ def _page(settings: Settings | None, alert: str, labels: Mapping[str, str], prom
     return runbook_page(alert, SHIPPED, subject)
 
 
+def _differing(found: list[dict[str, str]]) -> list[str]:
+    return [name for name in found[0] if len({each.get(name) for each in found}) > 1]
+
+
+def _summary(alert: str, found: list[dict[str, str]]) -> str:
+    """Return one line that names the alert of this page, and the others."""
+    differing = _differing(found)
+    first, *others = (
+        " ".join(f"{name}={each[name]}" for name in differing if name in each) for each in found[:OTHERS_MAX]
+    )
+    more = f" and {len(found) - OTHERS_MAX} more" if len(found) > OTHERS_MAX else ""
+    return f"This page is for {first}. {alert} also fires for {', '.join(others)}{more}. Choose with --label."
+
+
 def _others(found: list[dict[str, str]]) -> Iterator[str]:
     """Yield the options that choose each of several alerts."""
     if len(found) < 2:
         return
-    differing = [name for name in found[0] if len({each.get(name) for each in found}) > 1]
+    differing = _differing(found)
     yield f"The alert fires {len(found)} times. This page is for the first one. To choose another, add its options:"
     for each in found[:OTHERS_MAX]:
         yield "  " + " ".join(f"--label {shell_word(f'{name}={each[name]}')}" for name in differing if name in each)

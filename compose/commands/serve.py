@@ -1,5 +1,6 @@
 """`outrider serve`: the exporter, the discovery and the runbook pages for all regions, on one port."""
 
+import errno
 import gc
 import logging
 import os
@@ -117,8 +118,9 @@ def _listening(listen: str) -> Server:
     try:
         return Server(host_and_port(listen))
     except OSError as error:
+        question = "is `outrider serve` already running? If not, " if error.errno == errno.EADDRINUSE else ""
         raise click.ClickException(
-            f"cannot listen on {listen}: {error.strerror}; choose another with -listen"
+            f"cannot listen on {listen}: {error.strerror}; {question}choose another address with --listen"
         ) from None
 
 

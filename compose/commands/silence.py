@@ -136,7 +136,7 @@ def end_command(silence_id: str, file: Path, alertmanager: str | None) -> None:
         held = {silence.id for silence in alertmanagers.silences()}
         if silence_id not in held:
             raise MaintenanceError(
-                f"there is no silence {silence_id!r} at {alertmanagers.last}; `outrider silence list` shows those that hold"
+                f"there is no silence {silence_id!r} at {alertmanagers.last}; `outrider silence list` shows the active ones"
             )
         alertmanagers.end_silence(silence_id)
         say(f"Ended {silence_id}.")

@@ -2,14 +2,19 @@
 
 import sys
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from pathlib import Path
 
 import click
 from rich.console import Console
 from rich.live import Live
 from rich.text import Text
 
+from compose.api_access import with_serve_token
 from compose.check.options import asks_agents
+from compose.commands.shared import DEFAULT_FILE
+from compose.settings.file import load_settings
+from compose.settings.yaml_reader import SettingsError
 from compose.top.facts import Facts
 from compose.top.gather import TIMEOUT_SECONDS, NobodyAnswered, look
 from compose.top.view import as_json, screen
@@ -61,6 +66,13 @@ def _prometheus(_context: click.Context, option: click.Parameter, url: str | Non
     callback=_seconds,
     help=f"Refresh every SECONDS until Ctrl-C. [default: {WATCH_DEFAULT}]",
 )
+@click.option(
+    "-f",
+    "--file",
+    "file",
+    type=click.Path(path_type=Path),
+    help="Settings file whose serve.token_file is used if you give no token. [default: outrider.yaml]",
+)
 @asks_agents
 def top_command(
     *,
@@ -71,13 +83,14 @@ def top_command(
     api: ApiSettings,
     addresses: tuple[str, ...],
     as_json: bool,
+    file: Path | None = None,
 ) -> None:
     """Show the state of a region: leader, servers, nodes, evaluations, alerts.
 
     Asks the first agent that answers, and only reads. The token needs agent:read, node:read, operator:read and read-job.
     The exit code is 0 if there is a leader, 1 if there is none, and 2 if no agent answered.
     """
-    settings = with_overrides(api, {"region": region, "timeout_seconds": TIMEOUT_SECONDS})
+    settings = with_overrides(_with_token(api, file, addresses), {"region": region, "timeout_seconds": TIMEOUT_SECONDS})
     clock = SystemClock()
 
     def looked() -> Facts:
@@ -94,6 +107,26 @@ def top_command(
         sys.exit(COULD_NOT_LOOK)
     _print(console, facts, is_json=as_json)
     sys.exit(LED if facts.leader else LEADERLESS)
+
+
+def _with_token(api: ApiSettings, file: Path | None, addresses: Sequence[str]) -> ApiSettings:
+    """Return *api* with the token of the settings. A broken settings file must not hide the state of the cluster."""
+    if api.token or (file is None and not DEFAULT_FILE.exists()):
+        return api
+    try:
+        settings = load_settings(file or DEFAULT_FILE)
+    except SettingsError as error:
+        _note(f"the settings are not used: {error}")
+        return api
+    listed = {agent.address for each in settings.description.regions for agent in (*each.servers, *each.clients)}
+    if file is None and any(address.split("://")[-1].rstrip("/") not in listed for address in addresses):
+        # The agent may belong to another cluster, which must not get this token.
+        return api
+    return with_serve_token(api, settings, _note)
+
+
+def _note(text: str) -> None:
+    say(f"note: {text}", err=True)
 
 
 def _print(console: Console, facts: Facts, *, is_json: bool) -> None:

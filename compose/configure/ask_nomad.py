@@ -12,7 +12,7 @@ from typing import Any
 from compose.check.facts import AgentFacts
 from compose.configure.found import ConfigureError, FoundCluster, FoundRegion, Server
 from compose.configure.members import http_addresses, name_of, servers_among
-from compose.configure.refusals import explained, is_denied
+from compose.configure.refusals import READING_TOKEN, explained, is_denied
 from telemetry.catalogue.metric import Role
 from telemetry.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
 from telemetry.scrape.access import REGION, ROLE, Access
@@ -27,8 +27,24 @@ _NAMES_OF_GLOBAL = ("server.global.nomad", "client.global.nomad")
 _OTHER_NAME = "certificate is not valid for"
 
 
-def ask_nomad(api: ApiSettings) -> FoundCluster:
-    """Return the cluster of the agent that *api* names. Raises ConfigureError."""
+class _Failed(Exception):
+    """A request to the URL *place* failed."""
+
+    def __init__(self, place: str, error: ApiFailure) -> None:
+        super().__init__(place)
+        self.place = place
+        self.error = error
+
+
+def ask_nomad(api: ApiSettings, needed: str = READING_TOKEN) -> FoundCluster:
+    """Return the cluster of the agent that *api* names. Raises ConfigureError, which after a 403 asks for the token *needed*."""
+    try:
+        return _cluster(api)
+    except _Failed as failed:
+        raise ConfigureError(explained(failed.place, failed.error, api, needed)) from None
+
+
+def _cluster(api: ApiSettings) -> FoundCluster:
     api, agent = _asked_agent(api)
     access = _access(api, agent)
     with NomadApi(api) as session:
@@ -62,17 +78,17 @@ def _asked_agent(api: ApiSettings) -> tuple[ApiSettings, AgentFacts]:
         body = _self(api)
     except ApiUnreachable as error:
         if _OTHER_NAME not in str(error) or api.tls_server_name:
-            raise ConfigureError(explained(api.address, error)) from None
+            raise _Failed(api.address, error) from None
         named = (replace(api, tls_server_name=name) for name in _NAMES_OF_GLOBAL)
         found = next(((each, body) for each in named if (body := _self_or_nothing(each))), None)
         if found is None:
-            raise ConfigureError(explained(api.address, error)) from None
+            raise _Failed(api.address, error) from None
         api, body = found
     except ApiFailure as error:
-        raise ConfigureError(explained(api.address, error)) from None
+        raise _Failed(api.address, error) from None
     agent = AgentFacts(place=api.address, address=api.address, body=body if isinstance(body, Mapping) else {})
     if not agent.region or not agent.version:
-        raise ConfigureError(f"{api.address} answers, and not as a Nomad agent does; name the HTTP address of one")
+        raise ConfigureError(f"{api.address} is not a Nomad agent; give an agent's HTTP address")
     return api, agent
 
 
@@ -94,8 +110,8 @@ def _access(api: ApiSettings, agent: AgentFacts) -> Access:
         return Access()
     if api.tls_skip_verify or api.ca_path:
         raise ConfigureError(
-            f"{api.address} was asked with {'--tls-skip-verify' if api.tls_skip_verify else '--ca-path'}, which Prometheus "
-            "has nothing like; name the file of the CA with --ca-cert"
+            f"{api.address} is reached with {'--tls-skip-verify' if api.tls_skip_verify else '--ca-path'}, which Prometheus "
+            "has no setting for; give the CA file with --ca-cert"
         )
     role = "server" if Role.SERVER in agent.roles else "client"
     usual = Access(is_https=True, server_name=_USUAL_NAME).server_name_of(role, agent.region)
@@ -170,4 +186,4 @@ def _ask(session: NomadApi, path: str, region: str = "") -> Any:
     try:
         return session.get(path, {"region": region} if region else {}, stale=True).value
     except ApiFailure as error:
-        raise ConfigureError(explained(session.settings.address + path, error)) from None
+        raise _Failed(session.settings.address + path, error) from None

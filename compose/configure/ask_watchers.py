@@ -69,11 +69,11 @@ def ask_alertmanager(url: str, cluster: str, regions: Sequence[str], receiver: s
     except YamlError as error:
         raise ConfigureError(f"--alertmanager {url}: its configuration cannot be read: {error}") from None
     except ValueError:
-        raise ConfigureError(f"{url} answers, and not as an Alertmanager does; name the address of one") from None
+        raise ConfigureError(f"{url} is not Alertmanager; check the address") from None
     theirs = tuple(name for name in routing.notifying if not name.startswith(PREFIX))
     if receiver and receiver not in theirs:
         raise ConfigureError(
-            f"--receiver is {receiver!r}, and {url} notifies none of that name; it has {', '.join(theirs) or 'none'}"
+            f"--receiver is {receiver!r}, and {url} has no such receiver that notifies anyone; it has {', '.join(theirs) or 'none'}"
         )
     routes = [each for each in routing.route.get("routes") or () if not str(each.get("receiver")).startswith(PREFIX)]
     unmerged = replace(routing, route={**routing.route, "routes": routes})
@@ -111,11 +111,11 @@ def ask_grafana(url: str) -> str:
                 f"no Grafana answers at {place} ({type(error).__name__}); is it running there?"
             ) from None
     if not isinstance(body, Mapping) or "database" not in body:
-        raise ConfigureError(f"{place} answers, and not as a Grafana does; name it as in a browser, with its path")
+        raise ConfigureError(f"{place} is not Grafana; give the URL that you open in a browser, with its path")
     return place
 
 
 def _check_url(option: str, url: str, example: str) -> None:
     parts: Any = urlsplit(url)
     if parts.scheme not in {"http", "https"} or not parts.hostname:
-        raise ConfigureError(f"{option} is {url!r}, which is no URL; write one such as {example}")
+        raise ConfigureError(f"{option} is {url!r}, which is not a URL; write one such as {example}")

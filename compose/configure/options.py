@@ -30,7 +30,9 @@ _OPTIONS = (
     click.option("--nomad", metavar="URL", help="HTTP address of any agent of the cluster. [env: NOMAD_ADDR]"),
     click.option("--prometheus", metavar="URL", help="Your Prometheus, whether it scrapes Nomad already or not."),
     click.option("--alertmanager", metavar="URL", help="Your Alertmanager, whose receivers are used."),
-    click.option("--receiver", metavar="NAME", help="The one of them to notify. [default: as its routes choose]"),
+    click.option(
+        "--receiver", metavar="NAME", help="The Alertmanager receiver to notify. [default: as its routes choose]"
+    ),
     click.option("--grafana", metavar="URL", help="Your Grafana, for the links in notifications."),
     click.option(
         "--create-token",

@@ -3,39 +3,49 @@
 import re
 from http import HTTPStatus
 
-from telemetry.nomad_api import ApiError, ApiFailure, ApiMalformed
+from compose.api_access import token_remedy
+from telemetry.nomad_api import ApiError, ApiFailure, ApiMalformed, ApiSettings
 
+READING_TOKEN = "a token with agent:read and node:read"  # noqa: S105
+MANAGEMENT_TOKEN = "a management token"  # noqa: S105
 _SHOWN_MAX = 120
 _OF_UNREACHABLE = (
-    ("certificate is not valid for", "say which name it has with --tls-server-name, such as server.REGION.nomad"),
+    (
+        "certificate is not valid for",
+        "give the name in its certificate with --tls-server-name, such as server.REGION.nomad",
+    ),
     ("failed to verify certificate", "name the file of the CA that signed it with --ca-cert"),
-    ("CERTIFICATE_REQUIRED", "show one with --client-cert and --client-key"),
-    ("no client certificate was shown", "show one with --client-cert and --client-key"),
-    ("WRONG_VERSION_NUMBER", "it speaks no TLS: write http://"),
-    ("RECORD_LAYER_FAILURE", "it speaks no TLS: write http://"),
-    ("invalid path", "name files that are there with --ca-cert, --client-cert and --client-key"),
-    ("EOF", "if it speaks TLS, write https://"),
-    ("reset by peer", "if it speaks TLS, write https://"),
+    ("CERTIFICATE_REQUIRED", "give a client certificate with --client-cert and --client-key"),
+    ("no client certificate was shown", "give a client certificate with --client-cert and --client-key"),
+    ("WRONG_VERSION_NUMBER", "it does not use TLS: write http://"),
+    ("RECORD_LAYER_FAILURE", "it does not use TLS: write http://"),
+    ("invalid path", "give existing files with --ca-cert, --client-cert and --client-key"),
+    ("EOF", "if it uses TLS, write https://"),
+    ("reset by peer", "if it uses TLS, write https://"),
 )
 """What stands in the reason, and the remedy; the first that is there counts."""
 _OF_STATUS = {
-    HTTPStatus.UNAUTHORIZED: "something in front of Nomad asks for a login; set NOMAD_HTTP_AUTH=USER:PASSWORD, or name the agent itself",
-    HTTPStatus.FORBIDDEN: "give a token with agent:read and node:read with --token or NOMAD_TOKEN",
-    HTTPStatus.NOT_FOUND: "no Nomad is there; name the HTTP address of an agent, with the path of a proxy if there is one",
+    HTTPStatus.UNAUTHORIZED: "a proxy in front of Nomad asks for a login; set NOMAD_HTTP_AUTH=USER:PASSWORD, or name the agent itself",
+    HTTPStatus.NOT_FOUND: "Nomad's API is not at this URL; give the HTTP address of an agent, with the path of a proxy if there is one",
 }
 _DENIALS = ("ACL token not found", "Permission denied")
 _NOMAD_SPEAKS_TLS = "HTTP request to an HTTPS server"
 
 
-def explained(place: str, error: ApiFailure) -> str:
-    """Return what *error*, of a question to the URL *place*, means and what to do."""
+def explained(place: str, error: ApiFailure, api: ApiSettings | None = None, needed: str = READING_TOKEN) -> str:
+    """Return what *error*, of a request with *api* to the URL *place*, means and what to do. The command needs the token *needed*."""
     if isinstance(error, ApiMalformed):
-        return f"{place} gives an answer that is not Nomad's; name the HTTP address of an agent, not of a proxy's page"
+        return f"{place} does not answer with Nomad's API; give the HTTP address of an agent, not of a proxy's page"
     if isinstance(error, ApiError):
-        return f"{place} refuses with {error.status} ({_shown(error.body)}); {_remedy(error)}"
+        remedy = (
+            f"{token_remedy(api or ApiSettings(), needed)} in NOMAD_TOKEN or --token"
+            if is_denied(error)
+            else _remedy(error)
+        )
+        return f"{place} refuses with {error.status} ({_shown(error.body)}); {remedy}"
     reason = str(error).partition('": ')[2] or str(error)
     remedy = next((remedy for sign, remedy in _OF_UNREACHABLE if sign in reason), "is a Nomad agent running there?")
-    return f"{place} cannot be asked ({_shown(reason.rpartition(': connect: ')[2])}); {remedy}"
+    return f"cannot connect to {place} ({_shown(reason.rpartition(': connect: ')[2])}); {remedy}"
 
 
 def is_denied(error: ApiFailure) -> bool:
@@ -47,9 +57,9 @@ def is_denied(error: ApiFailure) -> bool:
 
 def _remedy(error: ApiError) -> str:
     if _NOMAD_SPEAKS_TLS in error.body:
-        return "it speaks TLS: write https://"
+        return "it uses TLS: write https://"
     if HTTPStatus.MULTIPLE_CHOICES <= error.status < HTTPStatus.BAD_REQUEST:
-        return "something in front of Nomad leads elsewhere; name the agent itself"
+        return "a proxy in front of Nomad redirects the request; name the agent itself"
     known = {int(status): remedy for status, remedy in _OF_STATUS.items()}
     return known.get(error.status, "look at the log of that agent")
 

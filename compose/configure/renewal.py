@@ -15,8 +15,8 @@ from compose.settings.yaml_loader import YamlError, load_nodes
 
 _HEAD = (
     "# Written by `{command}`.\n"
-    "# Change what you like. `outrider configure` alone asks the same again: it renews what you left as it was, keeps what\n"
-    "# you changed, and shows both."
+    "# You may edit this file. Run `outrider configure` to update it: the command refreshes the settings that you did not\n"
+    "# change, keeps your edits, and shows both."
 )
 _COMMAND = re.compile(r"(?<=^# Written by `)outrider configure.*(?=`\.$)", re.MULTILINE)
 _LINE = re.compile(r"^# Fingerprints, .*?: *(?P<pairs>.*)\n?", re.MULTILINE)

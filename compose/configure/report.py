@@ -24,7 +24,7 @@ def changes(file: Path, old: str, new: Renewal) -> Iterator[str]:
     yield f"changed {file}:" if lines else f"{file} is up to date"
     yield from (f"  {line}" for line in lines if not line.startswith("@@"))
     for key, text in new.kept.items():
-        yield f"kept your `{key}`; what was found now is"
+        yield f"kept your `{key}`; the detected value is"
         yield from (f"  {line}" for line in text.splitlines() if not line.startswith("#"))
 
 
@@ -67,7 +67,7 @@ def _about_prometheus(found: Found) -> Iterator[str]:
     jobs = ", ".join(scraping.jobs)
     for server in found.cluster.servers:
         if server.address not in scraping.names:
-            yield f"note: server {server.name} is no target of {prometheus.url}; add {server.address} to its job {jobs}"
+            yield f"note: server {server.name} is not a target of {prometheus.url}; add {server.address} to its job {jobs}"
     if scraping.interval_seconds > LONGEST_INTERVAL_SECONDS:
         most = format_duration(LONGEST_INTERVAL_SECONDS)
         yield (

@@ -95,7 +95,7 @@ def _cluster_label(agents: Sequence[_Agent], others: Sequence[ScrapeTarget]) -> 
     same_job = [other for other in others if other.labels.get("job") in _jobs(agents)]
     if same_job:
         raise ConfigureError(
-            f"job {same_job[0].labels.get('job')!r} of Prometheus scrapes {same_job[0].url}, which is no agent of this "
+            f"job {same_job[0].labels.get('job')!r} of Prometheus scrapes {same_job[0].url}, which is not an agent of this "
             "cluster, and no label tells them apart; give the targets of each cluster a label `cluster`"
         )
     return ""

@@ -79,7 +79,7 @@ def cluster_name(found: Found) -> str:
 def _about_cluster(scraping: Scraping | None) -> str:
     if scraping is not None and scraping.cluster:
         label = scraping.labels.get("cluster", "cluster")
-        return f"The label `{label}` of its targets in your Prometheus, so it has to stay as it is there."
+        return f"The label `{label}` of its targets in your Prometheus, so both must have the same value."
     return "The name of this cluster in alerts and dashboards. Nomad has none: choose one."
 
 
@@ -90,7 +90,7 @@ def _topology(cluster: FoundCluster, scraping: Scraping | None) -> Iterator[Bloc
         else ""
     )
     program = "Outrider's agent" if cluster.is_outrider else "Nomad"
-    about = f"{program} {cluster.version}. As many servers as are listed are expected to live.{token}"
+    about = f"{program} {cluster.version}. Alerts expect every server listed here to be running.{token}"
     if len(cluster.regions) > 1:
         regions = [{"name": region.name, **_agents(region, scraping)} for region in cluster.regions]
         yield Block("regions", regions, about)
@@ -150,15 +150,17 @@ def _access(access: Access) -> Block:
     return Block(
         "scrape",
         {"scheme": "https", **files},
-        "Agents speak TLS. The files are as on the machine where this was written: Prometheus needs them at the same place.",
+        "The agents use TLS. Prometheus needs these files at the same paths on its machine.",
     )
 
 
 def _words_of(scraping: Scraping) -> Iterator[Block]:
     if scraping.labels:
-        yield Block("labels", dict(scraping.labels), "What your targets call our labels; empty for one that they lack.")
+        yield Block(
+            "labels", dict(scraping.labels), "Your targets' names for Outrider's labels. Empty if they lack the label."
+        )
     seconds = min(scraping.interval_seconds, LONGEST_INTERVAL_SECONDS)
-    about = "How often your Prometheus scrapes Nomad: the rules reckon with it."
+    about = "How often your Prometheus scrapes Nomad: the rules depend on this interval."
     if scraping.interval_seconds > seconds:
         about = (
             f"Your Prometheus scrapes Nomad every {format_duration(scraping.interval_seconds)}, and the rules need "
@@ -174,7 +176,7 @@ def _watchers(found: Found) -> Iterator[Block]:
         yield _watcher("alertmanager", found.alertmanager.url, "Prometheus sends alerts there")
         version = _minor(found.alertmanager.version)
         if version != str(OLDEST):
-            yield Block("alertmanager_version", version, "What is generated may use all that this version has.")
+            yield Block("alertmanager_version", version, "The generated files may use every feature of this version.")
     elif found.prometheus is not None and found.prometheus.alertmanagers:
         addresses = list(found.prometheus.alertmanagers)
         about = "Where your Prometheus sends alerts. Run `outrider configure` with --alertmanager to use its receivers."
@@ -185,7 +187,7 @@ def _watcher(key: str, url: str, about: str) -> Block:
     parts = urlsplit(url)
     host = f"[{parts.hostname}]" if ":" in (parts.hostname or "") else parts.hostname
     is_plain = parts.scheme == "http" and parts.path in {"", "/"}
-    further = "" if is_plain else f" This is its host and port alone: it was asked at {url}."
+    further = "" if is_plain else f" This is only the host and port of {url}."
     return Block(key, f"{host}:{parts.port or _PORTS[parts.scheme]}", f"{about}.{further}")
 
 
@@ -208,7 +210,7 @@ def _receivers(alertmanager: FoundAlertmanager | None) -> Block:
         about = "Nobody is notified yet. Write receivers of your Alertmanager instead of the []; it has those below."
         return Block("receivers", [], about, others)
     about = "Receivers of your Alertmanager. Alerts about a job also take its routes for the job's team." + (
-        " It has those below, too: remove the # of whom to notify as well." if others else ""
+        " Its other receivers are below; uncomment one to notify it too." if others else ""
     )
     return Block("receivers", chosen, about, others)
 

@@ -6,7 +6,7 @@ from http import HTTPStatus
 from typing import Any
 
 from compose.configure.members import name_of
-from compose.configure.refusals import explained
+from compose.configure.refusals import MANAGEMENT_TOKEN, explained
 from compose.deploy.errors import DeployError
 from compose.deploy.job import GROUP, JOB, MARK, variable_paths
 from telemetry.nomad_api import ApiError, ApiFailure, NomadApi, Params
@@ -146,9 +146,7 @@ class Cluster:
 
     def _error(self, path: str, error: ApiFailure) -> DeployError:
         place = self._api.settings.address + path
-        if not isinstance(error, ApiError):
-            return DeployError(explained(place, error))
-        if error.status == HTTPStatus.FORBIDDEN:
-            return DeployError(f"{place} refuses the token; deploying needs a management token in NOMAD_TOKEN")
+        if not isinstance(error, ApiError) or error.status == HTTPStatus.FORBIDDEN:
+            return DeployError(explained(place, error, self._api.settings, MANAGEMENT_TOKEN))
         remedy = "; try again when the cluster has a leader" if "No cluster leader" in error.body else ""
         return DeployError(f"{place} refuses with {error.status} ({error.body.strip()}){remedy}")

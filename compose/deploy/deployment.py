@@ -101,7 +101,7 @@ def _warnings(settings: Settings, *, is_on_server: bool) -> Iterator[str]:
     if Severity.CRITICAL.value in unheard(settings):
         yield "Nobody is paged. Add --webhook, --slack or --pagerduty, or write `receivers` into the settings."
     if not any(each.watchdog for each in settings.rules.receivers):
-        yield f"If {client} is lost, the monitoring stops and nobody is told. Add --dead-mans-switch URL."
+        yield f"If {client} is lost, the monitoring stops and nobody is notified. Add --dead-mans-switch URL."
     if is_on_server:
         yield f"{client} is also a server. If it is one of the servers that fail, no page is sent."
     yield "These ports have no login. Everyone who reaches them can read all metrics and silence alerts."

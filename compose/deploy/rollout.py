@@ -94,7 +94,7 @@ def _failure(cluster: Cluster, allocation: str, task: str, reason: str, *, versi
         answer = cluster.put(f"/v1/deployment/fail/{deployment['ID']}", {"DeploymentID": deployment["ID"]})
         if answer.get("RevertedJobVersion") is not None:
             after = f"Nomad returns to the last version that worked. {after}"
-    return f"the task {task} does not stay up: {reason}{log}\n{after}"
+    return f"the task {task} keeps failing: {reason}{log}\n{after}"
 
 
 def ready(addresses: Mapping[str, str], client: str, waiting: Waiting) -> Iterator[str]:
@@ -109,7 +109,7 @@ def ready(addresses: Mapping[str, str], client: str, waiting: Waiting) -> Iterat
             # A program that is still starting refuses connections, as a firewall does.
             waiting.until(lambda: "no answer" if _answer(session, healthy) is None else "", _LISTEN_SECONDS)
         except DeployError:
-            yield "this machine does not reach the job's Prometheus; run `outrider check` on one that does"
+            yield "cannot connect to the job's Prometheus from here; run `outrider check` on a machine that can"
             return
         targets: list[Body] = []
 

@@ -122,7 +122,9 @@ class Planner:
         cluster, deployed, steps = self._cluster, self._deployed, []
         if deployed.job is not None:
             if not volume and not deletes_data:
-                raise DeployError("the data is on a sticky disk, which ends with the job; add --delete-data to agree")
+                raise DeployError(
+                    "the data is on a sticky disk, which is deleted with the job; add --delete-data to confirm"
+                )
             steps.append(Step(f"- job {JOB} in namespace {cluster.namespace}", self._stop))
         if deployed.own.index:
             steps.append(Step(f"- variable {OWN_VARIABLE}", partial(cluster.delete, f"/v1/var/{OWN_VARIABLE}")))
@@ -145,7 +147,7 @@ class Planner:
         new = {"Rules": policy_text(), "JobACL": task if wish.deploy.has_identity else None}
         if self._deployed.has_acl and (old is None or any(old.get(key) != value for key, value in new.items())):
             body = {"Name": name, "Description": "Written by outrider deploy", **new}
-            line = f"{'~' if old else '+'} ACL policy {name}: the task serve may read the cluster"
+            line = f"{'~' if old else '+'} ACL policy {name}: read-only access to the cluster for the task `serve`"
             yield Step(line, partial(self._cluster.put, f"/v1/acl/policy/{name}", body))
 
     def _token(self, wish: Wish) -> Iterator[Step]:

@@ -92,7 +92,7 @@ def test_the_build_names_the_rule_and_takes_its_own_remedy(tmp_path):
     said = built(tmp_path, THEIRS.format(more=""))
 
     assert re.search(r"mine\.yml:6: this inhibition can silence Nomad\w+ and \d+ more", said)
-    assert "`instance` for equal where both alerts lack it; add 'instance!=\"\"' to its target_matchers" in said
+    assert "`instance` as equal when both alerts lack it; add 'instance!=\"\"' to its target_matchers" in said
     assert "this inhibition" not in built(tmp_path, THEIRS.format(more=""", 'instance!=""'"""))
 
 

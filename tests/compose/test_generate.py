@@ -298,7 +298,7 @@ def test_an_amtool_that_is_older_than_the_alertmanager_does_not_judge(file, tmp_
     result = CliRunner().invoke(build_command, ["-f", str(file), "-o", str(tmp_path / "out")])
 
     assert exit_code == result.exit_code, result.output
-    is_said = "amtool is 0.25 and alertmanager_version 0.28, so alertmanager.yml went unchecked" in result.output
+    is_said = "amtool is 0.25 and alertmanager_version 0.28, so alertmanager.yml was not checked" in result.output
     assert (exit_code == 0) == is_said
 
 

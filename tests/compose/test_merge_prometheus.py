@@ -185,8 +185,8 @@ def test_a_file_as_editors_save_it_gives_the_same(merge, saved):
 @pytest.mark.parametrize(
     ("theirs", "said"),
     [
-        ("", ":1: this is no Prometheus configuration"),
-        ("global: {}\nroute: {receiver: a}\n", ":1: this is no Prometheus configuration"),
+        ("", ":1: this is not a Prometheus configuration"),
+        ("global: {}\nroute: {receiver: a}\n", ":1: this is not a Prometheus configuration"),
         ("global: {}\nrule_files: rules.yml\n", ":2: rule_files must be a list"),
         ("scrape_configs:\n- static_configs: []\n", ":2: this scrape job has no job_name"),
         ("rule_files: [old.yml]\n", ": rule_files already loads Outrider's rules from "),

@@ -20,6 +20,7 @@ from compose.cli import outrider
 from compose.runbooks import as_html, filled_page
 from compose.serve.runbooks import page as served
 from compose.settings.file import parse_settings
+from tests.compose.check.fakes import Answer, serving
 
 TWO_CLUSTERS = """
 prometheus: ["PROMETHEUS", "127.0.0.1:2"]
@@ -162,9 +163,25 @@ def test_the_command_fills_in_a_firing_alert_and_lists_the_others(tmp_path, prom
     second = run(tmp_path, prometheus, "NomadClientDown", "--label", "cluster=staging")
 
     assert "ADDRESS=http://production.invalid:4646" in first.stdout
+    assert first.stdout.startswith(
+        "This page is for cluster=production. NomadClientDown also fires for cluster=staging."
+    )
     assert ["  --label cluster=production", "  --label cluster=staging"] == first.stderr.splitlines()[1:]
     assert 'outrider:evaluations_blocked{cluster="staging", region="global"}' in second.stdout
     assert "" == second.stderr
+
+
+def test_the_page_of_one_job_names_the_other_job_that_is_down(tmp_path):
+    """Above the page, where a pager shows it."""
+    group = {"cluster": "production", "region": "global", "namespace": "default", "task_group": "app"}
+    result = [{"metric": group | {"exported_job": job}, "value": [1, "1"]} for job in ("web", "api")]
+    body = {"status": "success", "data": {"resultType": "vector", "result": result}}
+
+    with serving({"/api/v1/query": Answer(json.dumps(body))}) as url:
+        done = run(tmp_path, url, "NomadJobDown")
+
+    assert done.stdout.startswith("This page is for exported_job=api. NomadJobDown also fires for exported_job=web.")
+    assert "--label exported_job=web" in done.stderr
 
 
 @pytest.mark.parametrize(

@@ -56,10 +56,10 @@ def test_a_range_is_asked_with_its_step():
         (
             Answer("<html>", 200),
             PrometheusUnreachable,
-            "answered 200 and nothing of a Prometheus; is this its address?",
+            "answered 200 but not with Prometheus's API; check the address",
         ),
-        (Answer("", 302, {"Location": "/login"}), PrometheusUnreachable, "answered 302 and nothing of a Prometheus"),
-        (Answer("[" * 100_000), PrometheusUnreachable, "answered 200 and nothing of a Prometheus"),
+        (Answer("", 302, {"Location": "/login"}), PrometheusUnreachable, "answered 302 but not with Prometheus's API"),
+        (Answer("[" * 100_000), PrometheusUnreachable, "answered 200 but not with Prometheus's API"),
         (data("stream", []), PrometheusUnreachable, "answered what no Prometheus does"),
         (data("vector", [{"value": [7, "1"]}]), PrometheusUnreachable, "answered what no Prometheus does"),
     ],

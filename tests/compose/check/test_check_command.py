@@ -259,7 +259,7 @@ def test_a_prometheus_that_is_none_is_one_error(world):
     done = made.check("--prometheus", made.urls["s1"])
 
     assert 1 == done.exit_code
-    assert f"ERROR    {made.urls['s1']}: {made.urls['s1']} answered 404 and nothing of a Prometheus" in done.output
+    assert f"ERROR    {made.urls['s1']}: {made.urls['s1']} answered 404 but not with Prometheus's API" in done.output
 
 
 def test_what_cannot_be_looked_at_is_exit_code_2(tmp_path):
@@ -321,8 +321,6 @@ def test_alerts_that_cannot_fire_are_named_with_what_they_need(world):
     done = world().check("--json")
 
     assert 0 == done.exit_code
-    needed = {"alert": "NomadDrainStuck", "region": "demo/global", "needs": "`outrider exporter`"}
+    needed = {"alert": "NomadDrainStuck", "region": "demo/global", "needs": "`outrider serve`"}
     assert needed in json.loads(done.stdout)["cannot_fire"]
-    assert re.search(
-        r"Nomad 2\.0\.5: .*NomadDrainStuck.* cannot fire without `outrider exporter`", world().check().stderr
-    )
+    assert re.search(r"Nomad 2\.0\.5: .*NomadDrainStuck.* cannot fire without `outrider serve`", world().check().stderr)

@@ -181,5 +181,5 @@ def test_each_alert_works_or_says_why_not(facts):
     well, ill = ({each.alert: each.reasons for each in verdicts(world, world.settings)} for world in (facts, lost))
 
     assert () == well["NomadQuorumLost"] == well["NomadHeartbeatsStretched"]
-    assert ("needs `outrider exporter`",) == well["NomadDrainStuck"]
+    assert ("needs `outrider serve`",) == well["NomadDrainStuck"]
     assert ("the rules do not receive nomad_nomad_heartbeat_active",) == ill["NomadHeartbeatsStretched"]

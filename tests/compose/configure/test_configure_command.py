@@ -127,11 +127,11 @@ def test_certificates_for_names_are_recognised(nomad, tmp_path):
     ("answer", "said"),
     [
         (Answer("Permission denied", 403), "refuses with 403 (Permission denied); give a token with agent:read"),
-        (Answer("<!DOCTYPE html><p>Log in"), "gives an answer that is not Nomad's; name the HTTP address of an agent"),
+        (Answer("<!DOCTYPE html><p>Log in"), "does not answer with Nomad's API; give the HTTP address of an agent"),
         (Answer("<html>nginx", 502), "refuses with 502 (a page of HTML)"),
-        (Answer("", 302), "leads elsewhere; name the agent itself"),
-        (Answer('{"Config": {}}'), "answers, and not as a Nomad agent does"),
-        (Answer("Client sent an HTTP request to an HTTPS server.", 400), "it speaks TLS: write https://"),
+        (Answer("", 302), "redirects the request; name the agent itself"),
+        (Answer('{"Config": {}}'), "is not a Nomad agent"),
+        (Answer("Client sent an HTTP request to an HTTPS server.", 400), "it uses TLS: write https://"),
     ],
 )
 def test_a_bad_answer_gets_one_sentence(answer, said, tmp_path):

@@ -1,0 +1,162 @@
+"""What the README's commands say when a step goes wrong: a slow reload, a missing token, a second start."""
+
+import json
+import socket
+import threading
+from contextlib import closing
+from pathlib import Path
+
+import click
+import pytest
+from click.testing import CliRunner
+
+from alert_rules.alertmanager.routes import START_DELAY
+from compose.builder import apply, generate
+from compose.builder.merged import ALERTMANAGER, Merged
+from compose.cli import outrider
+from compose.commands.deploy import _carry_out
+from compose.deploy.errors import DeployError
+from compose.deploy.steps import Step
+from telemetry.scrape.duration import parse_duration
+from tests.compose.check.fakes import Answer, serving
+from tests.telemetry.exporting.fake_nomad import FakeNomad
+
+DENIED = Answer("Permission denied", 403)
+
+
+@pytest.fixture(autouse=True)
+def _empty_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+    for name in ("NOMAD_TOKEN", "NOMAD_ADDR"):
+        monkeypatch.delenv(name, raising=False)
+
+
+def run(command, **environment):
+    return CliRunner().invoke(outrider, command.split(), env=environment, catch_exceptions=False)
+
+
+def write_settings(url, more=""):
+    address = url.removeprefix("http://")
+    Path("outrider.yaml").write_text(
+        f"cluster: demo\nservers: [{{name: s1, address: '{address}'}}]\n"
+        f"prometheus: {address}\nalertmanager: {address}\n{more}"
+    )
+
+
+def test_a_reload_outlasts_the_start_delay_and_says_why_it_waits(monkeypatch):
+    """This Alertmanager answers only after the wait was announced."""
+    assert parse_duration(START_DELAY.partition("=")[2]) < apply.RELOAD_SECONDS
+    monkeypatch.setattr(apply, "SLOW_SECONDS", 0.0)
+    file, said, announced = Path("alertmanager.yml"), [], threading.Event()
+    file.write_text("old")
+    merged = Merged(program=ALERTMANAGER, theirs=file, text="new", beside={}, sign="new")
+    paths = {"/-/reload": lambda _: Answer("", 200 if announced.wait(30) else 500), "/api/v2/status": Answer("new")}
+
+    with serving(paths) as url:
+        lines = list(apply.apply(merged, [url], lambda line: (said.append(line), announced.set())))
+
+    assert f"reloaded Alertmanager at {url}" == lines[-1]
+    assert START_DELAY in said[0]
+
+
+@pytest.mark.parametrize(
+    ("answer", "state"),
+    [
+        (Answer("busy", 503), "merged, but Alertmanager may not have loaded it"),
+        (Answer("failed to reload config", 500), "not changed"),
+    ],
+)
+def test_an_apply_that_stops_names_the_state_of_each_file(answer, state, monkeypatch):
+    """Alertmanager comes first, so Prometheus's file is untouched."""
+    monkeypatch.setattr(generate, "check", lambda *_, **__: [])
+    Path("p.yml").write_text("global: {}\n")
+    Path("a.yml").write_text("route: {receiver: ops}\nreceivers:\n- name: ops\n")
+    with serving({"/-/reload": answer}) as url:
+        write_settings(url)
+        done = run("build --apply --merge-prometheus p.yml --merge-alertmanager a.yml")
+
+    *_, first, second, remedy = done.stderr.splitlines()
+    assert (f"  a.yml: {state}", "  p.yml: not changed") == (first, second)
+    assert (1, True) == (done.exit_code, "run the same command again" in remedy)
+    assert "global: {}\n" == Path("p.yml").read_text()
+
+
+@pytest.fixture
+def nomad():
+    """An agent that records tokens, named in outrider.yaml together with a token file."""
+    with closing(FakeNomad("s1")) as agent:
+        Path("token").write_text("saved\n")
+        write_settings(agent.target.address, "serve: {token_file: token}\n")
+        yield agent
+
+
+@pytest.mark.parametrize("command", ["check", "top"])
+@pytest.mark.parametrize(("given", "sent", "unsent"), [("", "saved", "own"), ("own", "own", "saved")])
+def test_the_saved_token_is_used_unless_one_is_given(nomad, command, given, sent, unsent):
+    """`configure --create-token` saves it."""
+    run(command, NOMAD_ADDR=f"http://{nomad.target.address}", NOMAD_TOKEN=given)
+
+    assert "/v1/agent/members" in nomad.asked_with(sent)
+    assert not nomad.asked_with(unsent)
+
+
+def test_top_keeps_the_saved_token_from_an_agent_that_the_file_does_not_list(nomad):
+    """It may belong to another cluster."""
+    with closing(FakeNomad("s2")) as other:
+        for agent in (nomad, other):
+            run(f"top --address http://{agent.target.address}")
+
+        assert (True, False) == (bool(nomad.asked_with("saved")), bool(other.asked_with("saved")))
+
+
+@pytest.mark.parametrize("command", ["check", "top"])
+def test_a_token_file_that_cannot_be_read_is_a_note(nomad, command):
+    """The command goes on without it."""
+    Path("token").unlink()
+
+    done = run(command, NOMAD_ADDR=f"http://{nomad.target.address}")
+
+    assert "note: serve.token_file is not used (token: No such file or directory)" in done.stderr
+    assert done.stdout
+
+
+@pytest.mark.parametrize(
+    ("command", "needed"),
+    [
+        ("check", "a token with agent:read"),
+        ("top", "a token with generated/policy.hcl"),
+        ("configure", "a token with agent:read and node:read"),
+        ("configure --create-token token", "a management token"),
+        ("deploy", "a management token"),
+    ],
+)
+@pytest.mark.parametrize(("token", "remedy"), [("", "give"), ("wrong", "the token was refused; use")])
+def test_a_403_names_the_token_that_the_command_needs(command, needed, token, remedy):
+    """Nomad's answer is the same for a wrong token and for none."""
+    paths = {"/v1/agent/self": DENIED, "/v1/agent/members": DENIED, "/v1/status/leader": Answer(json.dumps(""))}
+    with serving(paths) as url:
+        done = run(command, NOMAD_ADDR=url, NOMAD_TOKEN=token)
+
+    assert f"{remedy} {needed}" in " ".join(done.output.split())
+
+
+def test_a_second_serve_asks_whether_the_first_is_running():
+    """Another port is rarely the remedy."""
+    with socket.create_server(("127.0.0.1", 0)) as first:
+        address = f"127.0.0.1:{first.getsockname()[1]}"
+        write_settings(address)
+        done = run(f"serve --listen {address}")
+
+    assert (1, True) == (done.exit_code, "is `outrider serve` already running?" in done.output)
+
+
+def test_answering_no_to_a_plan_is_not_an_error_message():
+    """Only a missing answer gets the advice to add --yes."""
+    ran = []
+    command = click.command()(lambda: _carry_out([Step("+ job", lambda: ran.append(1))], [], asks=True))
+
+    refused, unanswered = (CliRunner().invoke(command, input=text) for text in ("n\n", ""))
+
+    assert (1, "Cancelled. Nothing was changed.", []) == (refused.exit_code, refused.output.splitlines()[-1], ran)
+    assert isinstance(unanswered.exception, DeployError)
+    assert "add --yes" in str(unanswered.exception)
