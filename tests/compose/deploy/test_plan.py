@@ -199,7 +199,7 @@ def test_old_restarts_are_no_crash():
     assert ("serve", "Exit Code: 2") == rollout.crashed_task(allocation, {})
 
 
-@pytest.mark.parametrize(("refusals", "note"), [(5, "cannot scrape s1: refused"), (1_000, "does not reach")])
+@pytest.mark.parametrize(("refusals", "note"), [(5, "cannot scrape s1: refused"), (1_000, "cannot connect to")])
 def test_a_prometheus_that_listens_late_is_waited_for(monkeypatch, refusals, note):
     """Only one that never answers counts as out of reach. An agent that is down is a note, not a failure."""
     target = {"labels": {"instance": "s1"}, "discoveredLabels": {"__address__": "s:1"}, "health": "down"}
