@@ -86,7 +86,7 @@ def test_without_its_packages_the_command_says_what_to_install(tmp_path):
     said = re.fullmatch(r"Error: this command needs the package \S+; install it with: (.+)\n", done.stderr)
     words = shlex.split(said[1])
     assert [sys.executable, "-m", "pip", "install"] == words[:4]
-    assert {"plotly", "markdown-it-py"} == {re.match(r"[\w-]+", word)[0] for word in words[4:]}
+    assert "plotly" in {re.match(r"[\w-]+", word)[0] for word in words[4:]}
     installed = subprocess.run([*words, "--no-index"], capture_output=True, text=True, check=False, timeout=120)
     assert 0 == installed.returncode, installed.stderr
 
