@@ -15,6 +15,7 @@ from typing import Any
 from telemetry.scrape.duration import format_duration
 from tests.tools import Program
 
+_LOOKBACK_SECONDS = 300.0
 _IMPOSSIBLE = [{"labels": '{impossible="yes"}', "value": -1}]
 _ANSWER = re.compile(r'^    expr: ("(?:[^"\\]|\\.)*"), time: (\S+),\s*\n\s+exp: .*\n\s+got: ?(.*)$', re.MULTILINE)
 _SAMPLE = re.compile(r'\{((?:[^"{}]|"(?:[^"\\]|\\.)*")*)\} (\S+?)(?:,|$)')
@@ -62,7 +63,9 @@ def ask(
     often. What promtool reads stays in *folder* when one is given. Raises RulesFailed when a rule cannot be evaluated at some time before the last question.
     """
     with tempfile.TemporaryDirectory(prefix="promtool-") as scratch:
-        test = _write(folder or Path(scratch), files, series, step, questions, every or step)
+        # Prometheus 3 does not see what another group recorded exactly five minutes ago.
+        every = every or (step / 2 if step == _LOOKBACK_SECONDS else step)
+        test = _write(folder or Path(scratch), files, series, step, questions, every)
         said = promtool.run("test", "rules", str(test))
     text = said.stdout + said.stderr
     failed = {name: f"at {time}: {error}" for name, time, error in reversed(_FAILED.findall(text))}

@@ -108,7 +108,7 @@ OUTPUTS = {
     "Heartbeat interval": _above("NomadHeartbeatsStretched", "limit"),
     "Draining clients": _COUNTS,
     "Allocations on the draining client": Output(r"no client is draining", r" run +running "),
-    "Allocations and resources of the client": Output(r"^[0-9]+/[0-9]+ MHz .* B/.* B/"),
+    "Allocations and resources of the client": Output(r"^[0-9]+/[0-9]+ MHz .*B/.*B .*B/"),
     "Disk usage": Output(SERIES),
     "Memory usage": Output(SERIES),
     "Inode usage": Output(SERIES),

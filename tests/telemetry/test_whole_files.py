@@ -109,8 +109,13 @@ def test_a_stop_signal_waits_for_the_whole_set(tmp_path, monkeypatch):
     files, rename = old_set(tmp_path), os.replace
     monkeypatch.setattr(os, "replace", lambda *paths: (signal.raise_signal(signal.SIGINT), rename(*paths)))
 
-    with pytest.raises(KeyboardInterrupt):
-        write_files(files)
+    # A shell starts its background jobs with SIGINT ignored.
+    before = signal.signal(signal.SIGINT, signal.default_int_handler)
+    try:
+        with pytest.raises(KeyboardInterrupt):
+            write_files(files)
+    finally:
+        signal.signal(signal.SIGINT, before)
 
     assert NEW == {name: (tmp_path / name).read_bytes() for name in NEW}
 
