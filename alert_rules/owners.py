@@ -164,13 +164,13 @@ _DETAILS = {
         f"topk(1, {workload.RUNS_FAILED.name}{{@}})",
         _JOB,
         "Last failure: {{ .Labels.reason }} in group {{ .Labels.task_group }}."
-        " `nomad alloc logs -stderr -namespace {{ .Labels.namespace }} -job {{ .Labels.run }}` shows its logs.",
+        " `nomad alloc logs -stderr -namespace {{ .Labels.namespace }} -job {{ .Labels.run }}` shows the logs of that run.",
         "last failed run",
     ),
     WAIT: _Detail(
         f"topk(1, {workload.RUN_WAITING_SECONDS.name}{{@}})",
         _JOB,
-        "Run {{ .Labels.run }}{{ with .Labels.task_group }}, group {{ . }}{{ end }}: {{ .Labels.reason }}."
+        "The run {{ .Labels.run }}{{ with .Labels.task_group }} (group {{ . }}){{ end }} is waiting: {{ .Labels.reason }}."
         " `nomad job status -namespace {{ .Labels.namespace }} {{ .Labels.run }}` shows the details.",
         "waiting run",
     ),

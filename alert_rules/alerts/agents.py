@@ -95,7 +95,7 @@ FROZEN = AlertSpec(
     summary="Metrics of Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} do not change.",
     description="""
     Look for a proxy or cache in front of this server, or restart its agent. Scrapes in region {{ $labels.region }}
-    succeed (up is {{ $value }}), but always return the same values. Alerts about this server cannot fire.
+    succeed (`up` is {{ $value }}), but always return the same values. Alerts about this server cannot fire.
     """,
     dashboard=TELEMETRY,
     panels=("Metric updates",),
@@ -133,7 +133,7 @@ SCRAPE_SLOW = AlertSpec(
     severity=Severity.WARNING,
     summary="Scrapes of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} are slow.",
     description="""
-    Drop series with prefix_filter, or scrape less often. A leader exports ten series for each job. Scrapes of this
+    Drop series with `prefix_filter`, or scrape less often. A leader exports ten series for each job. Scrapes of this
     agent in region {{ $labels.region }} take {{ $value | printf "%.1f" }} s, more than $share of the scrape interval.
     If a scrape times out, the agent looks dead.
     """,
@@ -244,9 +244,9 @@ DESCRIPTORS = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is running out of file descriptors.",
     description="""
-    Raise LimitNOFILE for this agent in region {{ $labels.region }}, and look for programs that leave connections open.
-    The agent uses {{ $value | humanizePercentage }} of its file descriptors (limit $share). When they run out, the
-    agent accepts no new connections.
+    Raise `LimitNOFILE` for this agent in region {{ $labels.region }}, and look for programs that leave connections
+    open. The agent uses {{ $value | humanizePercentage }} of its file descriptors (alert threshold: $share). When they
+    run out, the agent accepts no new connections.
     """,
     dashboard=TELEMETRY,
     panels=("File descriptor usage",),

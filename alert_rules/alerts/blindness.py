@@ -54,7 +54,7 @@ EXPORTER_DOWN = AlertSpec(
     severity=Severity.WARNING,
     summary=f"The exporter {_NAMED} is down.",
     description="""
-    Start the exporter. Either its scrape fails, or its target is gone from Prometheus (up is {{ $value }}). Unless a
+    Start the exporter. Either its scrape fails, or its target is gone from Prometheus (`up` is {{ $value }}). Unless a
     second exporter runs, no page is sent when a job in region {{ $labels.region }} goes down. Job alerts that are
     already firing do not resolve.
     """,
@@ -142,8 +142,8 @@ NAMESPACES_UNWATCHED = AlertSpec(
     severity=Severity.WARNING,
     summary=f"The exporter {_NAMED} watches only some namespaces.",
     description="""
-    Give the exporter a token with its policy.hcl. Namespaces that its token can read: {{ $value }}. Jobs in the other
-    namespaces of region {{ $labels.region }} get no alerts. If this is intended, set
+    Give the exporter a token with its policy.hcl. Namespaces that the current token can read: {{ $value }}. Jobs in the
+    other namespaces of region {{ $labels.region }} get no alerts. If this is intended, set
     `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml.
     """,
     dashboard=TELEMETRY,

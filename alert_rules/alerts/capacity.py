@@ -23,8 +23,8 @@ NO_SPARE_CLIENT = AlertSpec(
     description="""
     Add a client{{ with $labels.node_pool }} to node pool {{ . }}{{ end }}, or lower the `resources` of jobs. If the
     largest client fails, the others cannot fit its allocations, and some jobs stay down. Spare capacity has been too
-    low for longer than $hold. That client's memory or CPU is {{ $value | printf "%.1f" }} times the free capacity of
-    all clients.
+    low for longer than $hold. The largest client's memory or CPU is {{ $value | printf "%.1f" }} times the free
+    capacity of all clients.
     """,
     dashboard=CLIENTS,
     panels=(
@@ -55,7 +55,7 @@ DISK_FILLING = AlertSpec(
     severity=Severity.WARNING,
     summary="Disk {{ $labels.disk }} of {{ $labels.instance }} in Nomad cluster {{ $labels.cluster }} will be full within four hours, in region {{ $labels.region }}.",
     description="""
-    Free space on this disk: look for logs, old allocations and images. The disk is {{ $value | printf "%.0f" }} % full.
+    Make room on this disk: look for logs, old allocations and images. The disk is {{ $value | printf "%.0f" }} % full.
     The forecast is based on its growth in the last half hour. Allocations fail when the disk is full.
     """,
     dashboard=CLIENTS,
@@ -85,8 +85,8 @@ NODE_PRESSURE = AlertSpec(
     summary="Client {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is running out of memory or inodes in region {{ $labels.region }}.",
     description="""
     Run `free -m` and `df -i` on this client, then stop tasks or delete files. {{ $value | printf "%.0f" }} % of its
-    memory or inodes are in use (limit $used). When memory runs out, the kernel kills tasks. When inodes run out, tasks
-    cannot create files.
+    memory or inodes are in use (alert threshold: $used). When memory runs out, the kernel kills tasks. When inodes run
+    out, tasks cannot create files.
     """,
     dashboard=CLIENTS,
     panels=(

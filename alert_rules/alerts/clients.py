@@ -97,9 +97,9 @@ CLIENT_DOWN = AlertSpec(
     unit=UP.unit,
     summary="Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.",
     description="""
-    Check this client's host and its Nomad agent. Prometheus cannot scrape it in region {{ $labels.region }} (up is
-    {{ $value }}). Nomad reschedules the allocations once the client misses a heartbeat. If only the agent died, the
-    tasks are still running.
+    Check this client's host and its Nomad agent. Prometheus cannot scrape the client in region {{ $labels.region }}
+    (`up` is {{ $value }}). Nomad reschedules the allocations once the client misses a heartbeat. If only the agent
+    died, the tasks are still running.
     """,
     dashboard=CLIENTS,
     panels=(
@@ -192,7 +192,7 @@ HEARTBEATS_STRETCHED = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} has too many clients for its heartbeat limit in region {{ $labels.region }}.",
     description="""
-    Raise max_heartbeats_per_second on the servers. Nomad takes longer to detect a lost client, because the heartbeat
+    Raise `max_heartbeats_per_second` on the servers. Nomad takes longer to detect a lost client, because the heartbeat
     interval is {{ $value | printf "%.0f" }} s. Nomad stretches the interval to stay below $rate heartbeats a second.
     The interval has been above $limit for longer than $hold.
     """,
@@ -243,7 +243,7 @@ DRAIN_STUCK = AlertSpec(
     summary="A drain in Nomad cluster {{ $labels.cluster }} does not finish in region {{ $labels.region }}.",
     description="""
     Check which allocations are left on the draining clients. Either no other client has room for them, or their job's
-    migrate block moves too few at a time. Clients draining for longer than $hold: {{ $value }}.
+    `migrate` block moves too few at a time. Clients draining for longer than $hold: {{ $value }}.
     """,
     dashboard=CLIENTS,
     panels=(

@@ -149,8 +149,8 @@ DISAGREE = AlertSpec(
     severity=Severity.WARNING,
     summary="Servers of Nomad cluster {{ $labels.cluster }} see different gossip members in region {{ $labels.region }}.",
     description="""
-    Compare `nomad server members` on each server, and check port 4648 between the servers that differ. Their counts of
-    live members have differed by {{ $value }} for longer than $hold.
+    Compare `nomad server members` on each server, and check port 4648 between the servers that differ. The servers'
+    counts of live members have differed by {{ $value }} for longer than $hold.
     """,
     dashboard=RAFT,
     panels=("Gossip members",),

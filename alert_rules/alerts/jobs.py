@@ -302,8 +302,8 @@ ALLOCATIONS_MISSING = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("runs too few allocations"),
     description=f"""
-    Missing allocations: {{{{ $value }}}}. {UNPLACED} {REASON} Either no client can take them, or Nomad is waiting to
-    reschedule them. {LOOK}
+    Missing allocations: {{{{ $value }}}}. {UNPLACED} {REASON} Either no client can take the missing allocations, or
+    Nomad is waiting to reschedule them. {LOOK}
     """,
     is_owned=True,
     dashboard=JOB,

@@ -69,7 +69,7 @@ CONFIG_REJECTED = AlertSpec(
     summary="{{ $labels.instance }} rejected its new configuration and runs with the old one.",
     description="""
     Read the error in the log of this Prometheus or Alertmanager, or run `promtool check config` or
-    `amtool check-config`. The last reload failed (config_last_reload_successful is {{ $value }}). Recent changes have
+    `amtool check-config`. The last reload failed (`config_last_reload_successful` is {{ $value }}). Recent changes have
     no effect, and a restart would fail.
     """,
     dashboard=TELEMETRY,
@@ -173,8 +173,8 @@ PROMETHEUS_DOWN = AlertSpec(
     severity=Severity.WARNING,
     summary="Prometheus {{ $labels.instance }} is down.",
     description="""
-    Start this Prometheus. The other Prometheus of the pair cannot scrape it (up is {{ $value }}). Alerting now depends
-    on that other Prometheus alone.
+    Start this Prometheus. The other Prometheus of the pair cannot scrape it (`up` is {{ $value }}). Alerting now
+    depends on that other Prometheus alone.
     """,
     dashboard=TELEMETRY,
     panels=(

@@ -223,8 +223,8 @@ AT_RISK = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.",
     description="""
-    Bring the missing server back, or lower expected_servers if it was removed on purpose. {{ $value }} servers answer.
-    If one more fails, the quorum is lost, and Nomad cannot schedule work or accept changes.
+    Bring the missing server back, or lower `expected_servers` if it was removed on purpose. {{ $value }} servers
+    answer. If one more fails, the quorum is lost, and Nomad cannot schedule work or accept changes.
     """,
     dashboard=CLUSTER,
     panels=(
@@ -253,8 +253,8 @@ SHRUNK = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.",
     description="""
-    Bring the dead servers back, or lower expected_servers if they were removed on purpose. Autopilot has removed them,
-    so the cluster tolerates fewer failures. Servers now needed for a quorum: {{ $value }}.
+    Bring the dead servers back, or lower `expected_servers` if they were removed on purpose. Autopilot has removed
+    these servers, so the cluster tolerates fewer failures. Servers now needed for a quorum: {{ $value }}.
     """,
     dashboard=CLUSTER,
     panels=(
@@ -281,8 +281,8 @@ SERVER_DOWN = AlertSpec(
     unit=UP.unit,
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.",
     description="""
-    Bring this server back before another one fails. Prometheus cannot scrape it (up is {{ $value }}). The other servers
-    of region {{ $labels.region }} still have a quorum.
+    Bring this server back before another one fails. Prometheus cannot scrape it (`up` is {{ $value }}). The other
+    servers of region {{ $labels.region }} still have a quorum.
     """,
     dashboard=CLUSTER,
     panels=(
@@ -354,7 +354,7 @@ EXPECTED_OUTDATED = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} has more servers than expected in region {{ $labels.region }}.",
     description="""
-    Raise expected_servers in outrider.yaml and run `outrider build`. {{ $value }} servers answer, which is more than
+    Raise `expected_servers` in outrider.yaml and run `outrider build`. {{ $value }} servers answer, which is more than
     expected. The extra servers have been up for longer than $hold. The quorum alerts rely on the expected number and
     would fire too late.
     """,

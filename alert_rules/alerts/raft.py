@@ -127,7 +127,7 @@ FOLLOWERS_SLOW = AlertSpec(
     summary="Followers in Nomad cluster {{ $labels.cluster }} answer their leader slowly in region {{ $labels.region }}.",
     description="""
     Check the network between the servers and the load on their hosts. On average, the leader last heard from a follower
-    {{ $value | printf "%.0f" }} ms ago (limit $limit). At 500 ms the leader steps down.
+    {{ $value | printf "%.0f" }} ms ago (alert threshold: $limit). At 500 ms the leader steps down.
     """,
     dashboard=RAFT,
     panels=(
@@ -163,7 +163,7 @@ COMMIT_SLOW = AlertSpec(
     summary="Raft commits of Nomad cluster {{ $labels.cluster }} are slow in region {{ $labels.region }}.",
     description="""
     Check the disks of the leader and of the followers: a slow disk is the usual cause. A commit takes
-    {{ $value | printf "%.0f" }} ms on average (limit $limit). Every change to the cluster waits that long.
+    {{ $value | printf "%.0f" }} ms on average (alert threshold: $limit). Every change to the cluster waits that long.
     """,
     dashboard=RAFT,
     panels=(
@@ -218,7 +218,7 @@ LOG_GROWING = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} takes no snapshots of its Raft log.",
     description="""
-    Check the server's log for snapshot errors, and the free space on its disk. Its Raft log in region
+    Check the server's log for snapshot errors, and the free space on its disk. The server's Raft log in region
     {{ $labels.region }} has grown by {{ $value | printf "%.0f" }} entries without a snapshot. The log fills the disk,
     and a restart has to replay all of it.
     """,
@@ -256,7 +256,8 @@ LAGGING = AlertSpec(
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} lags behind its leader.",
     description="""
     Check this server's disk and its network to the leader. The server is {{ $value | printf "%.0f" }} Raft entries
-    behind in region {{ $labels.region }} (limit $entries) and is not catching up. Its schedulers work with stale state.
+    behind in region {{ $labels.region }} (alert threshold: $entries) and is not catching up. The server's schedulers
+    work with stale state.
     """,
     dashboard=RAFT,
     panels=(
@@ -289,8 +290,8 @@ SATURATED = AlertSpec(
     summary="A Raft thread of Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is saturated.",
     description="""
     Give this server a faster disk or more CPU, or reduce the writes in region {{ $labels.region }}. The thread was busy
-    for {{ $value | humanizePercentage }} of the last $mean (limit $share). Commits are slow, and heartbeats and
-    elections may soon be delayed.
+    for {{ $value | humanizePercentage }} of the last $mean (alert threshold: $share). Commits are slow, and heartbeats
+    and elections may soon be delayed.
     """,
     dashboard=RAFT,
     panels=(

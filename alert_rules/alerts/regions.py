@@ -31,9 +31,9 @@ ZONE_DOWN = AlertSpec(
     severity=Severity.CRITICAL,
     summary="Zone {{ $labels.datacenter }} of Nomad cluster {{ $labels.cluster }} is down in region {{ $labels.region }}.",
     description="""
-    Check the power and network of this zone, or your provider's status page. None of its {{ $value }} servers and
-    clients answers. Nomad reschedules their allocations in the other zones if there is capacity. The cluster may not
-    tolerate the loss of another server.
+    Check the power and network of this zone, or your provider's status page. None of the zone's {{ $value }} servers
+    and clients answers. Nomad reschedules their allocations in the other zones if there is capacity. The cluster may
+    not tolerate the loss of another server.
     """,
     dashboard=CLUSTER,
     panels=("Failures tolerated", "Server state", On(CLIENTS, "Client availability")),
@@ -98,7 +98,7 @@ REPLICATION_STALLED = AlertSpec(
     severity=Severity.WARNING,
     summary="ACL replication to region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} has stalled.",
     description="""
-    Read the error in the leader's log, and check acl.replication_token and port 4647. The leader last reached the
+    Read the error in the leader's log, and check `acl.replication_token` and port 4647. The leader last reached the
     authoritative region {{ $value | humanizeDuration }} ago. Tokens that were revoked there still work here.
     """,
     dashboard=FLEET,

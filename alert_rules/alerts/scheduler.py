@@ -43,7 +43,8 @@ SCHEDULING_SLOW = AlertSpec(
     summary="The {{ $labels.scheduler }} scheduler of Nomad cluster {{ $labels.cluster }} is slow in region {{ $labels.region }}.",
     description="""
     Look for very large jobs, `spread` over many clients, servers short of CPU, and slow commits. One evaluation takes
-    {{ $value | printf "%.0f" }} ms on average (limit $limit). New allocations and replacements are placed late.
+    {{ $value | printf "%.0f" }} ms on average (alert threshold: $limit). New allocations and replacements are placed
+    late.
     """,
     dashboard=SCHEDULER,
     panels=(
@@ -111,8 +112,8 @@ PLAN_QUEUE = AlertSpec(
     severity=Severity.WARNING,
     summary="Plans pile up on the leader of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
     description="""
-    Check the leader's CPU and the servers' disks. {{ $value }} plans are waiting in the plan queue (limit $plans). The
-    leader cannot keep up, because it must apply and commit plans one at a time.
+    Check the leader's CPU and the servers' disks. {{ $value }} plans are waiting in the plan queue (alert threshold:
+    $plans). The leader cannot keep up, because it must apply and commit plans one at a time.
     """,
     dashboard=SCHEDULER,
     panels=(
@@ -146,7 +147,7 @@ BACKLOG = AlertSpec(
     summary="Evaluations pile up in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
     description="""
     Look for a flood of job registrations, jobs in a crash loop, and slow schedulers. {{ $value }} evaluations are
-    waiting for a worker (limit $evaluations). Nomad is slow to start, stop and replace allocations.
+    waiting for a worker (alert threshold: $evaluations). Nomad is slow to start, stop and replace allocations.
     """,
     dashboard=SCHEDULER,
     panels=(
@@ -213,8 +214,8 @@ REJECTED = AlertSpec(
     summary="Nomad cluster {{ $labels.cluster }} keeps rejecting plans for one client.",
     description="""
     Drain client {{ $labels.node_id }} in region {{ $labels.region }}, and see whether the rejections stop. The leader
-    rejected {{ $value | printf "%.0f" }} plans for it within $events (limit $rejections). The servers' view of this
-    client differs from its real state.
+    rejected {{ $value | printf "%.0f" }} plans for this client within $events (alert threshold: $rejections). The
+    servers' view of this client differs from its real state.
     """,
     dashboard=SCHEDULER,
     panels=("Plan rejections by client",),

@@ -26,7 +26,7 @@ CSI_UNHEALTHY = AlertSpec(
     description=f"""
     Run `nomad plugin status {{{{ $labels.plugin }}}}`, and read the logs of the allocations that it lists. The plugin
     has had too few healthy controllers or nodes for longer than $hold ({{{{ $value }}}} missing). {VOLUMES} Tasks that
-    need its volumes may not start.
+    need the plugin's volumes may not start.
     """,
     dashboard=JOBS,
     panels=("Jobs", "Blocked placements"),

@@ -20,8 +20,8 @@ _METRICS_OFF = "415"
 _SIGNS_OF_TLS = ("tls: ", "client certificate", "HTTPS server", ": EOF", "connection reset")
 """Parts of errors about an untrusted certificate, or about plain HTTP sent to a TLS port."""
 _REACH_BY_TLS = (
-    "If the agent uses TLS, set scheme, ca_file, cert_file, key_file and server_name under scrape in outrider.yaml. "
-    "With --address, use an https URL and --ca-cert, --client-cert, --client-key and --tls-server-name."
+    "If the agent uses TLS, set `scheme`, `ca_file`, `cert_file`, `key_file` and `server_name` under `scrape` in outrider.yaml. "
+    "With `--address`, use an https URL and `--ca-cert`, `--client-cert`, `--client-key` and `--tls-server-name`."
 )
 
 
@@ -56,7 +56,7 @@ def _answers(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
             agent.place,
             f"/v1/agent/self was refused: {agent.self_error}",
             why="Without this endpoint, the agent's settings and role cannot be checked.",
-            remedy="Put a valid token in NOMAD_TOKEN, or in the file that serve.token_file names in outrider.yaml.",
+            remedy="Put a valid token in NOMAD_TOKEN, or in the file that `serve.token_file` names in outrider.yaml.",
         )
 
 
@@ -65,7 +65,7 @@ def _prometheus_metrics(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
         return
     field = "telemetry.prometheus_metrics"
     if agent.telemetry.get("PrometheusMetrics") is False or _METRICS_OFF in agent.scrape_error:
-        yield Seen(Weight.ERROR, f"{agent.place}, {field}", "prometheus_metrics is false")
+        yield Seen(Weight.ERROR, f"{agent.place}, {field}", "`prometheus_metrics` is false")
     else:
         yield Seen(
             Weight.ERROR,
@@ -111,8 +111,8 @@ def _publish(agent: AgentFacts, facts: Facts) -> Iterator[Seen]:
             yield Seen(
                 Weight.WARNING,
                 f"{agent.place}, telemetry.{field}",
-                f"{field} is false, so the agent does not export {some(lost)}",
-                remedy=f"Set {field} = true in the client's telemetry block.",
+                f"`{field}` is false, so the agent does not export {some(lost)}",
+                remedy=f"Set `{field} = true` in the client's `telemetry` block.",
             )
 
 
@@ -124,7 +124,7 @@ _PUBLISHED = (
 
 def _hostname(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
     if agent.telemetry.get("DisableHostname") is False:
-        yield Seen(Weight.WARNING, f"{agent.place}, telemetry.disable_hostname", "disable_hostname is false")
+        yield Seen(Weight.WARNING, f"{agent.place}, telemetry.disable_hostname", "`disable_hostname` is false")
 
 
 def _filters(agent: AgentFacts, facts: Facts) -> Iterator[Seen]:
@@ -144,7 +144,7 @@ def _filters(agent: AgentFacts, facts: Facts) -> Iterator[Seen]:
     )
     if lost:
         field = "prefix_filter" if rules else "filter_default"
-        seen = f"{field} drops {some(lost)}, which rules or panels use"
+        seen = f"`{field}` drops {some(lost)}, which rules or panels use"
         yield Seen(Weight.ERROR, f"{agent.place}, telemetry.{field}", seen)
 
 
@@ -210,45 +210,45 @@ AGENT_CHECKS = (
         name="answers",
         what="Each configured agent answers.",
         why="Prometheus cannot scrape an agent that does not answer.",
-        remedy="Start the agent, or correct its address in outrider.yaml or in --address.",
+        remedy="Start the agent, or correct its address in outrider.yaml or in `--address`.",
         subjects=_asked,
         look=_answers,
     ),
     Check(
         name="prometheus-metrics",
-        what="Each agent has prometheus_metrics on and can be scraped.",
+        what="Each agent has `prometheus_metrics` enabled and can be scraped.",
         why="Every scrape of this agent fails, so Prometheus reports it as down.",
-        remedy="Set telemetry { prometheus_metrics = true } in the agent's configuration and restart it.",
+        remedy="Set `telemetry { prometheus_metrics = true }` in the agent's configuration and restart it.",
         subjects=_asked,
         look=_prometheus_metrics,
     ),
     Check(
         name="collection-interval",
-        what="Each agent's collection_interval is at most its scrape interval.",
+        what="Each agent's `collection_interval` is at most its scrape interval.",
         why="Gauges update less often than they are scraped, so alerts fire later.",
-        remedy='Set telemetry { collection_interval = "1s" }, which is the default.',
+        remedy='Set `telemetry { collection_interval = "1s" }`, which is the default.',
         subjects=_configured,
         look=_collection_interval,
     ),
     Check(
         name="publish-metrics",
-        what="Clients publish node and allocation metrics where rules or panels use them.",
+        what="Clients publish the node and allocation metrics that rules or panels need.",
         why="Alerts that use these metrics never fire, and their panels stay empty.",
-        remedy="Set publish_node_metrics and publish_allocation_metrics to true.",
+        remedy="Set `publish_node_metrics` and `publish_allocation_metrics` to true.",
         subjects=_configured,
         look=_publish,
     ),
     Check(
         name="hostname",
-        what="Each agent has disable_hostname on.",
-        why="Without disable_hostname, every series has the label host, so renaming a host starts new series.",
-        remedy="Set telemetry { disable_hostname = true }.",
+        what="Each agent has `disable_hostname` enabled.",
+        why="Without `disable_hostname`, every series has the label `host`, so renaming a host starts new series.",
+        remedy="Set `telemetry { disable_hostname = true }`.",
         subjects=_configured,
         look=_hostname,
     ),
     Check(
         name="filters",
-        what="prefix_filter and filter_default allow every metric that rules and panels use.",
+        what="`prefix_filter` and `filter_default` allow every metric that rules and panels use.",
         why="An alert cannot fire if its metrics are filtered out.",
         remedy="Remove the prefix that blocks these metrics, or add a longer prefix that allows them.",
         subjects=_configured,
@@ -258,7 +258,7 @@ AGENT_CHECKS = (
         name="needed-metrics",
         what="Each agent exports the metrics that rules and panels need. The list depends on the agent's role and state.",
         why="Alerts that use this metric never fire, and its panels stay empty.",
-        remedy="Check the agent's telemetry block. `outrider check catalogue` lists every missing metric.",
+        remedy="Check the agent's `telemetry` block. `outrider check catalogue` lists every missing metric.",
         subjects=_scraped,
         look=_needed,
     ),
@@ -266,7 +266,7 @@ AGENT_CHECKS = (
         name="jobs-with-series",
         what="The agent exports series for every job.",
         why="An agent keeps at most 100,000 series, and drops job series first.",
-        remedy="Use the exporter, which covers up to 10,000 task groups, or set disable_dispatched_job_summary_metrics.",
+        remedy="Use the exporter, which covers up to 10,000 task groups, or set `disable_dispatched_job_summary_metrics`.",
         subjects=_scraped,
         look=_room,
     ),

@@ -58,7 +58,7 @@ def _zones(region: RegionFacts, _: Facts) -> Iterator[Seen]:
     if len(of_clients) == 1:
         yield Seen(
             Weight.WARNING, place, f"all ready clients are in datacenter {of_clients.pop()}",
-            "If that datacenter fails, no client can run the jobs.", "Add clients in another zone, and set their datacenter to that zone.",
+            "If that datacenter fails, no client can run the jobs.", "Add clients in another zone, and set their `datacenter` to that zone.",
         )  # fmt: skip
 
 
@@ -70,7 +70,7 @@ def _tls(agent: AgentFacts) -> str:
     tls = agent.config.get("TLSConfig") or {}
     if off := [f"tls.{key}" for key, field in _TLS_KEYS.items() if not tls.get(field)]:
         return f"{', '.join(off)} {'are' if off[1:] else 'is'} off"
-    return "tls.rpc_upgrade_mode accepts calls without TLS" if tls.get("RPCUpgradeMode") else ""
+    return "`tls.rpc_upgrade_mode` accepts calls without TLS" if tls.get("RPCUpgradeMode") else ""
 
 
 def _gossip(agent: AgentFacts) -> str:
@@ -92,7 +92,7 @@ def _ports(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
             )
         elif region.leader and agent.body and not agent.stat("nomad", "leader_addr"):
             port = (agent.config.get("Ports") or {}).get("Raft") or tags.get("port")
-            yield Seen(Weight.ERROR, name, f"gossip works, but the leader cannot reach it on port {port}")
+            yield Seen(Weight.ERROR, name, f"gossip works, but the leader cannot reach the server on port {port}")
     ready = {each.get("ID") for each in region.nodes if each.get("Status") == "ready"}
     for agent in facts.clients if region.leader and not region.errors else ():
         if agent.region == region.name and agent.body and agent.stat("client", "node_id") not in ready:
@@ -153,9 +153,9 @@ ARCHITECTURE_CHECKS = (
     _SHARED["leader"],
     Check(
         name="ports",
-        what="Gossip and the leader reach every running server, and every running client reaches a server.",
+        what="Every running server is reachable by gossip and from the leader, and every running client reaches a server.",
         why="Nomad treats an agent that it cannot reach as failed.",
-        remedy="Open that port between the agents, in both directions, and check the advertise block.",
+        remedy="Open that port between the agents, in both directions, and check the `advertise` block.",
         subjects=_regions,
         look=_ports,
     ),
@@ -163,9 +163,9 @@ ARCHITECTURE_CHECKS = (
     replace(_SHARED["size"], look=_number),
     Check(
         name="mutual-tls",
-        what="RPC and HTTP use TLS, and verify_server_hostname is on.",
+        what="RPC and HTTP use TLS, and `verify_server_hostname` is enabled.",
         why="Without TLS, anyone who reaches the ports can read tokens and join as an agent, even with ACLs.",
-        remedy="Create certificates with `tls ca create` and `tls cert create`, and set the tls block on every agent.",
+        remedy="Create certificates with `tls ca create` and `tls cert create`, and set the `tls` block on every agent.",
         subjects=_regions,
         look=_of_agents(Weight.ERROR, _tls),
     ),
@@ -181,7 +181,7 @@ ARCHITECTURE_CHECKS = (
         name="gossip-key",
         what="The servers encrypt their gossip.",
         why="Without encryption, anyone who reaches the gossip port can pose as a server or mark a server failed.",
-        remedy="Run `operator gossip keyring generate`, and set server.encrypt to that key on all servers of all regions.",
+        remedy="Run `operator gossip keyring generate`, and set `server.encrypt` to that key on all servers of all regions.",
         subjects=_regions,
         look=_of_agents(Weight.ERROR, _gossip),
     ),
@@ -189,7 +189,7 @@ ARCHITECTURE_CHECKS = (
         name="zones",
         what="No datacenter holds half or more of the servers, or all of the clients.",
         why="If that datacenter fails, the region loses its quorum.",
-        remedy="Spread the servers over three availability zones, and set each server's datacenter to its zone.",
+        remedy="Spread the servers over three availability zones, and set each server's `datacenter` to its zone.",
         subjects=_regions,
         look=_zones,
     ),
@@ -197,7 +197,7 @@ ARCHITECTURE_CHECKS = (
         name="addresses",
         what="Agents advertise addresses that other machines can reach.",
         why="Agents that advertise a loopback address must share one machine, and they all fail with it.",
-        remedy="Run each agent on its own machine, and set bind_addr or the advertise block to its address.",
+        remedy="Run each agent on its own machine, and set `bind_addr` or the `advertise` block to its address.",
         subjects=_regions,
         look=_of_agents(Weight.WARNING, _loopback),
     ),

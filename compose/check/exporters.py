@@ -63,7 +63,7 @@ _READ_FROM: dict[Source, tuple[Metric, ...]] = {
 
 _LOG = "read the exporter's log"
 _CONSUL = "correct the address and token under `consul_checks` in outrider.yaml, then send the exporter SIGHUP"
-_TOKEN = "give the exporter a valid token with generated/policy.hcl, then send it SIGHUP"  # noqa: S105
+_TOKEN = "give the exporter a valid token with generated/policy.hcl, then send the exporter SIGHUP"  # noqa: S105
 _BLIND_REMEDIES = {
     "starting": f"check again in a minute; if nothing changes, {_LOG}",
     "denied": _TOKEN,
@@ -187,7 +187,7 @@ def _services(watched: Watched) -> Iterator[Gap]:
             f"does not watch the checks of {count} service{'s' * (count != 1)}, because {cause}: {', '.join(names)}{more}",
             remedy,
             _OF_CHECKS,
-            why="These services page when their tasks stop, but not when only their checks fail.",
+            why="You are paged when the tasks of these services stop, but not when only their checks fail.",
         )
 
 
@@ -197,7 +197,7 @@ def _round(watched: Watched) -> Iterator[Gap]:
             yield Gap(
                 Weight.WARNING,
                 f"reads the checks of each group only every {round(each.last, 1):g} s",
-                f"raise the exporter's option -checks-per-second by a factor of {each.last / ROUND_SECONDS_MAX + 0.05:.1f}",
+                f"raise the exporter's option `-checks-per-second` by a factor of {each.last / ROUND_SECONDS_MAX + 0.05:.1f}",
                 _OF_CHECKS,
                 why=f"Above {ROUND_SECONDS_MAX:g} s, the page about failing checks can take longer than 60 s.",
             )
@@ -208,7 +208,7 @@ def _state(watched: Watched) -> Iterator[Gap]:
         yield Gap(
             Weight.WARNING,
             "cannot save its state",
-            "make the state directory writable, or choose another with -state-dir; the exporter's log names the file",
+            "make the state directory writable, or choose another with `-state-dir`; the exporter's log names the file",
             (),
             why="After a restart, the page about a failing check can become a warning, and dead clients can be missed.",
         )

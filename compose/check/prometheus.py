@@ -63,7 +63,7 @@ def _interval(seconds: float, place: str, facts: Facts) -> Iterator[Seen]:
             Weight.WARNING,
             place,
             f"the interval is {said}, but outrider.yaml says {format_duration(expected)}",
-            why="Alerts fire later than they could, because the rules are built for the scrape_interval in outrider.yaml.",
+            why="Alerts fire later than they could, because the rules are built for the `scrape_interval` in outrider.yaml.",
             remedy=f"Set `scrape_interval: {said}` in outrider.yaml. Then run `outrider build` and reload Prometheus.",
         )
 
@@ -110,7 +110,7 @@ def _as_built(prometheus: PrometheusFacts, settings: RuleSettings, lacking: Sequ
             f"{prometheus.url}, interval of the rule group",
             f"the interval is {format_duration(seconds)}, but outrider.yaml says {format_duration(expected)}",
             why="The detection times of the alerts depend on this interval.",
-            remedy="Load generated/rules/nomad.yml unchanged, or set evaluation_interval in outrider.yaml to this interval.",
+            remedy="Load generated/rules/nomad.yml unchanged, or set `evaluation_interval` in outrider.yaml to this interval.",
         )
 
 
@@ -131,13 +131,13 @@ def _samples(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
         yield Seen(
             Weight.WARNING,
             agent.place,
-            f"one scrape returns {many} samples (limit {AGENT_SAMPLES_MAX})",
+            f"one scrape returns {many} samples (threshold: {AGENT_SAMPLES_MAX})",
         )
 
 
 def _head(prometheus: PrometheusFacts, _: Facts) -> Iterator[Seen]:
     if prometheus.head_series is not None and prometheus.head_series > HEAD_SERIES_MAX:
-        seen = f"it holds {prometheus.head_series} series (limit {HEAD_SERIES_MAX})"
+        seen = f"it holds {prometheus.head_series} series (threshold: {HEAD_SERIES_MAX})"
         yield Seen(Weight.WARNING, prometheus.url, seen)
 
 
@@ -146,7 +146,7 @@ PROMETHEUS_CHECKS = (
         name="prometheus",
         what="Each configured Prometheus answers.",
         why="Without Prometheus, no alert fires.",
-        remedy="Start Prometheus, or correct its address in outrider.yaml or in --prometheus.",
+        remedy="Start Prometheus, or correct its address in outrider.yaml or in `--prometheus`.",
         subjects=_asked,
         look=_answers,
     ),
@@ -162,15 +162,15 @@ PROMETHEUS_CHECKS = (
         name="scrape-intervals",
         what="The scrape interval is below 30 s, and matches the interval in the rules.",
         why="With too few samples in a range, rates are wrong or missing.",
-        remedy="Use the same scrape_interval in Prometheus and in outrider.yaml. If you change outrider.yaml, run `outrider build`.",
+        remedy="Use the same `scrape_interval` in Prometheus and in outrider.yaml. If you change outrider.yaml, run `outrider build`.",
         subjects=answering,
         look=_intervals,
     ),
     Check(
         name="rules",
-        what="Prometheus has loaded the current rules, and evaluates them at evaluation_interval without errors.",
+        what="Prometheus has loaded the current rules, and evaluates them at `evaluation_interval` without errors.",
         why="An alert cannot fire if its rules are not loaded.",
-        remedy="Run `outrider build --apply --merge-prometheus YOURS.yml`, or add generated/rules/nomad.yml to rule_files and reload Prometheus.",
+        remedy="Run `outrider build --apply --merge-prometheus YOURS.yml`, or add generated/rules/nomad.yml to `rule_files` and reload Prometheus.",
         subjects=answering,
         look=_rules,
     ),
@@ -186,8 +186,8 @@ PROMETHEUS_CHECKS = (
         name="samples",
         what="A scrape of an agent has 25,000 samples or fewer.",
         why="Large scrapes are slow and can time out. A leader exports 37 samples for each job.",
-        remedy="Purge dead jobs with `nomad system gc`, set disable_dispatched_job_summary_metrics, or block "
-        "nomad.nomad.broker with prefix_filter. With ACLs and many clients, also set disable_rpc_rate_metrics_labels.",
+        remedy="Purge dead jobs with `nomad system gc`, set `disable_dispatched_job_summary_metrics`, or block "
+        "`nomad.nomad.broker` with `prefix_filter`. With ACLs and many clients, also set `disable_rpc_rate_metrics_labels`.",
         subjects=_scraped,
         look=_samples,
     ),
@@ -195,7 +195,7 @@ PROMETHEUS_CHECKS = (
         name="head-series",
         what="Prometheus holds 2,000,000 series or fewer.",
         why="Every series uses memory. If Prometheus runs out of memory, no alert fires.",
-        remedy="Find the largest targets with topk(10, scrape_samples_scraped), and drop series that you do not need.",
+        remedy="Find the largest targets with `topk(10, scrape_samples_scraped)`, and drop series that you do not need.",
         subjects=answering,
         look=_head,
     ),

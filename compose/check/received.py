@@ -101,7 +101,7 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             f"the rules do not receive {some(strays)}, because no target has the same {_labels(prometheus.strays[strays[0]], prometheus, facts)}",
             strays,
             facts,
-            "Remove `honor_labels: true` from the job, and any metric_relabel_configs that change these labels.",
+            "Remove `honor_labels: true` from the job, and any `metric_relabel_configs` that change these labels.",
         )
     gone = [name for name in missing if name not in prometheus.strays]
     if gone:
@@ -113,7 +113,7 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             + (f"; also incomplete: {some(gone[1:])}" if gone[1:] else ""),
             [name for name in gone if not received.get(name)],
             facts,
-            "Check that the scrape job's metric_relabel_configs, params and metrics_path do not drop or change these series.",
+            "Check that the scrape job's `metric_relabel_configs`, `params` and `metrics_path` do not drop or change these series.",
         )
 
 
@@ -123,7 +123,7 @@ def _seen(place: str, seen: str, lost: Iterable[str], facts: Facts, remedy: str)
     why = (
         f"Without these series, {some(silent)} cannot fire."
         if silent
-        else "Rules that use these series may give wrong results."
+        else "The rules that use these series may give wrong results."
     )
     return Seen(Weight.ERROR if silent else Weight.WARNING, place, seen, why=why, remedy=remedy)
 
@@ -158,8 +158,8 @@ RECEIVED_CHECKS = (
     Check(
         name="series",
         what="Prometheus stores every series that the rules need, from every agent, with the target's labels.",
-        why="Rules join series with `up` by cluster, region and instance.",
-        remedy="Remove honor_labels, and any metric_relabel_configs that drop, rename or relabel these series.",
+        why="The rules join series with `up` on the labels `cluster`, `region` and `instance`.",
+        remedy="Remove `honor_labels`, and any `metric_relabel_configs` that drop, rename or relabel these series.",
         subjects=with_settings,
         look=_received,
     ),

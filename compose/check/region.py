@@ -97,8 +97,8 @@ def _members(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
             expected.place,
             f"expected {counted(expected.servers, 'server')}, but found {alive} alive",
             why="The alerts compute the quorum from the expected number of servers.",
-            remedy="Start the servers that are down. If the size of the cluster has changed, correct servers or "
-            "expected_servers in outrider.yaml, then run `outrider build`.",
+            remedy="Start the servers that are down. If the size of the cluster has changed, fix `servers` or "
+            "`expected_servers` in outrider.yaml, then run `outrider build`.",
         )
 
 
@@ -155,7 +155,7 @@ def _round_trip(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
             yield Seen(
                 Weight.WARNING,
                 f"{agent.place} to {peer}",
-                f"a heartbeat round trip takes {milliseconds:.1f} ms (limit {ROUND_TRIP_MILLISECONDS_MAX:g} ms)",
+                f"a heartbeat round trip takes {milliseconds:.1f} ms (threshold: {ROUND_TRIP_MILLISECONDS_MAX:g} ms)",
                 metric=raft.REPLICATION_HEARTBEAT.name,
             )
 
@@ -176,7 +176,7 @@ def _disk(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
 def _slow(agent: AgentFacts, metric: Metric, most: float, what: str) -> Iterator[Seen]:
     for _, milliseconds in typical(agent.scrape, metric):
         if milliseconds > most:
-            seen = f"{what} {milliseconds:.0f} ms (limit {most:g} ms)"
+            seen = f"{what} {milliseconds:.0f} ms (threshold: {most:g} ms)"
             yield Seen(Weight.WARNING, agent.place, seen, metric=metric.name)
 
 
@@ -212,7 +212,7 @@ def _log(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
         yield Seen(
             Weight.WARNING,
             f"{agent.place}, raft.last_snapshot_index",
-            f"{entries} entries since the last snapshot (limit {ENTRIES_MAX})",
+            f"{entries} entries since the last snapshot (threshold: {ENTRIES_MAX})",
         )
     else:
         yield from _snapshot(agent, entries)
@@ -225,7 +225,7 @@ def _log(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
             f"its Raft log covers only the last {age / 1000:.0f} s",
             why="A follower that is down for longer must load a whole snapshot, and may never catch up.",
             remedy="Find the source of the writes, such as jobs in a crash loop. On Nomad, you can also raise "
-            "server.raft_trailing_logs.",
+            "`server.raft_trailing_logs`.",
             metric=raft.LEADER_OLDEST_LOG_AGE.name,
         )
 
@@ -271,7 +271,7 @@ REGION_CHECKS = (
     Check(
         name="leader",
         what="The region has exactly one leader.",
-        why="Without a leader nothing is scheduled and no write succeeds.",
+        why="Without a leader, nothing is scheduled and no write succeeds.",
         remedy="Read the runbook: `outrider runbook NomadNoLeader`.",
         subjects=_regions,
         look=_leader,
@@ -280,7 +280,7 @@ REGION_CHECKS = (
         name="round-trip",
         what="The heartbeat round trip from the leader to each follower takes 10 ms or less.",
         why="Every write waits for this round trip, and a slow network causes elections.",
-        remedy="Check the network between the servers and their load, or move them closer together.",
+        remedy="Check the servers' load and the network between them, or move the servers closer together.",
         subjects=_leading,
         look=_round_trip,
     ),
@@ -296,7 +296,7 @@ REGION_CHECKS = (
         name="disk",
         what="Writing to the Raft log takes 25 ms or less.",
         why="Every write to the cluster waits for this disk.",
-        remedy="Put data_dir on a dedicated SSD with power-loss protection.",
+        remedy="Put `data_dir` on a dedicated SSD with power-loss protection.",
         subjects=_raft_servers,
         look=_disk,
     ),
@@ -304,7 +304,7 @@ REGION_CHECKS = (
         name="raft-log",
         what="Snapshots are taken on time and keep the Raft log short. The log still covers at least the last minute.",
         why="A long log fills the disk and makes a restart slow.",
-        remedy="Check the free space in data_dir, and look for snapshot errors in the server's log.",
+        remedy="Check the free space in `data_dir`, and look for snapshot errors in the server's log.",
         subjects=_raft_servers,
         look=_log,
     ),

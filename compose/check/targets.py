@@ -165,9 +165,9 @@ def _matches_nothing(roles: Sequence[str], silent: str, prometheus: PrometheusFa
         if matcher[0] != "job" and of_agents and not any(_holds(matcher, target) for target in of_agents):
             values = sorted({target.labels.get(matcher[0], "") for target in of_agents} - {""})
             said.append(
-                f"The agents' label {matcher[0]} is {some(values)}."
+                f"On the agents' targets, the `{matcher[0]}` label is {some([f'`{value}`' for value in values])}."
                 if values
-                else f"The agents have no label {matcher[0]}."
+                else f"The agents' targets have no `{matcher[0]}` label."
             )
     return Seen(
         Weight.ERROR if roles[0] in _ROLES else Weight.WARNING,
@@ -182,16 +182,16 @@ def _remedy(role: str, of_agents: Sequence[ScrapeTarget], facts: Facts) -> str:
     if role in _ROLES and not of_agents:
         return "Add the scrape jobs with `outrider build --apply --merge-prometheus YOURS.yml`."
     if role == CLIENT_ROLE and facts.has_http_discovery:
-        return "Start `outrider serve`, or the service at `http.url` in outrider.yaml. Prometheus gets the clients from it."
+        return "Start `outrider serve`, or the service at `http.url` in outrider.yaml. Prometheus discovers the clients through that service."
     jobs = sorted({target.labels.get("job", "") for target in of_agents} - {""})
     if role not in _ROLES or len(jobs) != 1:
-        return f"Set selectors in outrider.yaml to match the labels of these targets, or add the targets to Prometheus. {_RELOAD}"
+        return f"Set `selectors` in outrider.yaml to match the labels of these targets, or add the targets to Prometheus. {_RELOAD}"
     job = f"""'job="{jobs[0]}"'"""
     both = [agent.place for agent in facts.agents if agent.roles == Role.AGENT]
     return (
         f"If this job scrapes all agents, set `selectors: {{servers: {job}, clients: {job}}}` in outrider.yaml. "
         "List every server with the name or address in its `instance` label. "
-        + (f"These agents are both server and client, so list them under clients too: {some(both)}. " if both else "")
+        + (f"These agents are both server and client, so list them under `clients` too: {some(both)}. " if both else "")
         + _RELOAD
     )
 
@@ -234,13 +234,13 @@ def _labels(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
                 wrong.setdefault((target.pool, name, wanted, said), []).append(agent.name)
     for (pool, name, value, said), agents in wrong.items():
         label = facts.dialect.label(name)
-        has = f'have {label}="{said}"' if said else f"have no label {label}"
+        has = f'have {label}="{said}"' if said else f"have no `{label}` label"
         yield Seen(
             Weight.ERROR,
             f"{prometheus.url}, job {pool}",
             f'its targets {some(agents)} {has}, but the rules select {label}="{value}"',
-            remedy=f"Give these targets the label `{label}: {value}`. If another label holds the {name}, set labels.{name} in "
-            f'outrider.yaml to its name. If you have only one {name} and no label for it, set labels.{name} to "". {_RELOAD}',
+            remedy=f"Give these targets the label `{label}: {value}`. If another label holds the {name}, set `labels.{name}` in "
+            f'outrider.yaml to the name of that label. If you have only one {name} and no label for it, set `labels.{name}` to "". {_RELOAD}',
         )
 
 
@@ -322,14 +322,14 @@ def _role(target: ScrapeTarget, agent: AgentFacts, place: str, facts: Facts, sai
     taken = roles_of(target, facts.dialect)
     if not taken or not agent.roles or taken in {agent.roles, Role.AGENT} or agent.roles & ~taken & said:
         return
-    word = "server" if taken is Role.SERVER else "client"
+    word, other = ("server", "client") if taken is Role.SERVER else ("client", "server")
     if agent.roles == Role.AGENT:
         yield Seen(
             Weight.WARNING,
             place,
             f"the agent is both server and client, but the rules treat it only as a {word}",
             why="The rules watch only one of its roles, or count the agent twice.",
-            remedy=f"List the agent under both servers and clients in outrider.yaml. {_RELOAD}",
+            remedy=f"List the agent under both `servers` and `clients` in outrider.yaml. {_RELOAD}",
         )
     else:
         yield Seen(
@@ -337,7 +337,7 @@ def _role(target: ScrapeTarget, agent: AgentFacts, place: str, facts: Facts, sai
             place,
             f"the agent is not a {word}, but the rules treat it as one",
             why="The alerts count the wrong number of servers and clients.",
-            remedy=f"In outrider.yaml, move the agent between servers and clients, or correct selectors. {_RELOAD}",
+            remedy=f"In outrider.yaml, move the agent from `{word}s` to `{other}s`, or fix `selectors`. {_RELOAD}",
         )
 
 
@@ -351,7 +351,7 @@ def _not_asked(prometheus: PrometheusFacts, facts: Facts, asked: Sequence[Scrape
                 Weight.ERROR,
                 f"{prometheus.url}, target {target.url}",
                 f"it is down: {target.error}",
-                remedy="Start it, or remove it from the targets of Prometheus.",
+                remedy="Start the program at this address, or remove it from the targets of Prometheus.",
             )
 
 
@@ -359,16 +359,16 @@ TARGET_CHECKS = (
     Check(
         name="selectors",
         what="The server selector matches the servers, and the client selector matches the clients.",
-        why="Rules see only the targets that their selectors match.",
-        remedy=f"Set selectors in outrider.yaml to match the labels of the targets. {_RELOAD}",
+        why="The rules see only the targets that their selectors match.",
+        remedy=f"Set `selectors` in outrider.yaml to match the labels of the targets. {_RELOAD}",
         subjects=with_settings,
         look=_selectors,
     ),
     Check(
         name="labels",
-        what="The cluster and region labels of each target match outrider.yaml.",
+        what="The `cluster` and `region` labels of each target match outrider.yaml.",
         why="The rules use these labels to count the servers of each region.",
-        remedy="Give the targets these labels, or set your own label names under labels in outrider.yaml.",
+        remedy="Give the targets these labels, or set your own label names under `labels` in outrider.yaml.",
         subjects=with_settings,
         look=_labels,
     ),

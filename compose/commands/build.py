@@ -67,13 +67,13 @@ _THEIRS = click.Path(path_type=Path, exists=True, dir_okay=False)
     "and inhibitions.",
 )
 @click.option(
-    "--no-team-routes", is_flag=True, help="Keep alerts about jobs from your Alertmanager's routes for teams."
+    "--no-team-routes", is_flag=True, help="Do not send alerts about jobs through your Alertmanager's team routes."
 )
 @click.option(
     "--apply",
     "applies",
     is_flag=True,
-    help="Replace your files with the merged ones, and reload both programs. Without it, your files are only read.",
+    help="Replace your files with the merged ones, and reload both programs. Without this option, your files are only read.",
 )
 @click.option("-v", "--verbose", is_flag=True, help="List every file.")
 def build_command(
@@ -89,7 +89,9 @@ def build_command(
 ) -> None:
     """Write the configuration of Prometheus, Alertmanager and Grafana, and the runbooks."""
     if applies and (check or not (prometheus or existing)):
-        raise click.UsageError("--apply needs --merge-prometheus or --merge-alertmanager, and cannot go with --check")
+        raise click.UsageError(
+            "--apply needs --merge-prometheus or --merge-alertmanager, and cannot be combined with --check"
+        )
     with errors_as_sentences(SettingsError):
         settings = load_settings(file)
         files = generate.artefacts(settings)
@@ -208,8 +210,8 @@ def notes(settings: Settings) -> Iterator[str]:
     instance = settings.rules.label_names.get(INSTANCE, INSTANCE)
     if are_known_by_instance(settings.rules.selectors, instance, settings.description.regions):
         yield (
-            "selectors.servers also matches clients, so the rules need another way to recognise a server: its label "
-            f"{instance} in Prometheus must be its name or address in the settings"
+            "`selectors.servers` also matches clients, so the rules need another way to recognise a server: its `"
+            f"{instance}` label in Prometheus must be its name or address in the settings"
         )
     for region in settings.rules.regions:
         where = f"region {region.name} of cluster {region.cluster or settings.cluster}"
@@ -218,7 +220,7 @@ def notes(settings: Settings) -> Iterator[str]:
             page = rule_set(settings.rules).alert("NomadQuorumLost").promised_seconds(settings.rules.times)
             yield (
                 f"{where} expects only {expected} server{'s' if expected > 1 else ''}, so every restart is an outage. "
-                f"It pages within {round(page)} s. Use three servers to survive the loss of one."
+                f"An outage pages within {round(page)} s. Use three servers to survive the loss of one."
             )
         elif expected % 2 == 0 or expected > _MOST:
             yield (

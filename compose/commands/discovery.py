@@ -144,7 +144,7 @@ def _settings(file: Path) -> Settings:
         settings = load_settings(file)
     for region in settings.description.regions:
         if not region.servers:
-            fail(f"Error: {file}: region {region.name} lists no server to ask; list one or more under servers")
+            fail(f"Error: {file}: region {region.name} lists no server to ask; list one or more under `servers`")
     return settings
 
 

@@ -64,7 +64,7 @@ class _Choice:
             raise click.ClickException(str(error)) from None
         if not region.servers:
             raise click.ClickException(
-                f"{self.file}: region {region.name} lists no server; list each under servers, or give -server "
+                f"{self.file}: region {region.name} lists no server; list each under `servers`, or give -server "
                 "NAME=HOST:PORT for each"
             )
         return region.servers, api, access.is_https
@@ -126,7 +126,7 @@ def with_credentials(command: Callable[..., None]) -> Callable[..., None]:
     type=Duration(),
     default="30s",
     show_default=True,
-    help="How often to read the lists of nodes, jobs and others, at most.",
+    help="Shortest interval between reads of the node, job and other lists.",
 )
 @click.option("--timeout", type=Duration(), default="2s", show_default=True, help="How long to wait for an answer.")
 @click.option(
@@ -134,12 +134,12 @@ def with_credentials(command: Callable[..., None]) -> Callable[..., None]:
     type=float,
     default=CHECKS_PER_SECOND,
     show_default=True,
-    help="How many allocations to ask each second for the results of Nomad's checks, at most.",
+    help="Maximum number of allocations whose Nomad check results are read each second.",
 )
 @click.option(
     "--state-file",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="Where to keep which services have passed their checks, so that a restart misses no page about them.",
+    help="Directory that records which services have passed their checks, so that a restart misses no page about them.",
 )
 @click.option(
     "--tls", is_flag=True, help="Use TLS. Any other TLS option below implies it, and so does https:// in NOMAD_ADDR."

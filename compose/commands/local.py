@@ -64,7 +64,9 @@ def _interval(name: str, seconds: float, text: str) -> Callable[[_F], _F]:
 @_interval("--scrape-interval", _SHIPPED.scrape_interval_seconds, "How often Prometheus scrapes each agent.")
 @_interval("--evaluation-interval", _SHIPPED.evaluation_interval_seconds, "How often Prometheus evaluates the rules.")
 @_interval("--group-wait", _SHIPPED.group_wait_seconds, "How long Alertmanager waits before a first notification.")
-@_interval("--group-interval", _SHIPPED.group_interval_seconds, "How long it waits before it notifies of changes.")
+@_interval(
+    "--group-interval", _SHIPPED.group_interval_seconds, "How long Alertmanager waits before it notifies of changes."
+)
 @tools_folder
 def up_command(
     *,

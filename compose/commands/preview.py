@@ -91,7 +91,9 @@ def preview_command(
     try:
         prometheus.query("1", server.preview.clock.wall())
     except PrometheusFailure as error:
-        click.echo(f"note: {error} Panels show this until it answers; choose another with --prometheus", err=True)
+        click.echo(
+            f"note: {error} Panels show this error until Prometheus answers; choose another with --prometheus", err=True
+        )
     if opens:
         threading.Thread(target=webbrowser.open, args=(url,), daemon=True).start()
     try:

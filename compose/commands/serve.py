@@ -51,7 +51,7 @@ log = logging.getLogger("outrider.serve")
 @click.option(
     "--token-file",
     type=click.Path(path_type=Path),
-    help="File with the token, instead of --token. A new token in it is used within seconds.",
+    help="File with the token, instead of --token. A new token in the file is used within seconds.",
 )
 @with_credentials
 @click.option(
@@ -59,7 +59,7 @@ log = logging.getLogger("outrider.serve")
     type=click.FloatRange(1, 500),
     default=CHECKS_PER_SECOND,
     show_default=True,
-    help="How many allocations of a region to ask each second for the results of Nomad's checks, at most.",
+    help="Maximum number of allocations per region whose Nomad check results are read each second.",
 )
 @click.option(
     "--log-level", type=click.Choice(["DEBUG", "INFO", "WARNING", "ERROR"]), default="INFO", show_default=True

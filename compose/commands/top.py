@@ -71,7 +71,7 @@ def _prometheus(_context: click.Context, option: click.Parameter, url: str | Non
     "--file",
     "file",
     type=click.Path(path_type=Path),
-    help="Settings file whose serve.token_file is used if you give no token. [default: outrider.yaml]",
+    help="Settings file whose `serve.token_file` is used if you give no token. [default: outrider.yaml]",
 )
 @asks_agents
 def top_command(

@@ -175,7 +175,7 @@ def _problem(api: ApiSettings) -> str:
             text = session.get_text("/v1/metrics", {"format": "prometheus"})
     except ApiError as error:
         is_off = error.status == HTTPStatus.UNSUPPORTED_MEDIA_TYPE
-        return "its telemetry block lacks prometheus_metrics = true" if is_off else explained(api.address, error)
+        return "its `telemetry` block lacks `prometheus_metrics = true`" if is_off else explained(api.address, error)
     except ApiFailure as error:
         return explained(api.address, error)
     return "" if SERIES_OF_SERVERS in text else f"no server answers at {api.address}"

@@ -31,7 +31,7 @@ _OPTIONS = (
     click.option("--prometheus", metavar="URL", help="Your Prometheus, whether it scrapes Nomad already or not."),
     click.option("--alertmanager", metavar="URL", help="Your Alertmanager, whose receivers are used."),
     click.option(
-        "--receiver", metavar="NAME", help="The Alertmanager receiver to notify. [default: as its routes choose]"
+        "--receiver", metavar="NAME", help="The Alertmanager receiver to notify. [default: chosen by its routes]"
     ),
     click.option("--grafana", metavar="URL", help="Your Grafana, for the links in notifications."),
     click.option(

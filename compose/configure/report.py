@@ -34,7 +34,7 @@ def notes(found: Found, *, has_receivers: bool = False) -> Iterator[str]:
     numbers = tuple(int(part) for part in version.split(".")[:2] if part.isdecimal())
     if numbers < OLDEST_NOMAD and not found.cluster.is_outrider:
         oldest = ".".join(map(str, OLDEST_NOMAD))
-        yield f"note: this is Nomad {version}, and the alerts were tried on {oldest} and later; upgrade it"
+        yield f"note: this is Nomad {version}, and the alerts were tried on {oldest} and later; upgrade Nomad"
     for region in found.cluster.denied:
         yield (
             f"note: the region {region} refused the token and is not watched; to add it, run this again with a token that "
@@ -56,7 +56,7 @@ def token_notes(files: Mapping[str, str]) -> Iterator[str]:
     """Yield a note for each of Prometheus's token *files* that has a problem."""
     for path, problem in files.items():
         if problem:
-            yield f"note: Prometheus cannot use {path}: {problem}; save only the token in it, as UTF-8 without a byte order mark"
+            yield f"note: Prometheus cannot use {path}: {problem}; save only the token in the file, as UTF-8 without a byte order mark"
 
 
 def _about_prometheus(found: Found) -> Iterator[str]:

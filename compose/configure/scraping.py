@@ -110,7 +110,7 @@ def _region_label(agents: Sequence[_Agent]) -> str:
     if len(regions) > 1:
         raise ConfigureError(
             f"job {_jobs(agents)[0]!r} of Prometheus scrapes the regions {', '.join(regions)}, and no label tells them "
-            "apart; give the targets of each a label `region` with its name"
+            "apart; give each region's targets a `region` label with the region's name"
         )
     return ""
 

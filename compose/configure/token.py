@@ -33,7 +33,7 @@ def create_token(api: ApiSettings, file: Path) -> str:
         if is_denied(error):
             raise ConfigureError(
                 f"{api.address} does not let this token create another; --create-token needs a management token in "
-                "NOMAD_TOKEN, in a federation one of the authoritative region"
+                "NOMAD_TOKEN (in a federation, a token from the authoritative region)"
             ) from None
         raise ConfigureError(explained(api.address, error, api)) from None
     return f"created the read-only ACL policy `{POLICY_NAME}` and a token with it, in {file}"

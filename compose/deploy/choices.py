@@ -115,7 +115,7 @@ def settle(document: Document, node: Body, driver: Driver, *, has_acl: bool, reg
     version = node["Attributes"].get("nomad.version", "")
     if is_older(version, OLDEST):
         raise DeployError(
-            f"client {node['Name']} runs Nomad {version}, and the job needs {OLDEST} or newer; upgrade it"
+            f"client {node['Name']} runs Nomad {version}, and the job needs {OLDEST} or newer; upgrade the client"
         )
     document.put("deploy", "client", value=node["Name"])
     document.put("deploy", "driver", value=driver.value)

@@ -33,7 +33,7 @@ def plan(cluster: Cluster, settings: Settings, file: str, secrets: Mapping[str, 
     """Return the plan for the first client on which the job fits. Changes nothing. Raises DeployError, SettingsError."""
     if settings.rules.has_existing_receivers:
         raise DeployError(
-            f"{file} uses receivers of your own Alertmanager, and the job runs a new one; name another file with -f"
+            f"{file} uses receivers of your own Alertmanager, but the job runs a new Alertmanager; name another file with -f"
         )
     deployed, servers = cluster.deployed(), cluster.servers()
     planner = Planner(cluster, deployed, waiting)

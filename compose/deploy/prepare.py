@@ -66,7 +66,7 @@ def prepare(task: Task, data: Path, items: Sequence[str]) -> None:
         own.mkdir(0o700, parents=True)
     except OSError as error:
         raise DeployError(
-            f"the volume cannot be written: {error.strerror}; give it to the user nobody (65534)"
+            f"the volume cannot be written: {error.strerror}; make the user `nobody` (65534) its owner"
         ) from None
     write_files(
         [File(own / name, text, mode=0o600) for name, text in values.items()]
@@ -138,7 +138,7 @@ def _read(folder: Path, path: str, namespace: str) -> Mapping[str, str]:
         body = answer.read()
     except FileNotFoundError:
         raise DeployError(
-            "the task has no api.sock; the client's data_dir must be shorter than 40 characters"
+            "the task has no api.sock; the client's `data_dir` must be shorter than 40 characters"
         ) from None
     except (OSError, http.client.HTTPException) as error:
         raise DeployError(f"the variable {path} cannot be read: {error}; the task tries again") from None

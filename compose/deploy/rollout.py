@@ -89,7 +89,7 @@ def _failure(cluster: Cluster, allocation: str, task: str, reason: str, *, versi
     """Return what to tell the operator, and fail the deployment: until its deadline, nothing would watch the cluster."""
     log = "".join(f"\n  {line}" for line in cluster.log_end(allocation, task).splitlines()[-6:])
     deployment = cluster.deployment(version)
-    after = "Correct it and run `outrider deploy` again."
+    after = "Fix the cause and run `outrider deploy` again."
     if deployment.get("Status") == "running":
         answer = cluster.put(f"/v1/deployment/fail/{deployment['ID']}", {"DeploymentID": deployment["ID"]})
         if answer.get("RevertedJobVersion") is not None:

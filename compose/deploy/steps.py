@@ -156,7 +156,9 @@ class Planner:
         if TOKEN_ITEM not in wish.inside.items or TOKEN_ITEM in deployed.operators.items or is_valid:
             return
         if not deployed.has_acl:
-            raise DeployError("deploy.identity is false, but a cluster without ACLs has no tokens; remove the setting")
+            raise DeployError(
+                "`deploy.identity` is false, but a cluster without ACLs has no tokens; remove the setting"
+            )
 
         def create() -> None:
             body = {"Name": name, "Type": "client", "Policies": [name], "Global": is_global}

@@ -131,8 +131,8 @@ def _times(top: Section) -> Times:
     if times.repeat_interval_seconds < times.group_interval_seconds:
         raise top.error(
             "repeat_interval",
-            f"is {times.repeat_interval_seconds:g}s and group_interval {times.group_interval_seconds:g}s; "
-            "repeat no more often than groups are looked at",
+            f"is {times.repeat_interval_seconds:g}s, but `group_interval` is {times.group_interval_seconds:g}s; "
+            "make `repeat_interval` at least as long",
         )
     return times
 
@@ -162,7 +162,7 @@ def _addresses(top: Section, name: str, default: str) -> tuple[str, ...]:
 def _replica_label(top: Section, external_labels: dict[str, str]) -> str:
     name = top.optional_text("replica_label") or ""
     if name and name not in external_labels:
-        raise top.error("replica_label", f"is {name!r}, which external_labels do not have; add it there")
+        raise top.error("replica_label", f"is {name!r}, which is not in `external_labels`; add it there")
     return name
 
 

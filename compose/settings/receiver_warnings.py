@@ -32,6 +32,6 @@ def _problems(receiver: Receiver, version: AlertmanagerVersion) -> Iterator[str]
         is_implicit = str(config.get("smarthost", "")).endswith(":465")
         if is_implicit and config.get("require_tls", True) and version < _IMPLICIT_TLS:
             yield (
-                f"Alertmanager sends nothing by port 465 before {_IMPLICIT_TLS} unless require_tls is false: add it, the "
-                "port always has TLS"
+                f"Alertmanager sends nothing on port 465 before {_IMPLICIT_TLS} unless `require_tls` is false: set it to false, because this "
+                "port always uses TLS"
             )

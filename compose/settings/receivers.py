@@ -75,7 +75,7 @@ def read_receivers(
             raise section.error("name", f"is {receiver.name!r} a second time; choose another")
         for name in receiver.mute:
             if name not in known:
-                raise section.error("mute", f"names {name!r}, which is none of mute_times{_nearest(name, known)}")
+                raise section.error("mute", f"names {name!r}, which is not in `mute_times`{_nearest(name, known)}")
         receivers.append(receiver)
     return tuple(receivers)
 
@@ -93,7 +93,7 @@ def read_mute_times(top: Section) -> tuple[MuteTime, ...]:
             single = section.section(name)
             intervals = () if single is None else (_interval(single),)
         if not intervals:
-            raise section.error(name, "is empty; give it weekdays, times or another span")
+            raise section.error(name, "is empty; give it `weekdays`, `times` or another span")
         found.append(MuteTime(name=name, intervals=intervals))
     return tuple(found)
 
@@ -210,7 +210,7 @@ def _interval(section: Section) -> MuteInterval:
     if location is not None and location not in {"UTC", "Local"} and zones and location not in zones:
         raise section.error("location", f"is {location!r}; write a time zone such as Europe/Berlin")
     if not times and not any(ranges.values()):
-        raise section.error("location", "stands alone; give weekdays, times or another span")
+        raise section.error("location", "stands alone; give `weekdays`, `times` or another span")
     return MuteInterval(times=times, location=location, **ranges)
 
 
@@ -222,7 +222,9 @@ def _times(section: Section) -> Iterator[tuple[str, str]]:
             if not _TIME.match(value):
                 raise entry.error(key, f'is {value!r}; write hours and minutes, such as "08:30"')
         if start >= end:
-            raise entry.error("end_time", f"is {end}, not after {start}; write a span over midnight as two")
+            raise entry.error(
+                "end_time", f"is {end}, not after {start}; split a span that crosses midnight into two spans"
+            )
         yield start, end
 
 

@@ -167,7 +167,7 @@ def label_values(top: Section, name: str) -> dict[str, str]:
     for label in section.names():
         _check_label(section, label, label)
         if label in _RESERVED:
-            raise section.error(label, "is a label that the rules give themselves; choose another name")
+            raise section.error(label, "is a label that the rules set themselves; choose another name")
         values[label] = section.text(label)
     return values
 
@@ -188,7 +188,7 @@ def label_names(top: Section) -> dict[str, str]:
         if name:
             _check_label(section, label, name)
         elif label == INSTANCE:
-            raise section.error(label, "is empty; every target of Prometheus has one, name it")
+            raise section.error(label, "is empty; every target of Prometheus has this label, so write its name")
         names[label] = name
     section.finish()
     used = [name for name in names.values() if name]

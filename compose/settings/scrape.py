@@ -99,7 +99,7 @@ def _finding(section: Section, outer: Lookups | None, endpoints: tuple[str, ...]
     for name in _SECTIONS:
         if name != discovery.value and section.has(name):
             raise section.error(
-                name, f"is for `discovery: {name}`, and discovery is {discovery.value}; change one of the two"
+                name, f"is for `discovery: {name}`, but `discovery` is {discovery.value}; change one of the two"
             )
     if discovery in {Discovery.STATIC, Discovery.FILE}:
         return Lookups(discovery=discovery, lookup=None)
@@ -124,7 +124,7 @@ def read_scrape(top: Section, interval_seconds: float) -> ScrapeSettings:
         raise section.error(
             "timeout",
             f"is {format_duration(timeout)} and scrape_interval {format_duration(interval_seconds)}; "
-            "Prometheus takes none that is longer than the interval",
+            "Prometheus rejects a timeout that is longer than the interval",
         )
     access = _access(section, token_header=section.optional_text("token_header") or "")
     if access.token_header and newest < HTTP_HEADERS_SINCE:

@@ -113,10 +113,10 @@ def served(top: Section, regions: tuple[Region, ...], serve: ServeSettings | Non
     found = []
     for region in regions:
         if not region.servers:
-            raise top.error("serve", f"needs the servers of region {region.name}; list them under servers")
+            raise top.error("serve", f"needs the servers of region {region.name}; list them under `servers`")
         others = tuple(target for target in region.exporters if target.address not in serve.addresses)
         try:
             found.append(replace(region, exporters=(*others, *serve.targets)))
         except ValueError as error:
-            raise top.error("serve", f"cannot be used: {error}; set another serve.name") from None
+            raise top.error("serve", f"cannot be used: {error}; set another `serve.name`") from None
     return tuple(found)

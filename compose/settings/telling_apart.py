@@ -94,7 +94,7 @@ def _require_listed(top: Section, servers: str, clients: str, instance: str, reg
             some = f'{instance}=~"nomad-1|nomad-2|nomad-3"'
             raise top.error_at(
                 ("selectors", "servers"),
-                f"takes every target that clients takes, and region {region.name} lists {len(region.servers)} of "
+                f"matches every target that `clients` matches, and region {region.name} lists {len(region.servers)} of "
                 f"{region.expected_servers} servers, so clients would count as servers; list all servers, or name them "
                 f"here as their label {instance} does: servers: '{servers}, {some}', "
                 f"clients: '{clients}, {some.replace('=~', '!~')}'",

@@ -61,7 +61,7 @@ def read_clusters(top: Section, lookups: Lookups) -> tuple[str, tuple[Region, ..
         return cluster, regions_of_one
     for name in ("cluster", "regions", *_OF_A_REGION):
         if top.has(name):
-            raise top.error(name, "stands beside `clusters`; move it into one of the clusters")
+            raise top.error(name, "is at the same level as `clusters`; move it into one of the clusters")
     names: list[str] = []
     regions: list[Region] = []
     for section in top.sections("clusters"):
@@ -105,7 +105,7 @@ def _regions(top: Section, cluster: str, lookups: Lookups) -> tuple[Region, ...]
         return (_region(top, top.optional_text("region") or DEFAULT_REGION, cluster, lookups),)
     for name in _OF_A_REGION:
         if top.has(name):
-            raise top.error(name, "stands beside `regions`; move it into one of the regions")
+            raise top.error(name, "is at the same level as `regions`; move it into one of the regions")
     regions = []
     for section in top.sections("regions"):
         regions.append(_region(section, section.text("name"), cluster, read_lookups(section, lookups)))
@@ -121,11 +121,11 @@ def _region(section: Section, name: str, cluster: str, lookups: Lookups) -> Regi
         tuple(_target(entry) for entry in section.sections(field)) for field in ("servers", "clients", "exporters")
     )
     if not servers and not lookups.finds_servers:
-        raise section.error("servers", "is missing or empty; list each server with name and address")
+        raise section.error("servers", "is missing or empty; list each server with `name` and `address`")
     if not servers and not section.has("expected_servers"):
         # A size that is measured shrinks with the losses.
         raise section.error(
-            "expected_servers", "is missing; without a list of servers it says how many there should be"
+            "expected_servers", "is missing; without a list of servers, this setting must give their number"
         )
     expected = section.integer("expected_servers", len(servers))
     if expected < 1:

@@ -142,7 +142,7 @@ class Section:
             return (self.text(name),)
         items = self._items(name)
         if not all(isinstance(item, yaml.ScalarNode) and item.value for item in items):
-            raise self.error(name, "is a list of something else than texts; write one `- text` line for each")
+            raise self.error(name, "is a list with entries that are not text; write one `- text` line for each")
         return tuple(str(item.value) for item in items)
 
     def section(self, name: str) -> "Section | None":

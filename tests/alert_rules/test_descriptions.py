@@ -95,7 +95,7 @@ TEXTS = {
     "a run that waits": (
         "NomadBatchJobNotStarting",
         SEES | {f'outrider_job_run_waiting_seconds{{{GROUP},run="web/a;b",reason="no client found"}}': "900x20"},
-        r"15m 0s … web/a;b, group g: no client found. `nomad job status -namespace default web/a\;b`",
+        r"15m 0s … The run web/a;b (group g) is waiting: no client found. `nomad job status -namespace default web/a\;b`",
     ),
     "a denied token": ("OutriderJobsUnwatched", UP | DENIED, "policy.hcl … Reason: denied."),
     "a denied token of an older exporter": (

@@ -305,7 +305,7 @@ def test_an_amtool_that_is_older_than_the_alertmanager_does_not_judge(file, tmp_
 @pytest.mark.parametrize(
     ("expected", "said"),
     [
-        (1, "every restart is an outage. It pages within"),
+        (1, "every restart is an outage. An outage pages within"),
         (2, "every restart is an outage"),
         (4, "an even number tolerates no more failures than one server less"),
         (9, "more than 7 slow down every write"),

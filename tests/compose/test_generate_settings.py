@@ -77,7 +77,7 @@ regions:
         ("", "o.yaml:1: there are no settings; start with `cluster: NAME`"),
         ("cluster: [\n", "o.yaml:2: this is not YAML"),
         ("servers: []\n", "o.yaml:1: cluster is missing; write it here"),
-        ("cluster: a\n", "o.yaml:1: servers is missing or empty; list each server with name and address"),
+        ("cluster: a\n", "o.yaml:1: servers is missing or empty; list each server with `name` and `address`"),
         (
             MINIMAL + "expected_server: 3\n",
             "o.yaml:7: expected_server is not a known setting; did you mean 'expected_servers'?",
@@ -87,7 +87,7 @@ regions:
         (MINIMAL + "group_wait: 0s\n", "o.yaml:7: group_wait is '0s'; it must be longer than 0s"),
         (
             MINIMAL + "repeat_interval: 30s\n",
-            "o.yaml:7: repeat_interval is 30s and group_interval 60s; repeat no more often",
+            "o.yaml:7: repeat_interval is 30s, but `group_interval` is 60s; make `repeat_interval` at least as long",
         ),
         (MINIMAL + "expected_servers: 0\n", "o.yaml:7: expected_servers is 0; it must be at least 1"),
         (
@@ -101,7 +101,7 @@ regions:
         (MINIMAL + "prometheus: here\n", "o.yaml:7: prometheus is 'here'; write host:port, such as '127.0.0.1:9090'"),
         (MINIMAL + "cluster: b\n", "o.yaml:7: cluster stands twice; keep one"),
         (MINIMAL + "exporters: [{name: e, address: nowhere}]\n", "exporters[0].address is 'nowhere'; write host:port"),
-        (MINIMAL + "regions: []\n", "stands beside `regions`; move it into one of the regions"),
+        (MINIMAL + "regions: []\n", "is at the same level as `regions`; move it into one of the regions"),
         (MINIMAL + 'clients: [{name: server-1, address: "a:1"}]\n', "the name 'server-1' stands twice; rename one"),
         (MINIMAL + "clients:\n  - {name: c, address: a}\n", "o.yaml:8: clients[0].address is 'a'; write host:port"),
         (

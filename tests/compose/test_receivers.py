@@ -136,9 +136,9 @@ mute_times:
         ('{name: nobody, webhook: {url: "http://a/"}}', "receivers[0].name is 'nobody', which is reserved; choose another"),
         ('{name: x, webhook: {url: "http://a/"}, severities: [loud]}', "severities is 'loud'; choose one of critical, warning"),
         ('{name: x, webhook: {url: "http://a/"}, severities: []}', "severities is empty and watchdog is not set"),
-        ('{name: x, webhook: {url: "http://a/"}, mute: [nights]}', "mute names 'nights', which is none of mute_times; add it there"),
+        ('{name: x, webhook: {url: "http://a/"}, mute: [nights]}', "mute names 'nights', which is not in `mute_times`; add it there"),
         ('{name: x, webhook: {url: "http://a/"}, teams: {a: b}}', "teams is not a single value; write it on one line"),
-        ('{name: x, webhook: {url: "http://a/"}, teams: [""]}', "teams is a list of something else than texts"),
+        ('{name: x, webhook: {url: "http://a/"}, teams: [""]}', "teams is a list with entries that are not text"),
         ('{name: x, webhook: {url: "http://a/", password_file: /p}}', "webhook.password_file stands without username; add it"),
     ],
 )  # fmt: skip
@@ -180,8 +180,8 @@ def test_what_is_newer_than_the_alertmanager_is_refused_with_its_version(text, v
     [
         ('alertmanager_version: "new"\n', "o.yaml:3: alertmanager_version is 'new'; write one such as \"0.25\""),
         ("alertmanager_version: 0.24\n", "alertmanager_version is 0.24; the oldest that is supported is 0.25"),
-        ("mute_times: {a: {}}\n", "mute_times.a.location stands alone; give weekdays, times or another span"),
-        ("mute_times: {a: []}\n", "mute_times.a is empty; give it weekdays, times or another span"),
+        ("mute_times: {a: {}}\n", "mute_times.a.location stands alone; give `weekdays`, `times` or another span"),
+        ("mute_times: {a: []}\n", "mute_times.a is empty; give it `weekdays`, `times` or another span"),
         ("mute_times: {a: {weekdays: [funday]}}\n", "a.weekdays has 'funday'; write entries such as \"monday:friday\""),
         ('mute_times: {a: {weekdays: ["saturday:sunday"]}}\n', "ends before it begins; write it as two entries"),
         ('mute_times: {a: {months: ["12:1"]}}\n', "a.months has '12:1', which ends before it begins"),
@@ -191,7 +191,7 @@ def test_what_is_newer_than_the_alertmanager_is_refused_with_its_version(text, v
         ("mute_times: {a: {times: [{start_time: 7:00, end_time: 08:00}]}}\n", "start_time is '7:00'; write hours and"),
         (
             "mute_times: {a: {times: [{start_time: 22:00, end_time: 07:00}]}}\n",
-            "end_time is 07:00, not after 22:00; write",
+            "end_time is 07:00, not after 22:00; split",
         ),
         ("alertmanager: [a]\n", "alertmanager is 'a'; write host:port"),
         ('alertmanager: ["a:1", "a:1"]\n', "name each address once"),
@@ -214,7 +214,7 @@ def test_a_name_that_is_nearly_right_is_suggested():
     """A mute time that is misspelt leads to the one that is there."""
     text = 'mute_times: {nights: {weekdays: [monday]}}\nreceivers: [{name: x, mute: [nihts], webhook: {url: "http://a"}}]\n'
 
-    with pytest.raises(SettingsError, match="names 'nihts', which is none of mute_times; did you mean 'nights'"):
+    with pytest.raises(SettingsError, match="names 'nihts', which is not in `mute_times`; did you mean 'nights'"):
         receivers(text)
 
 

@@ -63,20 +63,23 @@ rules:
         ),
         (
             "rules: {NomadServerDown: {labels: {severity: x}}}",
-            "labels.severity is a label that the rules give themselves",
+            "labels.severity is a label that the rules set themselves",
         ),
         (
             "alert_labels: {'te am': x}",
             "alert_labels.te am is 'te am'; a label's name has letters, digits and underscores",
         ),
-        ("labels: {instance: ''}", "labels.instance is empty; every target of Prometheus has one, name it"),
+        (
+            "labels: {instance: ''}",
+            "labels.instance is empty; every target of Prometheus has this label, so write its name",
+        ),
         ("labels: {cluster: x, region: x}", "labels gives one name to two labels: x, x; they must differ"),
         ("selectors: {servers: job=nomad}", "selectors.servers is 'job=nomad'; write matchers as between braces"),
         ("windows: {mean: 10s}", "windows.mean is 10s; it must hold four scrapes, 22s at least"),
         ("prometheus: [a]", "prometheus is 'a'; write host:port"),
         ("alertmanager: ['a:1', 'a:1']", "alertmanager is ['a:1', 'a:1']; name each address once"),
-        ("replica_label: replica", "replica_label is 'replica', which external_labels do not have; add it there"),
-        ("clusters: []", "cluster stands beside `clusters`; move it into one of the clusters"),
+        ("replica_label: replica", "replica_label is 'replica', which is not in `external_labels`; add it there"),
+        ("clusters: []", "cluster is at the same level as `clusters`; move it into one of the clusters"),
     ],
 )
 def test_a_mistake_is_named_with_its_place_and_remedy(text, said):

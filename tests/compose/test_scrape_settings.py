@@ -268,7 +268,10 @@ def test_the_timeout_can_be_shorter_than_the_interval():
 @pytest.mark.parametrize(
     ("extra", "error"),
     [
-        ("consul: {}\n", "o.yaml:7: consul is for `discovery: consul`, and discovery is static; change one of the two"),
+        (
+            "consul: {}\n",
+            "o.yaml:7: consul is for `discovery: consul`, but `discovery` is static; change one of the two",
+        ),
         ("discovery: dns\ndns: {type: SRV}\n", "o.yaml:8: dns.servers and `clients` are missing; name the records"),
         ("discovery: dns\ndns: {servers: a, type: MX}\n", "o.yaml:8: dns.type is 'MX'; choose one of SRV, A, AAAA"),
         ("discovery: dns\ndns: {servers: a, port: 0}\n", "o.yaml:8: dns.port cannot be used: the port 0 is not"),
@@ -280,7 +283,10 @@ def test_the_timeout_can_be_shorter_than_the_interval():
             "discovery: consul\nconsul: {token: hunter2}\n",
             "o.yaml:8: consul.token does not belong here; put it into a file and name that in token_file",
         ),
-        ("scrape: {timeout: 6s}\n", "o.yaml:7: scrape.timeout is 6s and scrape_interval 5s; Prometheus takes none"),
+        (
+            "scrape: {timeout: 6s}\n",
+            "o.yaml:7: scrape.timeout is 6s and scrape_interval 5s; Prometheus rejects a timeout",
+        ),
         ("scrape: {ca_file: a}\n", "o.yaml:7: scrape.ca_file cannot be used: certificates and server_name are for"),
         ("scrape: {scheme: https, cert_file: a}\n", "o.yaml:7: scrape.cert_file cannot be used: cert_file is 'a' and"),
         ("scrape: {scheme: ftp}\n", "o.yaml:7: scrape.scheme is 'ftp'; choose one of http, https"),

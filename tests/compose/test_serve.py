@@ -110,7 +110,7 @@ def test_links_open_its_runbooks_with_the_labels_of_the_alert():
         ("serve: {url: 'https://a/{{.}}'}", "write a URL"),
         ("serve: {token: secret}", "put it into a file"),
         ("serve: {adress: 'a:1'}", "did you mean 'address'"),
-        ("serve: {}\nexporters: [{name: serve, address: 'a:1'}]", "set another serve.name"),
+        ("serve: {}\nexporters: [{name: serve, address: 'a:1'}]", "set another `serve.name`"),
     ],
 )
 def test_a_wrong_setting_is_one_error(text, said):

@@ -122,7 +122,7 @@ def test_one_job_for_all_agents_is_told_apart_by_the_listed_servers():
 @pytest.mark.parametrize(("text", "many"), [(APART + ONE_JOB, 1), (BOTH + ONE_JOB, 0), (APART, 0)])
 def test_build_says_that_servers_are_known_by_their_instance(text, many):
     """A Prometheus that names its targets otherwise would have no servers for the rules."""
-    said = [note for note in notes(parse_settings(text)) if "its label instance in Prometheus must be" in note]
+    said = [note for note in notes(parse_settings(text)) if "its `instance` label in Prometheus must be" in note]
 
     assert many == len(said)
 
@@ -165,7 +165,7 @@ def test_one_job_is_refused_where_servers_are_not_listed():
     with pytest.raises(SettingsError) as raised:
         parse_settings(text)
 
-    assert "outrider.yaml:4: selectors.servers takes every target that clients takes" in str(raised.value)
+    assert "outrider.yaml:4: selectors.servers matches every target that `clients` matches" in str(raised.value)
     assert """clients: 'job="n", instance!~"nomad-1|nomad-2|nomad-3"'""" in str(raised.value)
 
 

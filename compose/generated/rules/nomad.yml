@@ -558,9 +558,9 @@ groups:
       severity: warning
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has more servers than expected in region {{ $labels.region }}.
-      description: Raise expected_servers in outrider.yaml and run `outrider build`. {{ $value }} servers answer, which is
-        more than expected. The extra servers have been up for longer than 10m. The quorum alerts rely on the expected number
-        and would fire too late.
+      description: Raise `expected_servers` in outrider.yaml and run `outrider build`. {{ $value }} servers answer, which
+        is more than expected. The extra servers have been up for longer than 10m. The quorum alerts rely on the expected
+        number and would fire too late.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadExpectedServersOutdated.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -592,9 +592,9 @@ groups:
         instance=%q}) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
       summary: A Raft thread of Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is saturated.
-      description: Give this server a faster disk or more CPU, or reduce the writes in region {{ $labels.region }}. The thread
-        was busy for {{ $value | humanizePercentage }} of the last 1m (limit 80 %). Commits are slow, and heartbeats and elections
-        may soon be delayed.
+      description: 'Give this server a faster disk or more CPU, or reduce the writes in region {{ $labels.region }}. The thread
+        was busy for {{ $value | humanizePercentage }} of the last 1m (alert threshold: 80 %). Commits are slow, and heartbeats
+        and elections may soon be delayed.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadRaftSaturated.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -693,7 +693,7 @@ groups:
     annotations:
       summary: Raft commits of Nomad cluster {{ $labels.cluster }} are slow in region {{ $labels.region }}.
       description: 'Check the disks of the leader and of the followers: a slow disk is the usual cause. A commit takes {{
-        $value | printf "%.0f" }} ms on average (limit 100 ms). Every change to the cluster waits that long.'
+        $value | printf "%.0f" }} ms on average (alert threshold: 100 ms). Every change to the cluster waits that long.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCommitSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -724,9 +724,9 @@ groups:
         instance=%q}) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} takes no snapshots of its Raft log.
-      description: Check the server's log for snapshot errors, and the free space on its disk. Its Raft log in region {{ $labels.region
-        }} has grown by {{ $value | printf "%.0f" }} entries without a snapshot. The log fills the disk, and a restart has
-        to replay all of it.
+      description: Check the server's log for snapshot errors, and the free space on its disk. The server's Raft log in region
+        {{ $labels.region }} has grown by {{ $value | printf "%.0f" }} entries without a snapshot. The log fills the disk,
+        and a restart has to replay all of it.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadRaftLogGrowing.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -764,7 +764,7 @@ groups:
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has too many clients for its heartbeat limit in region {{ $labels.region
         }}.
-      description: Raise max_heartbeats_per_second on the servers. Nomad takes longer to detect a lost client, because the
+      description: Raise `max_heartbeats_per_second` on the servers. Nomad takes longer to detect a lost client, because the
         heartbeat interval is {{ $value | printf "%.0f" }} s. Nomad stretches the interval to stay below 50 heartbeats a second.
         The interval has been above 1m for longer than 10m.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsStretched.md?cluster={{ $labels.cluster | urlquery }}&region={{
@@ -781,7 +781,7 @@ groups:
     annotations:
       summary: A drain in Nomad cluster {{ $labels.cluster }} does not finish in region {{ $labels.region }}.
       description: 'Check which allocations are left on the draining clients. Either no other client has room for them, or
-        their job''s migrate block moves too few at a time. Clients draining for longer than 1h: {{ $value }}.'
+        their job''s `migrate` block moves too few at a time. Clients draining for longer than 1h: {{ $value }}.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadDrainStuck.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -843,8 +843,9 @@ groups:
     annotations:
       summary: The {{ $labels.scheduler }} scheduler of Nomad cluster {{ $labels.cluster }} is slow in region {{ $labels.region
         }}.
-      description: Look for very large jobs, `spread` over many clients, servers short of CPU, and slow commits. One evaluation
-        takes {{ $value | printf "%.0f" }} ms on average (limit 2000 ms). New allocations and replacements are placed late.
+      description: 'Look for very large jobs, `spread` over many clients, servers short of CPU, and slow commits. One evaluation
+        takes {{ $value | printf "%.0f" }} ms on average (alert threshold: 2000 ms). New allocations and replacements are
+        placed late.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadSchedulingSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -895,8 +896,8 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Plans pile up on the leader of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
-      description: Check the leader's CPU and the servers' disks. {{ $value }} plans are waiting in the plan queue (limit
-        10). The leader cannot keep up, because it must apply and commit plans one at a time.
+      description: 'Check the leader''s CPU and the servers'' disks. {{ $value }} plans are waiting in the plan queue (alert
+        threshold: 10). The leader cannot keep up, because it must apply and commit plans one at a time.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanQueueBacklog.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -926,8 +927,8 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Evaluations pile up in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
-      description: Look for a flood of job registrations, jobs in a crash loop, and slow schedulers. {{ $value }} evaluations
-        are waiting for a worker (limit 100). Nomad is slow to start, stop and replace allocations.
+      description: 'Look for a flood of job registrations, jobs in a crash loop, and slow schedulers. {{ $value }} evaluations
+        are waiting for a worker (alert threshold: 100). Nomad is slow to start, stop and replace allocations.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationBacklog.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -967,9 +968,9 @@ groups:
         node_id=%q}) > 1" $labels.cluster $labels.region $labels.node_id) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} keeps rejecting plans for one client.
-      description: Drain client {{ $labels.node_id | reReplaceAll "[`\\pC]" "?" }} in region {{ $labels.region }}, and see
-        whether the rejections stop. The leader rejected {{ $value | printf "%.0f" }} plans for it within 10m (limit 15).
-        The servers' view of this client differs from its real state.
+      description: 'Drain client {{ $labels.node_id | reReplaceAll "[`\\pC]" "?" }} in region {{ $labels.region }}, and see
+        whether the rejections stop. The leader rejected {{ $value | printf "%.0f" }} plans for this client within 10m (alert
+        threshold: 15). The servers'' view of this client differs from its real state.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanRejections.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1020,9 +1021,9 @@ groups:
         $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Zone {{ $labels.datacenter }} of Nomad cluster {{ $labels.cluster }} is down in region {{ $labels.region }}.
-      description: Check the power and network of this zone, or your provider's status page. None of its {{ $value }} servers
-        and clients answers. Nomad reschedules their allocations in the other zones if there is capacity. The cluster may
-        not tolerate the loss of another server.
+      description: Check the power and network of this zone, or your provider's status page. None of the zone's {{ $value
+        }} servers and clients answers. Nomad reschedules their allocations in the other zones if there is capacity. The cluster
+        may not tolerate the loss of another server.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadZoneDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&datacenter={{ $labels.datacenter | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1073,7 +1074,7 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.
-      description: Bring the missing server back, or lower expected_servers if it was removed on purpose. {{ $value }} servers
+      description: Bring the missing server back, or lower `expected_servers` if it was removed on purpose. {{ $value }} servers
         answer. If one more fails, the quorum is lost, and Nomad cannot schedule work or accept changes.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumAtRisk.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
@@ -1106,8 +1107,8 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.
-      description: 'Bring the dead servers back, or lower expected_servers if they were removed on purpose. Autopilot has
-        removed them, so the cluster tolerates fewer failures. Servers now needed for a quorum: {{ $value }}.'
+      description: 'Bring the dead servers back, or lower `expected_servers` if they were removed on purpose. Autopilot has
+        removed these servers, so the cluster tolerates fewer failures. Servers now needed for a quorum: {{ $value }}.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClusterShrunk.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1172,9 +1173,9 @@ groups:
         }}'
     annotations:
       summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
-      description: Check this client's host and its Nomad agent. Prometheus cannot scrape it in region {{ $labels.region }}
-        (up is {{ $value }}). Nomad reschedules the allocations once the client misses a heartbeat. If only the agent died,
-        the tasks are still running.
+      description: Check this client's host and its Nomad agent. Prometheus cannot scrape the client in region {{ $labels.region
+        }} (`up` is {{ $value }}). Nomad reschedules the allocations once the client misses a heartbeat. If only the agent
+        died, the tasks are still running.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1285,7 +1286,7 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: ACL replication to region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} has stalled.
-      description: Read the error in the leader's log, and check acl.replication_token and port 4647. The leader last reached
+      description: Read the error in the leader's log, and check `acl.replication_token` and port 4647. The leader last reached
         the authoritative region {{ $value | humanizeDuration }} ago. Tokens that were revoked there still work here.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadAclReplicationStalled.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
@@ -1370,7 +1371,7 @@ groups:
         }}'
     annotations:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
-      description: Bring this server back before another one fails. Prometheus cannot scrape it (up is {{ $value }}). The
+      description: Bring this server back before another one fails. Prometheus cannot scrape it (`up` is {{ $value }}). The
         other servers of region {{ $labels.region }} still have a quorum.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&instance={{ $labels.instance | urlquery }}
@@ -1401,8 +1402,8 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Followers in Nomad cluster {{ $labels.cluster }} answer their leader slowly in region {{ $labels.region }}.
-      description: Check the network between the servers and the load on their hosts. On average, the leader last heard from
-        a follower {{ $value | printf "%.0f" }} ms ago (limit 250 ms). At 500 ms the leader steps down.
+      description: 'Check the network between the servers and the load on their hosts. On average, the leader last heard from
+        a follower {{ $value | printf "%.0f" }} ms ago (alert threshold: 250 ms). At 500 ms the leader steps down.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadFollowersSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1473,9 +1474,9 @@ groups:
         instance=%q}) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} lags behind its leader.
-      description: Check this server's disk and its network to the leader. The server is {{ $value | printf "%.0f" }} Raft
-        entries behind in region {{ $labels.region }} (limit 1000) and is not catching up. Its schedulers work with stale
-        state.
+      description: 'Check this server''s disk and its network to the leader. The server is {{ $value | printf "%.0f" }} Raft
+        entries behind in region {{ $labels.region }} (alert threshold: 1000) and is not catching up. The server''s schedulers
+        work with stale state.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadFollowerLagging.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1565,8 +1566,8 @@ groups:
       severity: warning
     annotations:
       summary: Servers of Nomad cluster {{ $labels.cluster }} see different gossip members in region {{ $labels.region }}.
-      description: Compare `nomad server members` on each server, and check port 4648 between the servers that differ. Their
-        counts of live members have differed by {{ $value }} for longer than 10m.
+      description: Compare `nomad server members` on each server, and check port 4648 between the servers that differ. The
+        servers' counts of live members have differed by {{ $value }} for longer than 10m.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMembersDisagree.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1589,7 +1590,7 @@ groups:
         }}'
     annotations:
       summary: Scrapes of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} are slow.
-      description: Drop series with prefix_filter, or scrape less often. A leader exports ten series for each job. Scrapes
+      description: Drop series with `prefix_filter`, or scrape less often. A leader exports ten series for each job. Scrapes
         of this agent in region {{ $labels.region }} take {{ $value | printf "%.1f" }} s, more than 50 % of the scrape interval.
         If a scrape times out, the agent looks dead.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadScrapeSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
@@ -1633,7 +1634,7 @@ groups:
     annotations:
       summary: Metrics of Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} do not change.
       description: Look for a proxy or cache in front of this server, or restart its agent. Scrapes in region {{ $labels.region
-        }} succeed (up is {{ $value }}), but always return the same values. Alerts about this server cannot fire.
+        }} succeed (`up` is {{ $value }}), but always return the same values. Alerts about this server cannot fire.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMetricsFrozen.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -1737,9 +1738,9 @@ groups:
         }}{{ end }}'
     annotations:
       summary: Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is running out of file descriptors.
-      description: Raise LimitNOFILE for this agent in region {{ $labels.region }}, and look for programs that leave connections
-        open. The agent uses {{ $value | humanizePercentage }} of its file descriptors (limit 80 %). When they run out, the
-        agent accepts no new connections.
+      description: 'Raise `LimitNOFILE` for this agent in region {{ $labels.region }}, and look for programs that leave connections
+        open. The agent uses {{ $value | humanizePercentage }} of its file descriptors (alert threshold: 80 %). When they
+        run out, the agent accepts no new connections.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadFileDescriptorsLow.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -1779,7 +1780,7 @@ groups:
         }}{{ end }}'
     annotations:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is down.
-      description: Start the exporter. Either its scrape fails, or its target is gone from Prometheus (up is {{ $value }}).
+      description: Start the exporter. Either its scrape fails, or its target is gone from Prometheus (`up` is {{ $value }}).
         Unless a second exporter runs, no page is sent when a job in region {{ $labels.region }} goes down. Job alerts that
         are already firing do not resolve.
       runbook_url: runbooks/OutriderExporterDown.md
@@ -1863,8 +1864,8 @@ groups:
         instance=%q}) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} watches only some namespaces.
-      description: 'Give the exporter a token with its policy.hcl. Namespaces that its token can read: {{ $value }}. Jobs
-        in the other namespaces of region {{ $labels.region }} get no alerts. If this is intended, set `rules.OutriderNamespacesUnwatched.enabled`
+      description: 'Give the exporter a token with its policy.hcl. Namespaces that the current token can read: {{ $value }}.
+        Jobs in the other namespaces of region {{ $labels.region }} get no alerts. If this is intended, set `rules.OutriderNamespacesUnwatched.enabled`
         to `false` in outrider.yaml.'
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderNamespacesUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
@@ -2216,14 +2217,14 @@ groups:
         "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} {{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
         region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
         $labels.task_group) }}Last failure of task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll
-        "[`\\pC]" "?" }}.{{ end }} Either no client can take them, or Nomad is waiting to reschedule them. `nomad alloc logs
-        -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q,
-        task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task
-        {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-"
-        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace
-        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
-        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        "[`\\pC]" "?" }}.{{ end }} Either no client can take the missing allocations, or Nomad is waiting to reschedule them.
+        `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
+        }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if
+        match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job
+        status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
+        "word" $labels.exported_job }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
+        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAllocationsMissing.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -2395,8 +2396,8 @@ groups:
         $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Last failure: {{ .Labels.reason | reReplaceAll
         "[`\\pC]" "?" }} in group {{ .Labels.task_group | reReplaceAll "[`\\pC]" "?" }}. `nomad alloc logs -stderr -namespace
         {{ template "word" .Labels.namespace }} -job {{ if match "^-" .Labels.run }}-- {{ end }}{{ template "word" .Labels.run
-        }}` shows its logs.{{ end }}{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
-        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        }}` shows the logs of that run.{{ end }}{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x"
+        . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobFailed.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -2425,11 +2426,11 @@ groups:
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
         It keeps firing until an exporter sees the job again.{{ else }}The job should have started {{ $value | humanizeDuration
         }} ago. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q, region=%q, namespace=%q, exported_job=%q})"
-        $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Run {{ .Labels.run | reReplaceAll "[`\\pC]"
-        "?" }}{{ with .Labels.task_group }}, group {{ . | reReplaceAll "[`\\pC]" "?" }}{{ end }}: {{ .Labels.reason | reReplaceAll
-        "[`\\pC]" "?" }}. `nomad job status -namespace {{ template "word" .Labels.namespace }} {{ if match "^-" .Labels.run
-        }}-- {{ end }}{{ template "word" .Labels.run }}` shows the details.{{ end }} `nomad job status -namespace {{ template
-        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}The run {{ .Labels.run | reReplaceAll "[`\\pC]"
+        "?" }}{{ with .Labels.task_group }} (group {{ . | reReplaceAll "[`\\pC]" "?" }}){{ end }} is waiting: {{ .Labels.reason
+        | reReplaceAll "[`\\pC]" "?" }}. `nomad job status -namespace {{ template "word" .Labels.namespace }} {{ if match
+        "^-" .Labels.run }}-- {{ end }}{{ template "word" .Labels.run }}` shows the details.{{ end }} `nomad job status -namespace
+        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` lists its runs, and `nomad alloc logs -namespace {{ template "word" $labels.namespace }} -job RUN` shows the logs
         of a run.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
         }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
@@ -2488,11 +2489,11 @@ groups:
         $labels.cluster }}, region {{ $labels.region }}).
       description: 'The run has waited for {{ $value | humanizeDuration }}. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q,
         region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
-        }}Run {{ .Labels.run | reReplaceAll "[`\\pC]" "?" }}{{ with .Labels.task_group }}, group {{ . | reReplaceAll "[`\\pC]"
-        "?" }}{{ end }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. `nomad job status -namespace {{ template "word"
-        .Labels.namespace }} {{ if match "^-" .Labels.run }}-- {{ end }}{{ template "word" .Labels.run }}` shows the details.{{
-        end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else
-        }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        }}The run {{ .Labels.run | reReplaceAll "[`\\pC]" "?" }}{{ with .Labels.task_group }} (group {{ . | reReplaceAll "[`\\pC]"
+        "?" }}){{ end }} is waiting: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. `nomad job status -namespace {{ template
+        "word" .Labels.namespace }} {{ if match "^-" .Labels.run }}-- {{ end }}{{ template "word" .Labels.run }}` shows the
+        details.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
+        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobNotStarting.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -2536,8 +2537,8 @@ groups:
         }}.
       description: Add a client{{ with $labels.node_pool }} to node pool {{ . | reReplaceAll "[`\\pC]" "?" }}{{ end }}, or
         lower the `resources` of jobs. If the largest client fails, the others cannot fit its allocations, and some jobs stay
-        down. Spare capacity has been too low for longer than 15m. That client's memory or CPU is {{ $value | printf "%.1f"
-        }} times the free capacity of all clients.
+        down. Spare capacity has been too low for longer than 15m. The largest client's memory or CPU is {{ $value | printf
+        "%.1f" }} times the free capacity of all clients.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadNoRoomForLostClient.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&node_pool={{ $labels.node_pool | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2555,7 +2556,7 @@ groups:
     annotations:
       summary: Disk {{ $labels.disk }} of {{ $labels.instance }} in Nomad cluster {{ $labels.cluster }} will be full within
         four hours, in region {{ $labels.region }}.
-      description: 'Free space on this disk: look for logs, old allocations and images. The disk is {{ $value | printf "%.0f"
+      description: 'Make room on this disk: look for logs, old allocations and images. The disk is {{ $value | printf "%.0f"
         }} % full. The forecast is based on its growth in the last half hour. Allocations fail when the disk is full.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDiskFilling.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
@@ -2574,9 +2575,9 @@ groups:
     annotations:
       summary: Client {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is running out of memory or inodes in
         region {{ $labels.region }}.
-      description: Run `free -m` and `df -i` on this client, then stop tasks or delete files. {{ $value | printf "%.0f" }}
-        % of its memory or inodes are in use (limit 95 %). When memory runs out, the kernel kills tasks. When inodes run out,
-        tasks cannot create files.
+      description: 'Run `free -m` and `df -i` on this client, then stop tasks or delete files. {{ $value | printf "%.0f" }}
+        % of its memory or inodes are in use (alert threshold: 95 %). When memory runs out, the kernel kills tasks. When inodes
+        run out, tasks cannot create files.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientExhausted.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2675,8 +2676,8 @@ groups:
         longer than 10m ({{ $value }} missing). {{ range query (printf "topk(1, outrider_csi_volumes_unschedulable{cluster=%q,
         region=%q, plugin=%q})" $labels.cluster $labels.region $labels.plugin) }}Unusable volumes: {{ .Value }}, such as {{
         .Labels.volume | reReplaceAll "[`\\pC]" "?" }} in namespace {{ .Labels.namespace | reReplaceAll "[`\\pC]" "?" }}.{{
-        end }} Tasks that need its volumes may not start.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x"
-        . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        end }} Tasks that need the plugin''s volumes may not start.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
+        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCsiUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&plugin={{ $labels.plugin | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2693,7 +2694,7 @@ groups:
         }}{{ end }}'
     annotations:
       summary: Prometheus {{ $labels.instance }} is down.
-      description: Start this Prometheus. The other Prometheus of the pair cannot scrape it (up is {{ $value }}). Alerting
+      description: Start this Prometheus. The other Prometheus of the pair cannot scrape it (`up` is {{ $value }}). Alerting
         now depends on that other Prometheus alone.
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderPrometheusDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
@@ -2737,7 +2738,7 @@ groups:
     annotations:
       summary: '{{ $labels.instance }} rejected its new configuration and runs with the old one.'
       description: Read the error in the log of this Prometheus or Alertmanager, or run `promtool check config` or `amtool
-        check-config`. The last reload failed (config_last_reload_successful is {{ $value }}). Recent changes have no effect,
+        check-config`. The last reload failed (`config_last_reload_successful` is {{ $value }}). Recent changes have no effect,
         and a restart would fail.
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderConfigRejected.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}

@@ -196,7 +196,7 @@ def test_an_agent_that_speaks_tls_is_no_agent_that_is_down(world, tmp_path):
     done = world(authority=Authority(tmp_path / "tls")).check()
 
     assert 2 == done.exit_code
-    assert 5 == done.output.count("scheme, ca_file")
+    assert 5 == done.output.count("`scheme`, `ca_file`")
 
 
 def test_an_exporter_in_the_settings_is_no_agent(world):
@@ -219,7 +219,7 @@ def test_two_things_set_wrong_are_two_findings_with_their_places(world):
     assert 1 == done.exit_code
     lines = done.stdout.splitlines()
     assert 2 == sum("scrape_interval of nomad-" in line for line in lines)
-    [hostname] = [line for line in lines if "disable_hostname is false" in line]
+    [hostname] = [line for line in lines if "`disable_hostname` is false" in line]
     assert hostname.startswith(f"WARNING  c1 ({made.file}:8), telemetry.disable_hostname")
     assert lines[-1].endswith("on 5 agents: 2 errors, 1 warning")
     assert lines.index(hostname) > max(n for n, line in enumerate(lines) if line.startswith("ERROR"))

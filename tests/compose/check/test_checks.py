@@ -81,7 +81,7 @@ def test_metrics_that_are_off_are_named_by_their_setting(facts):
     off = with_agent(off, "s3", scrape=None, scrape_error="Unexpected response code: 415 (Prometheus is not enabled)")
 
     assert [
-        ("prometheus-metrics", Weight.ERROR, "s3, telemetry.prometheus_metrics", "prometheus_metrics is false")
+        ("prometheus-metrics", Weight.ERROR, "s3, telemetry.prometheus_metrics", "`prometheus_metrics` is false")
     ] == found(off)
 
 
@@ -127,7 +127,9 @@ def test_host_labels_are_a_warning(facts):
     """disable_hostname = false puts the host's name on each series."""
     named = with_body(facts, "c1", telemetry("DisableHostname", False))
 
-    assert [("hostname", Weight.WARNING, "c1, telemetry.disable_hostname", "disable_hostname is false")] == found(named)
+    assert [("hostname", Weight.WARNING, "c1, telemetry.disable_hostname", "`disable_hostname` is false")] == found(
+        named
+    )
 
 
 def test_a_metric_that_a_rule_needs_and_the_leader_lacks_is_an_error(facts):

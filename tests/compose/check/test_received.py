@@ -64,7 +64,7 @@ def test_a_selector_of_clients_that_matches_nothing_is_an_error_where_there_are_
     [(check, weight, _, seen)] = without_rules(found(lost))
 
     assert ("selectors", Weight.ERROR) == (check, weight)
-    assert Says("no alert about clients", JOBS, "role", "client, server") == seen
+    assert Says("no alert about clients", JOBS, "role", "`client`, `server`") == seen
 
 
 def test_clients_that_nobody_looks_up_are_found_by_starting_what_does(facts):
@@ -98,8 +98,8 @@ def test_a_label_that_targets_lack_is_an_error_for_its_job(facts):
     )
 
     assert [
-        ("labels", f"{URL}, job nomad-server", Says("s1, s2, s3", "no label region", 'region="global"')),
-        ("labels", f"{URL}, job nomad-client", Says("c1, c2", "no label region", 'region="global"')),
+        ("labels", f"{URL}, job nomad-server", Says("s1, s2, s3", "no `region` label", 'region="global"')),
+        ("labels", f"{URL}, job nomad-client", Says("c1, c2", "no `region` label", 'region="global"')),
     ] == [(check, place, seen) for check, _, place, seen in found(bare)]  # fmt: skip
 
 

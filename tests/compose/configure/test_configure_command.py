@@ -171,7 +171,7 @@ def test_an_old_nomad_is_told_of(nomad, tmp_path):
     """The file is written, and the note says what to do."""
     done = configure(tmp_path, "--nomad", nomad(Version={"Version": "1.2.6"}))
 
-    assert "note: this is Nomad 1.2.6, and the alerts were tried on 1.3 and later; upgrade it" in done.output
+    assert "note: this is Nomad 1.2.6, and the alerts were tried on 1.3 and later; upgrade Nomad" in done.output
 
 
 def test_our_own_agent_is_no_old_nomad(tmp_path):
@@ -184,7 +184,7 @@ def test_our_own_agent_is_no_old_nomad(tmp_path):
         paths["/v1/agent/self"] = Answer(json.dumps(body))
         done = configure(tmp_path, "--nomad", url)
 
-    assert "upgrade it" not in done.output
+    assert "upgrade Nomad" not in done.output
     assert "# Outrider's agent 0.1.0." in (tmp_path / "outrider.yaml").read_text()
 
 
