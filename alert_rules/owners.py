@@ -120,7 +120,7 @@ _DETAILS = {
     UNSEEN: _Detail(
         f"absent({workload.LEFT_OUT.name}{{@}} unless ignoring (reason) {workload.BLIND.name}{{@, reason=~'{SEES_NO_JOB}'}})",
         _REGION,
-        "No exporter sees the jobs of this region now. The alert keeps firing until an exporter sees the group serve again.",
+        "No exporter sees the jobs of this region now. The alert keeps firing until the group is serving again.",
         "note if no exporter sees the jobs",
     ),
     UNPLACED: _Detail(

@@ -89,7 +89,7 @@ _INTERRUPTED = 130
     "random_seed",
     type=int,
     metavar="SEED",
-    help="Instead of single faults, draw jobs, operations and faults that overlap, and judge the pages about jobs.",
+    help="Run random jobs, operations and faults that overlap, and check that job alerts page when they should.",
 )
 @click.option(
     "--minutes",

@@ -1946,7 +1946,7 @@ groups:
         "[`\\pC]" "?" }}.{{ end }}{{ end }} {{ range query (printf "absent(outrider_jobs_left_out{cluster=%q, region=%q} unless
         ignoring (reason) outrider_jobs_blind{cluster=%q, region=%q, reason=~''starting|denied|unreachable|no leader|unreadable''})"
         $labels.cluster $labels.region $labels.cluster $labels.region) }}No exporter sees the jobs of this region now. The
-        alert keeps firing until an exporter sees the group serve again.{{ end }} {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q,
+        alert keeps firing until the group is serving again.{{ end }} {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q,
         region=%q, namespace=%q, exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
         }}Nomad automatically reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
         `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
