@@ -56,7 +56,7 @@ open one can end meanwhile and come back. The table below gives the usual time o
      if a leader is elected meanwhile. Add that time; NomadClientDown warns sooner.
    - The exporter reads Nomad's checks of {_CHECKED_GROUPS:g} groups in time. For more, raise its `-checks-per-second`.
    - If the exporter restarts before a page is due, and Nomad has neither the allocation that served nor a stable version
-     of the job, the group counts as never having served. Only warnings fire.
+     of the job, only the exporter's state file shows that the group has served. Without that entry, only warnings fire.
    - Nomad keeps no history of checks. If the exporter is blind or restarts before the page about a failing check is due,
      the outage counts from when it sees again, and a replacement made meanwhile gets the grace period. If deployments do not wait
      for that check (`on_update = "ignore"`, `health_check = "task_states"`), a restarted exporter needs its `-state-file`

@@ -23,7 +23,7 @@ from compose.settings.topology import load_consuls, load_regions
 from compose.settings.yaml_reader import SettingsError
 from telemetry.exporter import Exporter
 from telemetry.exporting.settings import CHECKS_PER_SECOND, ConsulSettings, ExporterSettings
-from telemetry.exporting.state_file import read_passed
+from telemetry.exporting.state_file import read_memory
 from telemetry.nomad_api import ApiSettings, from_options
 from telemetry.scrape.description import Region, Target
 from telemetry.tokens import read_token, shown_path
@@ -139,7 +139,7 @@ def with_credentials(command: Callable[..., None]) -> Callable[..., None]:
 @click.option(
     "--state-file",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="Directory that records which services have passed their checks, so that a restart misses no page about them.",
+    help="Directory that records which groups have served and which checks have passed, so that a restart misses no page about them.",
 )
 @click.option(
     "--tls", is_flag=True, help="Use TLS. Any other TLS option below implies it, and so does https:// in NOMAD_ADDR."
@@ -196,7 +196,7 @@ def exporter_command(
                 job_defaults=() if file is None else load_job_defaults(file),
                 consul=choice.consul(),
                 state_file=state_file,
-                passed_before=frozenset() if state_file is None else read_passed(state_file),
+                memory=None if state_file is None else read_memory(state_file),
             )
         except (SettingsError, ValueError) as error:
             raise click.ClickException(str(error)) from None

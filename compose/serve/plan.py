@@ -37,7 +37,7 @@ class RegionPlan:
 
     def with_state(self, state: RegionState) -> ExporterSettings:
         """Return the exporter's settings with the file of *state* and what that holds."""
-        return replace(self.exporter, state_file=state.checks_file, passed_before=state.passed())
+        return replace(self.exporter, state_file=state.checks_file, memory=state.memory())
 
 
 @dataclass(frozen=True, slots=True)

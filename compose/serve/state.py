@@ -11,8 +11,8 @@ from urllib.parse import quote
 
 import msgspec
 
-from telemetry.exporting.state_file import BYTES_MAX, read_passed
-from telemetry.exporting.workload import ServiceKey
+from telemetry.exporting.state_file import BYTES_MAX, read_memory
+from telemetry.exporting.workload import Memory
 from telemetry.scrape.description import AgentRole, Target
 from telemetry.scrape.discovery import Place
 from telemetry.scrape.members import Known
@@ -44,13 +44,13 @@ class RegionState:
         """The file that the exporter writes."""
         return self._file("checks")
 
-    def passed(self) -> frozenset[ServiceKey]:
-        """Return the services that had passed their checks."""
+    def memory(self) -> Memory:
+        """Return the groups that had served, and the services that had passed their checks."""
         try:
-            return read_passed(self.checks_file)
+            return read_memory(self.checks_file)
         except ValueError:
             log.warning("the state cannot be read, starting without it file=%s", self.checks_file)
-            return frozenset()
+            return Memory()
 
     def agents(self) -> dict[Place, Known]:
         """Return the agents that were found before the restart."""

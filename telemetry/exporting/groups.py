@@ -59,7 +59,8 @@ class Past:
     before do not count. *was_stable* says that a version after *floor* was
     deployed with success. *is_inherited* holds until the exporter has seen the group serve for 30 s, and *is_in_doubt*
     says that it has seen something else, so a page may be open. *failed_at* is when an inherited check last failed, and
-    *read_at* when the checks were first read.
+    *read_at* when the checks were first read. *served_index* is the Raft index of a version that has served, and
+    *served_before* that index as an earlier exporter knew it.
     """
 
     floor: int = 0
@@ -70,6 +71,8 @@ class Past:
     is_in_doubt: bool = False
     failed_at: float = 0.0
     read_at: float = 0.0
+    served_index: int = 0
+    served_before: int = 0
 
 
 @dataclass(slots=True)
@@ -311,7 +314,8 @@ class Group:
             served = without(served, union(span for spans in dark.values() for span in spans))
         # Service of which Nomad has no times left, only its word that the group was healthy.
         has_served = any(each.has_forgotten and each.healthy_at < each.failed_at for each in members)
-        has_served = has_served or (past.was_stable and not any(each.was_healthy for each in members))
+        is_vouched_for = past.was_stable or (past.has_versions and past.served_before >= max(past.floor, 1))
+        has_served = has_served or (is_vouched_for and not any(each.was_healthy for each in members))
         signs = (each.failed_at if each.has_forgotten else each.standing.created_at for each in members)
         past.began_at = min(past.began_at, now, *signs)
         history = History(
@@ -328,6 +332,8 @@ class Group:
         if self.verdict.state.is_paged or any(spans[-1].end == OPEN for spans in dark.values()):
             now = min(now, self.checks.known_until(self.members))  # Old results neither open a page nor end one.
         self.verdict, self._judged_index = advance(self.verdict, history, now), self._index
+        if self.verdict.state is not State.STARTING and past.served_index < max(past.floor, 1):
+            past.served_index = self._index
         self._forgiven_at = max(self._forgiven_at, last_recovery(history, now))
         if past.is_inherited:
             if self.checks.inherited & self.checks.failing(self.members).keys():

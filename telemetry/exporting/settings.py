@@ -5,6 +5,7 @@ from pathlib import Path
 
 from telemetry.exporting.owner import Default
 from telemetry.exporting.source import LIST_SECONDS
+from telemetry.exporting.workload import Memory
 from telemetry.nomad_api import ApiSettings
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import Target
@@ -48,8 +49,8 @@ class ExporterSettings:
     consul: ConsulSettings | None = None
     """Without one, the checks of services in Consul are not watched."""
     state_file: Path | None = None
-    passed_before: frozenset[tuple[str, str, str, str]] = frozenset()
-    """What *state_file* held: namespace, job, group and name of each service whose checks have passed."""
+    memory: Memory | None = None
+    """What *state_file* held."""
 
     def __post_init__(self) -> None:
         if not self.servers:

@@ -1,7 +1,7 @@
-"""The one thing that an exporter keeps across a restart: which services have passed their checks.
+"""What an exporter keeps across a restart: which groups have served, and which services have passed their checks.
 
-Nomad keeps only the last result. Unless deployments wait for a check, nothing there tells an outage from a check that
-has never worked.
+Nomad collects the allocations that served, and keeps only the last result of a check. Unless a deployment vouches for
+them, nothing there tells an outage from something that has never worked.
 """
 
 import logging
@@ -11,7 +11,7 @@ from typing import Literal
 import msgspec
 
 from telemetry.exporting.readers import Reading
-from telemetry.exporting.workload import ServiceKey
+from telemetry.exporting.workload import Memory
 from telemetry.whole_files import File, NotWritten, Way, write_files
 
 log = logging.getLogger(__name__)
@@ -20,20 +20,18 @@ SAVE_SECONDS = 5.0
 BYTES_MAX = 16 * 1024 * 1024
 
 
-class _State(msgspec.Struct):
+class _File(Memory, frozen=True, kw_only=True):
     version: Literal[1]
-    passed: list[ServiceKey]
 
 
-def read_passed(path: Path) -> frozenset[ServiceKey]:
-    """Return the services in the file; none if there is no file. Raises ValueError for one that is not an exporter's."""
+def read_memory(path: Path) -> Memory:
+    """Return what the file holds; nothing if there is no file. Raises ValueError for one that is not an exporter's."""
     try:
         with path.open("rb") as file:
-            return frozenset(
-                msgspec.json.decode(file.read(BYTES_MAX) or b'{"version": 1, "passed": []}', type=_State).passed
-            )
+            found = msgspec.json.decode(file.read(BYTES_MAX) or b'{"version": 1}', type=_File)
+            return Memory(found.passed, found.served)
     except FileNotFoundError:
-        return frozenset()
+        return Memory()
     except (OSError, ValueError, RecursionError) as error:
         raise ValueError(
             f"{path} cannot be read as an exporter's state: {error}; remove it or name another file"
@@ -48,7 +46,7 @@ class StateWriter:
     def __init__(self, path: Path, reading: Reading) -> None:
         self._path = path
         self._reading = reading
-        self._written: set[ServiceKey] | None = None
+        self._written: Memory | None = None
         self._has_failed = False
 
     def close(self) -> None:
@@ -57,9 +55,9 @@ class StateWriter:
     def step(self) -> float:
         """Write it if that is needed."""
         workload = self._reading.board.workload
-        if workload is None or (passed := workload.passed_services()) == self._written:
+        if workload is None or (memory := workload.memory()) == self._written:
             return SAVE_SECONDS
-        content = msgspec.json.encode(_State(1, sorted(passed)))
+        content = msgspec.json.encode(_File(memory.passed, memory.served, version=1))
         try:
             write_files([File(self._path, content, Way.REPLACE, mode=0o600)])
         except NotWritten as error:
@@ -68,5 +66,5 @@ class StateWriter:
             self._has_failed = True
             self._reading.board.task_failed(self.task)
         else:
-            self._written, self._has_failed = passed, False
+            self._written, self._has_failed = memory, False
         return SAVE_SECONDS

@@ -7,6 +7,8 @@ import threading
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 
+import msgspec
+
 from telemetry import exposition
 from telemetry.catalogue import workload as series
 from telemetry.exporting.deployments import ROLLED_BACK_SECONDS, Progress
@@ -27,18 +29,27 @@ GROUPS_MAX = 10_000
 UNWATCHED_MAX = 100
 _SERVICES = frozenset({"service", "system"})
 
-ServiceKey = tuple[str, str, str, str]
-"""Namespace, job, group and service."""
+
+class Memory(msgspec.Struct, frozen=True):
+    """What one exporter passes on to the next. Each entry begins with namespace, job and group.
+
+    *passed* ends with a service whose checks have passed, *served* with the Raft index of a version that has served.
+    """
+
+    passed: frozenset[tuple[str, str, str, str]] = frozenset()
+    served: frozenset[tuple[str, str, str, int]] = frozenset()
 
 
 class Workload:
     """The jobs of a region. Lists and events may say the same many times, and older things than are known."""
 
-    def __init__(self, defaults: tuple[Default, ...] = (), passed_before: Iterable[ServiceKey] = ()) -> None:
+    def __init__(self, defaults: tuple[Default, ...] = (), memory: Memory | None = None) -> None:
+        memory = memory or Memory()
         self._defaults = defaults
         self._passed_before: dict[GroupKey, set[str]] = {}
-        for namespace, job, group, service in passed_before:
+        for namespace, job, group, service in memory.passed:
             self._passed_before.setdefault((namespace, job, group), set()).add(service)
+        self._served_before = {each[:3]: each[3] for each in memory.served}
         self._providers = {"nomad"}
         self._lock = threading.Lock()
         self._jobs: dict[JobKey, Known] = {}
@@ -210,10 +221,17 @@ class Workload:
                 if not is_same and group.checked("consul", {name: results.get(name) for name in group.members}, now):
                     self._restless.add(key[:2])
 
-    def passed_services(self) -> set[ServiceKey]:
-        """Return the services whose checks are known to have passed."""
+    def memory(self) -> Memory:
+        """Return what the next exporter cannot find out from Nomad."""
         with self._lock:
-            return {(*key, name) for key, group in self._checked.items() for name in group.checks.ever_passed}
+            passed = ((*key, name) for key, group in self._checked.items() for name in group.checks.ever_passed)
+            served = (
+                (*key, name, index)
+                for key, known in self._jobs.items()
+                for name, group in known.groups.items()
+                if (index := group.past.served_index)
+            )
+            return Memory(frozenset(passed), frozenset(served))
 
     # What scrapes ask.
 
@@ -349,6 +367,7 @@ class Workload:
             if is_new and not is_followed and job.Namespace not in self._loaded:
                 group.inherit(self._providers)
                 group.checks.passed_before = self._passed_before.pop((*key, name), set())
+                group.past.served_before = group.past.served_index = self._served_before.pop((*key, name), 0)
             # Also a job that is started again: its last page may have ended while no exporter ran.
             if is_new and not group.is_system:
                 self._pages.inherit((*key, name), known.owner)

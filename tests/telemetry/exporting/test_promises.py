@@ -50,8 +50,8 @@ class Watcher:
         self.dead_until = self.blind_until = 0
         self.start()
 
-    def start(self, passed_before=()):
-        self.workload, self.sight, self.compare_at = Workload(passed_before=passed_before), Sight(), 0
+    def start(self, memory=None):
+        self.workload, self.sight, self.compare_at = Workload(memory=memory), Sight(), 0
         self.started = self.nomad.now
 
     @property

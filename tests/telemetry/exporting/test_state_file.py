@@ -1,4 +1,4 @@
-"""What an exporter remembers of checks across a restart."""
+"""What an exporter remembers across a restart."""
 
 import logging
 
@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from telemetry.catalogue import workload as series
-from telemetry.exporting.state_file import StateWriter, read_passed
+from telemetry.exporting.state_file import StateWriter, read_memory
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.telemetry.exporting.test_serving import Stage
 from tests.telemetry.exporting.world import World
@@ -34,10 +34,30 @@ def test_a_check_that_fails_during_two_restarts_pages_only_with_the_file(world, 
     for _ in range(2):
         world.board.workload = watcher.workload
         StateWriter(path, world.reading).step()
-        watcher.start(read_passed(path) if has_file else ())
+        watcher.start(read_memory(path) if has_file else None)
         watcher.compare()
 
     assert {said} == stage.after(35).keys() & {series.PAGED, series.SERVICE_FAILING}
+
+
+@pytest.mark.parametrize(
+    ("has_file", "is_stopped", "is_paged"), [(True, False, True), (False, False, False), (True, True, False)]
+)
+def test_a_group_of_which_nomad_keeps_nothing_pages_only_with_the_file(world, tmp_path, has_file, is_stopped, is_paged):
+    """It has no deployments, and its allocation is collected while no exporter runs. A stop makes it a new group."""
+    stage, path = Stage(), tmp_path / "state.json"
+    nomad, watcher = stage.nomad, stage.watcher
+    world.board.workload = watcher.workload
+    StateWriter(path, world.reading).step()
+    nomad.has_room = False
+    if is_stopped:
+        nomad.want(1, is_stopped=True)
+        nomad.want(1)
+    nomad.allocations, nomad.events = [], []
+    nomad.versions = [replace(each, Stable=False) for each in nomad.versions]
+    watcher.start(read_memory(path) if has_file else None)
+
+    assert is_paged == watcher.fires(stage.after(35))
 
 
 @pytest.mark.parametrize(
@@ -50,7 +70,7 @@ def test_another_file_is_refused_so_that_it_is_not_overwritten(tmp_path, content
     (tmp_path / "other").write_bytes(content)
 
     with pytest.raises(ValueError, match=r"other cannot be read as an exporter's state: .*; remove it"):
-        read_passed(tmp_path / "other")
+        read_memory(tmp_path / "other")
 
 
 def test_a_file_that_cannot_be_written_is_logged_once_and_tried_again(world, tmp_path, caplog):
@@ -65,4 +85,4 @@ def test_a_file_that_cannot_be_written_is_logged_once_and_tried_again(world, tmp
     writer.step()
 
     assert 1 == caplog.text.count("cannot write the state file")
-    assert {("default", "web", "g", "web")} == read_passed(tmp_path / "folder/state.json")
+    assert {("default", "web", "g", "web")} == read_memory(tmp_path / "folder/state.json").passed
