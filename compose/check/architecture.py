@@ -165,7 +165,7 @@ ARCHITECTURE_CHECKS = (
         name="mutual-tls",
         what="RPC and HTTP use TLS, and `verify_server_hostname` is enabled.",
         why="Without TLS, anyone who reaches the ports can read tokens and join as an agent, even with ACLs.",
-        remedy="Create certificates with `tls ca create` and `tls cert create`, and set the `tls` block on every agent.",
+        remedy="Create certificates with `nomad tls`, and set the `tls` block on every agent.",
         subjects=_regions,
         look=_of_agents(Weight.ERROR, _tls),
     ),

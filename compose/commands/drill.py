@@ -174,7 +174,7 @@ def drill_command(
         _refuse_others("--random", _OF_RANDOM)
         sys.exit(_random(options))
     if "minutes" in _given():
-        raise click.UsageError("--minutes needs --random SEED; for harmless changes write --churn MINUTES")
+        raise click.UsageError("--minutes needs --random SEED; for changes without faults, use --churn MINUTES")
     faults = _faults(names, via=options["via"])
     options["seed"] = seed = (
         options["seed"] if options["seed"] is not None else random.SystemRandom().randrange(1_000_000)

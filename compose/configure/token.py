@@ -67,8 +67,8 @@ def _apply_policy(session: NomadApi) -> None:
         return
     if policy.get("Description") != _DESCRIPTION:
         raise ConfigureError(
-            f"the cluster has another ACL policy named `{POLICY_NAME}`; replace it with `nomad acl policy apply "
-            f"{POLICY_NAME} generated/policy.hcl` after `outrider build`, or leave out --create-token"
+            f"the cluster has another ACL policy named `{POLICY_NAME}`; to overwrite it, run `outrider build`, then "
+            f"`nomad acl policy apply {POLICY_NAME} generated/policy.hcl`; otherwise, leave out --create-token"
         )
     kept = {name: policy[name] for name in ("Name", "Description", "JobACL") if name in policy}
     session.put(_POLICY_PATH, kept | {"Rules": policy_text()})

@@ -120,7 +120,7 @@ def _instructions(name: str, inside: Carried, deploy: DeploySettings) -> Iterato
 
 def _variables(deploy: DeploySettings) -> Iterator[Block]:
     yield _variable("namespace", deploy.namespace, "The job's namespace.")
-    yield _variable("volume", deploy.volume, "A host volume that the user nobody may write. Empty for a sticky disk.")
+    yield _variable("volume", deploy.volume, "A host volume writable by the user `nobody`. Empty for a sticky disk.")
     yield _variable("host_network", deploy.host_network, "The client's network that has the ports.")
     yield _variable("revision", "", "Change it to read the secrets again.")
     for each in deploy.programs:
