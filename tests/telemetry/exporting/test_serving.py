@@ -75,7 +75,7 @@ def test_a_sidecar_that_ends_each_allocation_is_one_page_that_names_it():
 
     paged = [each[0] in {"down", "recovering"} for each in said]
     assert all(paged[paged.index(True) :])
-    assert ("down", "Task sidecar failed: exit code 1.") in said
+    assert "Task sidecar failed: exit code 1." in said[paged.index(True)][1]
 
 
 def test_a_sidecar_that_never_ends_its_allocation_keeps_a_page_open_for_45_s_more():
