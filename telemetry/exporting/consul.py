@@ -20,7 +20,7 @@ Results = dict[str, dict[str, bool]]
 
 _SERVICE_ID = re.compile(r"_nomad-task-([0-9a-f-]{36})-")
 _ALLOCATION = slice(12, 48)
-"""Where such an ID has the allocation's."""
+"""The position of the allocation's ID in a service ID."""
 _PROXY = "-sidecar-proxy"
 """Consul appends this to both ID and name of a service for its Connect proxy."""
 _MAINTENANCE = ("_node_maintenance", "_service_maintenance:")

@@ -77,11 +77,11 @@ def _what_ended(group: Group) -> str:
     for member in group.counted():
         # A dead sidecar is a cause only where it took the allocation with it.
         is_fatal = member.client_status == "failed"
-        fatal = [each for each in member.failures if is_fatal or each.task not in member.dead_sidecars]
-        if fatal:
+        causes = [each for each in member.failures if is_fatal or each.task not in member.dead_sidecars]
+        if causes:
             # The main tasks end a moment after the sidecar that failed their allocation.
-            at = max(fatal[-1].at / NANOSECONDS, member.spans[-1].end if is_fatal and member.spans else 0.0)
-            ends.append((at, f"Task {fatal[-1].task} failed: {fatal[-1].reason}."))
+            at = max(causes[-1].at / NANOSECONDS, member.spans[-1].end if is_fatal and member.spans else 0.0)
+            ends.append((at, f"Task {causes[-1].task} failed: {causes[-1].reason}."))
         if member.client_status == "lost":
             ends.append((member.since, "Its client was lost."))
         elif is_fatal and not member.failures:

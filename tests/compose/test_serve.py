@@ -190,7 +190,7 @@ def running(tmp_path):
 
 
 def test_one_port_has_the_series_and_agents_of_each_region_and_the_runbooks(running):
-    """A scrape never mixes two regions, and one that names none is told the paths."""
+    """A scrape never mixes two regions, and a request without a region gets the list of paths."""
     east, unnamed = running.get("/metrics?cluster=c&region=east").text, running.get("/metrics")
 
     assert (["c1", "c2"], ["c3"]) == (running.clients("east"), running.clients("west"))

@@ -14,7 +14,7 @@ from tests.bench.dashboards_bench import prometheus_on
 FILE = Path(__file__).with_name("recording.json.gz")
 STEP_SECONDS = 10
 CLUSTER, WITHOUT_EXPORTER = "production", "without-exporter"
-"""The cluster as it was recorded, and a copy without the exporter's series and the one that a rule makes of them."""
+"""The cluster as it was recorded, and a copy without the exporter's series or the series recorded from them."""
 
 
 def names():
