@@ -20,8 +20,9 @@ _METRICS_OFF = "415"
 _SIGNS_OF_TLS = ("tls: ", "client certificate", "HTTPS server", ": EOF", "connection reset")
 """Parts of errors about an untrusted certificate, or about plain HTTP sent to a TLS port."""
 _REACH_BY_TLS = (
-    "If the agent uses TLS, set `scheme`, `ca_file`, `cert_file`, `key_file` and `server_name` under `scrape` in outrider.yaml. "
-    "With `--address`, use an https URL and `--ca-cert`, `--client-cert`, `--client-key` and `--tls-server-name`."
+    "If the agent uses TLS, set `scheme`, `ca_file`, `cert_file`, `key_file` and `server_name` under `scrape` in "
+    "outrider.yaml. If you pass `--address`, use an https URL and add `--ca-cert`, `--client-cert`, "
+    "`--client-key` and `--tls-server-name`."
 )
 
 
@@ -47,7 +48,7 @@ def _answers(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
         yield Seen(
             Weight.ERROR,
             agent.place,
-            f"it does not answer: {reason}",
+            f"the agent does not answer: {reason}",
             remedy=_REACH_BY_TLS if any(sign in reason for sign in _SIGNS_OF_TLS) else "",
         )
     elif agent.self_error:
@@ -56,7 +57,7 @@ def _answers(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
             agent.place,
             f"/v1/agent/self was refused: {agent.self_error}",
             why="Without this endpoint, the agent's settings and role cannot be checked.",
-            remedy="Put a valid token in NOMAD_TOKEN, or in the file that `serve.token_file` names in outrider.yaml.",
+            remedy="Put a valid token in NOMAD_TOKEN or in the token file (`serve.token_file` in outrider.yaml).",
         )
 
 
@@ -70,7 +71,7 @@ def _prometheus_metrics(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
         yield Seen(
             Weight.ERROR,
             f"{agent.place}, /v1/metrics",
-            f"it cannot be scraped: {agent.scrape_error}",
+            f"the agent cannot be scraped: {agent.scrape_error}",
             remedy="Make /v1/metrics?format=prometheus reachable from Prometheus.",
         )
 
@@ -82,12 +83,15 @@ def _collection_interval(agent: AgentFacts, facts: Facts) -> Iterator[Seen]:
     place = f"{agent.place}, telemetry.collection_interval"
     if seconds >= PROMETHEUS_EXPIRY_SECONDS:
         seen = (
-            f"the interval is {seconds:g} s, but series expire {PROMETHEUS_EXPIRY_SECONDS:g} s after their last update"
+            f"`collection_interval` is {seconds:g} s, but series expire {PROMETHEUS_EXPIRY_SECONDS:g} s after "
+            "their last update"
         )
-        yield Seen(Weight.ERROR, place, seen, why="Gauges disappear between updates, so the alerts that use them flap.")
+        yield Seen(Weight.ERROR, place, seen, why="Gauges disappear between updates, which makes alerts flap.")
     else:
         yield Seen(
-            Weight.WARNING, place, f"the interval is {seconds:g} s, but the agent is scraped every {scraped:g} s"
+            Weight.WARNING,
+            place,
+            f"`collection_interval` is {seconds:g} s, but the agent is scraped every {scraped:g} s",
         )
 
 
@@ -144,12 +148,12 @@ def _filters(agent: AgentFacts, facts: Facts) -> Iterator[Seen]:
     )
     if lost:
         field = "prefix_filter" if rules else "filter_default"
-        seen = f"`{field}` drops {some(lost)}, which rules or panels use"
+        seen = f"`{field}` drops metrics that are needed by rules or panels: {some(lost)}"
         yield Seen(Weight.ERROR, f"{agent.place}, telemetry.{field}", seen)
 
 
 def _needed(agent: AgentFacts, facts: Facts) -> Iterator[Seen]:
-    assert agent.scrape is not None, "only agents that could be scraped are checked"
+    assert agent.scrape is not None, "an agent is checked only if it can be scraped"
     needed = {metric.name for metric in needed_metrics(facts)}
     seen = seen_names(agent.scrape)
     for metric in required(agent.state()):
@@ -178,7 +182,9 @@ def _clock(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
     seconds = agent.clock_seconds
     if seconds is not None and abs(seconds) > _CLOCK_SECONDS_MAX + agent.took_seconds:
         direction = "ahead of" if seconds > 0 else "behind"
-        yield Seen(Weight.WARNING, agent.place, f"its clock is {abs(seconds):.0f} s {direction} this machine's")
+        yield Seen(
+            Weight.WARNING, agent.place, f"the agent's clock is {abs(seconds):.0f} s {direction} this machine's clock"
+        )
 
 
 def _answering_regions(facts: Facts) -> Sequence[str]:
@@ -192,14 +198,14 @@ def _versions(region: str, facts: Facts) -> Iterator[Seen]:
             by_version.setdefault(agent.version, []).append(agent.name)
     if len(by_version) > 1:
         said = "; ".join(f"{version} on {', '.join(names)}" for version, names in sorted(by_version.items()))
-        yield Seen(Weight.WARNING, f"region {region}", f"its servers run {len(by_version)} versions: {said}")
+        yield Seen(Weight.WARNING, f"region {region}", f"the region's servers run {len(by_version)} versions: {said}")
     oldest = min(by_version, key=ordered, default="")
     for agent in facts.clients:
         if agent.region == region and Role.SERVER not in agent.roles and is_older(oldest, agent.version):
             yield Seen(
                 Weight.WARNING,
                 agent.place,
-                f"it runs {agent.version}, which is newer than the oldest server",
+                f"the client runs {agent.version}, which is newer than the version of the oldest server",
                 why="Nomad does not support clients that are newer than their servers.",
                 remedy="Upgrade the servers first.",
             )
@@ -224,7 +230,7 @@ AGENT_CHECKS = (
     ),
     Check(
         name="collection-interval",
-        what="Each agent's `collection_interval` is at most its scrape interval.",
+        what="Each agent's `collection_interval` is no longer than its scrape interval.",
         why="Gauges update less often than they are scraped, so alerts fire later.",
         remedy='Set `telemetry { collection_interval = "1s" }`, which is the default.',
         subjects=_configured,
@@ -233,7 +239,7 @@ AGENT_CHECKS = (
     Check(
         name="publish-metrics",
         what="Clients publish the node and allocation metrics that rules or panels need.",
-        why="Alerts that use these metrics never fire, and their panels stay empty.",
+        why="Without these metrics, some alerts can never fire and some panels stay empty.",
         remedy="Set `publish_node_metrics` and `publish_allocation_metrics` to true.",
         subjects=_configured,
         look=_publish,
@@ -248,16 +254,17 @@ AGENT_CHECKS = (
     ),
     Check(
         name="filters",
-        what="`prefix_filter` and `filter_default` allow every metric that rules and panels use.",
+        what="`prefix_filter` and `filter_default` allow every metric that is needed by rules and panels.",
         why="An alert cannot fire if its metrics are filtered out.",
-        remedy="Remove the prefix that blocks these metrics, or add a longer prefix that allows them.",
+        remedy="In `prefix_filter`, remove the prefix that blocks these metrics, or allow the metrics with a longer prefix.",
         subjects=_configured,
         look=_filters,
     ),
     Check(
         name="needed-metrics",
-        what="Each agent exports the metrics that rules and panels need. The list depends on the agent's role and state.",
-        why="Alerts that use this metric never fire, and its panels stay empty.",
+        what="Each agent exports the metrics that rules and panels need. Which metrics are needed depends on the "
+        "agent's role and state.",
+        why="Without this metric, some alerts can never fire or some panels stay empty.",
         remedy="Check the agent's `telemetry` block. `outrider check catalogue` lists every missing metric.",
         subjects=_scraped,
         look=_needed,
@@ -265,14 +272,14 @@ AGENT_CHECKS = (
     Check(
         name="jobs-with-series",
         what="The agent exports series for every job.",
-        why="An agent keeps at most 100,000 series, and drops job series first.",
-        remedy="Use the exporter, which covers up to 10,000 task groups, or set `disable_dispatched_job_summary_metrics`.",
+        why="An agent keeps at most 100,000 series. At that limit, the agent drops the series about jobs first.",
+        remedy="Set `disable_dispatched_job_summary_metrics`, or use the exporter. The exporter covers up to 10,000 task groups.",
         subjects=_scraped,
         look=_room,
     ),
     Check(
         name="clocks",
-        what="The clock of each agent is within 2 s of this machine's.",
+        what="The clock of each agent is within 2 s of this machine's clock.",
         why="A wrong clock breaks certificate checks, token expiry and the times in alerts.",
         remedy="Sync the host's clock with NTP or chrony. If all agents are off by the same amount, check this machine's clock.",
         subjects=_timed,
@@ -280,9 +287,9 @@ AGENT_CHECKS = (
     ),
     Check(
         name="versions",
-        what="All servers of a region run the same version, and no client is newer.",
+        what="All servers of a region run the same version, and no client runs a newer version.",
         why="Older servers may not understand what newer servers write.",
-        remedy="Finish the upgrade: servers first, the leader last, then clients.",
+        remedy="Finish the upgrade in this order: the followers, then the leader, then the clients.",
         subjects=_answering_regions,
         look=_versions,
     ),

@@ -17,7 +17,7 @@ from compose.check.targets import answering, selector_of, takes
 from telemetry.catalogue import CATALOGUE, Metric, Presence, Role
 from telemetry.catalogue.comparison import is_made_by, required
 
-_RULED_OUT = "its condition is never true with the settings in outrider.yaml"
+_RULED_OUT = "the alert's condition is never true with the settings in outrider.yaml"
 _NOT_RECEIVED, _NOT_EXPORTED = "the rules do not receive ", "nothing exports "
 _EXPORTER = "the exporter "
 
@@ -84,8 +84,8 @@ def _of_rule(alert: str, prometheus: PrometheusFacts) -> Iterator[str]:
     """Yield why the rule itself does not work in *prometheus*."""
     loaded = [rule for rule in prometheus.rules if rule.name == alert]
     if not loaded:
-        yield f"{prometheus.url} has not loaded it"
-    yield from (f"its evaluation fails: {rule.error}" for rule in loaded if rule.error)
+        yield f"{prometheus.url} has not loaded the alert's rule"
+    yield from (f"the evaluation of the rule fails: {rule.error}" for rule in loaded if rule.error)
 
 
 class _Lacks:

@@ -88,7 +88,7 @@ def _ports(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
             yield Seen(
                 Weight.ERROR,
                 name,
-                f"the server runs, but gossip cannot reach it on port {member.get('Port')}, TCP and UDP",
+                f"the server is running, but the other servers cannot reach its gossip port {member.get('Port')} (TCP and UDP)",
             )
         elif region.leader and agent.body and not agent.stat("nomad", "leader_addr"):
             port = (agent.config.get("Ports") or {}).get("Raft") or tags.get("port")
@@ -98,14 +98,16 @@ def _ports(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
         if agent.region == region.name and agent.body and agent.stat("client", "node_id") not in ready:
             servers = agent.stat("client", "known_servers") or "their RPC port"
             yield Seen(
-                Weight.ERROR, agent.name, f"the client runs, but its heartbeats do not reach the servers at {servers}"
+                Weight.ERROR,
+                agent.name,
+                f"the client is running, but its heartbeats do not reach the servers at {servers}",
             )
 
 
 def _loopback(agent: AgentFacts) -> str:
     advertised = agent.config.get("AdvertiseAddrs") or {}
     address = str(advertised.get("RPC" if Role.SERVER in agent.roles else "HTTP"))
-    return "a loopback address is advertised" if address.startswith(("127.", "[::1]", "localhost:")) else ""
+    return "the agent advertises a loopback address" if address.startswith(("127.", "[::1]", "localhost:")) else ""
 
 
 def _size_of(agent: AgentFacts) -> Mapping[str, float]:
@@ -138,14 +140,20 @@ def unmeasured(facts: Facts) -> Iterator[str]:
     for region in facts.regions:
         servers = facts.servers_of(region.name)
         if (lacking := _zones_of(region).total() - len(servers)) > 0:
-            yield f"region {region.name}: {lacking} of its servers could not be checked; pass each with --address"
+            yield (
+                f"region {region.name}: {lacking} of its servers could not be checked; pass the address of each "
+                "server with --address"
+            )
         if not any(typical(each.scrape, raft.REPLICATION_HEARTBEAT) for each in servers if each.is_leader):
-            yield f"region {region.name}: latency was not measured; it needs the metrics of a leader with followers"
+            yield f"region {region.name}: latency was not measured; the measurement needs metrics from a leader that has followers"
         if idle := [each.name for each in servers if not any(typical(each.scrape, timer) for timer in DISK_TIMERS)]:
-            yield f"{some(idle)}: disk speed was not measured; check again within a minute after a write, such as `job run`"
+            yield f"{some(idle)}: disk speed was not measured; make a write, such as `job run`, and check again within a minute"
         for what, least in SMALL_SERVER.items():
             if silent := [each.name for each in servers if not _size_of(each)[what]]:
-                yield f"{some(silent)}: the API does not report the size; check on the host that it has {least} {what}"
+                yield (
+                    f"{some(silent)}: the API does not report the size of the machine; check that the machine has at "
+                    f"least {least} {what}"
+                )
 
 
 ARCHITECTURE_CHECKS = (
@@ -153,8 +161,8 @@ ARCHITECTURE_CHECKS = (
     _SHARED["leader"],
     Check(
         name="ports",
-        what="Every running server is reachable by gossip and from the leader, and every running client reaches a server.",
-        why="Nomad treats an agent that it cannot reach as failed.",
+        what="Every running server can be reached by gossip and by the leader. Every running client can reach a server.",
+        why="Nomad treats an unreachable agent as failed.",
         remedy="Open that port between the agents, in both directions, and check the `advertise` block.",
         subjects=_regions,
         look=_ports,
@@ -164,7 +172,7 @@ ARCHITECTURE_CHECKS = (
     Check(
         name="mutual-tls",
         what="RPC and HTTP use TLS, and `verify_server_hostname` is enabled.",
-        why="Without TLS, anyone who reaches the ports can read tokens and join as an agent, even with ACLs.",
+        why="Without TLS, anyone with access to the ports can read tokens and join as an agent. ACLs do not prevent this.",
         remedy="Create certificates with `nomad tls`, and set the `tls` block on every agent.",
         subjects=_regions,
         look=_of_agents(Weight.ERROR, _tls),
@@ -172,7 +180,7 @@ ARCHITECTURE_CHECKS = (
     Check(
         name="acl",
         what="ACLs are enabled on every agent.",
-        why="Without ACLs, anyone who reaches the API can run any command on every client.",
+        why="Without ACLs, anyone with access to the API can run any command on every client.",
         remedy="Set `acl { enabled = true }` on every agent, then run `acl bootstrap`.",
         subjects=_regions,
         look=_of_agents(Weight.ERROR, _acl),
@@ -180,14 +188,15 @@ ARCHITECTURE_CHECKS = (
     Check(
         name="gossip-key",
         what="The servers encrypt their gossip.",
-        why="Without encryption, anyone who reaches the gossip port can pose as a server or mark a server failed.",
-        remedy="Run `operator gossip keyring generate`, and set `server.encrypt` to that key on all servers of all regions.",
+        why="Without encryption, anyone with access to the gossip port can pose as a server or mark a server as failed.",
+        remedy="Create a key with `operator gossip keyring generate`. Set `server.encrypt` to that key on all servers "
+        "of all regions.",
         subjects=_regions,
         look=_of_agents(Weight.ERROR, _gossip),
     ),
     Check(
         name="zones",
-        what="No datacenter holds half or more of the servers, or all of the clients.",
+        what="Every datacenter has fewer than half of the servers, and the clients are in more than one datacenter.",
         why="If that datacenter fails, the region loses its quorum.",
         remedy="Spread the servers over three availability zones, and set each server's `datacenter` to its zone.",
         subjects=_regions,
@@ -196,8 +205,8 @@ ARCHITECTURE_CHECKS = (
     Check(
         name="addresses",
         what="Agents advertise addresses that other machines can reach.",
-        why="Agents that advertise a loopback address must share one machine, and they all fail with it.",
-        remedy="Run each agent on its own machine, and set `bind_addr` or the `advertise` block to its address.",
+        why="Loopback addresses work only if the agents share one machine. If that machine fails, all of these agents fail.",
+        remedy="Run each agent on its own machine, and set `bind_addr` or the `advertise` block to that machine's address.",
         subjects=_regions,
         look=_of_agents(Weight.WARNING, _loopback),
     ),
@@ -214,11 +223,12 @@ ARCHITECTURE_CHECKS = (
     Check(
         name="dedicated",
         what="No server is also a client.",
-        why="A busy task can slow the server down so much that it loses leadership.",
+        why="A busy task can slow the server down, and a slow server can lose leadership.",
         remedy="Drain these clients, and set `client { enabled = false }` on the servers.",
         subjects=_regions,
         look=_of_agents(
-            Weight.WARNING, lambda agent: "runs as both server and client" * (agent.roles == Role.SERVER | Role.CLIENT)
+            Weight.WARNING,
+            lambda agent: "the agent runs as both server and client" * (agent.roles == Role.SERVER | Role.CLIENT),
         ),
     ),
 )

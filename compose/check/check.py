@@ -37,10 +37,10 @@ class Check:
 
     def __post_init__(self) -> None:
         if not self.name.replace("-", "").isalpha() or not self.name.islower():
-            raise ValueError(f"check {self.name!r}: its name is one of words in lower case with hyphens between")
+            raise ValueError(f"check {self.name!r}: the name must be lower-case words separated by hyphens")
         for text in (self.what, self.why, self.remedy):
             if not text.endswith("."):
-                raise ValueError(f"check {self.name!r}: {text!r} is no sentence")
+                raise ValueError(f"check {self.name!r}: {text!r} is not a sentence")
 
     def findings(self, facts: Facts) -> Iterator[Finding]:
         """Yield what is wrong of each subject."""

@@ -51,7 +51,7 @@ With ACLs, the token needs `agent:read`, `node:read` and `operator:read`. The co
 under `scrape`. `--token`, `--ca-cert`, `--client-cert`, `--client-key` and Nomad's environment variables
 override them.
 
-From Prometheus it reads the targets, rules and configuration, and queries the series that the rules need. The number of
+The command reads the targets, rules and configuration from Prometheus, and queries the required series. The number of
 queries does not depend on the number of agents. Two kinds of missing series are not findings: series that appear only
 after an event, such as a missed heartbeat, and series that your version of Nomad does not export. `--alerts` lists the
 alerts that cannot fire without them. It marks an alert `limited` if the exporter sees only part of the cluster, such as

@@ -63,13 +63,13 @@ _READ_FROM: dict[Source, tuple[Metric, ...]] = {
 
 _LOG = "read the exporter's log"
 _CONSUL = "correct the address and token under `consul_checks` in outrider.yaml, then send the exporter SIGHUP"
-_TOKEN = "give the exporter a valid token with generated/policy.hcl, then send the exporter SIGHUP"  # noqa: S105
+_TOKEN = "give the exporter a valid token that has the policy in generated/policy.hcl, then send the exporter SIGHUP"  # noqa: S105
 _BLIND_REMEDIES = {
     "starting": f"check again in a minute; if nothing changes, {_LOG}",
     "denied": _TOKEN,
     "unreachable": "start the servers, or correct their addresses and the TLS files in outrider.yaml",
     "no leader": "read the runbook: `outrider runbook NomadNoLeader`",
-    "unreadable": f"{_LOG}, which names the response that it cannot parse",
+    "unreadable": f"{_LOG} to see which response cannot be parsed",
     "too many jobs": "purge the jobs that you do not need",
     "checks": f"make sure that the servers reach the clients, and {_LOG}",
     "consul": _CONSUL,
@@ -77,10 +77,10 @@ _BLIND_REMEDIES = {
 _BLIND_TO_CHECKS = {"checks": "Nomad's checks", "consul": "Consul's checks"}
 _UNWATCHED = {
     "no consul": (
-        "outrider.yaml names no Consul",
+        "Consul is not configured in outrider.yaml",
         "add `consul_checks` to outrider.yaml, then send the exporter SIGHUP",
     ),
-    "unreadable": ("their results cannot be read", f"{_LOG}; for services in Consul, {_CONSUL}"),
+    "unreadable": ("the check results cannot be read", f"{_LOG}; for services in Consul, {_CONSUL}"),
 }
 
 
@@ -145,8 +145,8 @@ def _blindness(watched: Watched) -> Iterator[Gap]:
     if denied:
         rules = ", ".join(dict.fromkeys(source.policy for source in sources))
         metrics = tuple(metric for source in sources for metric in _READ_FROM.get(source, ()))
-        text = f"may not read {', '.join(sorted(denied))}"
-        yield Gap(Weight.ERROR, text, f"{_TOKEN}; it needs {rules}", metrics, is_total=True)
+        text = f"is not allowed to read {', '.join(sorted(denied))}"
+        yield Gap(Weight.ERROR, text, f"{_TOKEN}; the token needs {rules}", metrics, is_total=True)
     for reason in sorted(_label(each, "reason") for each in watched.of(workload.BLIND)):
         remedy = _BLIND_REMEDIES.get(reason, _LOG)
         if reason in _BLIND_TO_CHECKS:
@@ -187,7 +187,8 @@ def _services(watched: Watched) -> Iterator[Gap]:
             f"does not watch the checks of {count} service{'s' * (count != 1)}, because {cause}: {', '.join(names)}{more}",
             remedy,
             _OF_CHECKS,
-            why="You are paged when the tasks of these services stop, but not when only their checks fail.",
+            why="You are paged when the tasks of these services stop. You are not paged when the tasks keep running "
+            "but their checks fail.",
         )
 
 
@@ -196,10 +197,11 @@ def _round(watched: Watched) -> Iterator[Gap]:
         if each.last > ROUND_SECONDS_MAX:
             yield Gap(
                 Weight.WARNING,
-                f"reads the checks of each group only every {round(each.last, 1):g} s",
+                f"reads the service checks of each task group only every {round(each.last, 1):g} s",
                 f"raise the exporter's option `-checks-per-second` by a factor of {each.last / ROUND_SECONDS_MAX + 0.05:.1f}",
                 _OF_CHECKS,
-                why=f"Above {ROUND_SECONDS_MAX:g} s, the page about failing checks can take longer than 60 s.",
+                why=f"If this interval is longer than {ROUND_SECONDS_MAX:g} s, a failing check can take more than 60 "
+                "s to page you.",
             )
 
 
@@ -208,9 +210,11 @@ def _state(watched: Watched) -> Iterator[Gap]:
         yield Gap(
             Weight.WARNING,
             "cannot save its state",
-            "make the state directory writable, or choose another with `-state-dir`; the exporter's log names the file",
+            "make the state directory writable, or choose another directory with `-state-dir`; the file's path "
+            "is in the exporter's log",
             (),
-            why="After a restart, the page about a failing check can become a warning, and dead clients can be missed.",
+            why="After the exporter restarts, a failing check may cause only a warning instead of a page. The "
+            "exporter may also miss dead clients.",
         )
 
 
@@ -220,12 +224,12 @@ def _runs(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             yield Seen(
                 Weight.ERROR,
                 prometheus.url,
-                f'outrider.yaml names an exporter for {region}, but no target there has role="{EXPORTER_ROLE}"',
-                remedy="add its scrape job with `outrider build --apply --merge-prometheus YOURS.yml`",
+                f'outrider.yaml lists an exporter for {region}, but no target in that region has role="{EXPORTER_ROLE}"',
+                remedy="add the exporter's scrape job with `outrider build --apply --merge-prometheus YOURS.yml`",
             )
     for each in exporters_of(prometheus, facts):
         if each.target.health == "down":
-            yield Seen(Weight.ERROR, f"{prometheus.url}, {each.place}", f"it is down: {each.target.error}")
+            yield Seen(Weight.ERROR, f"{prometheus.url}, {each.place}", f"the target is down: {each.target.error}")
 
 
 def _sees(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
@@ -235,13 +239,13 @@ def _sees(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
         yield Seen(Weight.ERROR, prometheus.url, seen, remedy="Allow queries to /api/v1/query, and check again.")
     for each in exporters:
         for gap in each.gaps():
-            yield Seen(gap.weight, f"{prometheus.url}, {each.place}", f"it {gap.text}", gap.why, gap.remedy)
+            yield Seen(gap.weight, f"{prometheus.url}, {each.place}", f"the exporter {gap.text}", gap.why, gap.remedy)
 
 
 EXPORTER_CHECKS = (
     Check(
         name="exporter",
-        what="Each exporter runs and is scraped.",
+        what="Each exporter is running and is scraped.",
         why="Without the exporter, most alerts about jobs cannot fire.",
         remedy="Start `outrider serve`, or correct its address under `serve` or `exporters` in outrider.yaml.",
         subjects=answering,
@@ -249,10 +253,10 @@ EXPORTER_CHECKS = (
     ),
     Check(
         name="exporter-sees",
-        what="Each exporter has full read access, and watches all namespaces and service checks. It reads each "
-        f"group's checks at least every {ROUND_SECONDS_MAX:g} s.",
-        why="No alert fires for jobs, checks or nodes that the exporter cannot read.",
-        remedy="The finding names what to change: the token, `consul_checks` or `-checks-per-second`.",
+        what="Each exporter has full read access, and watches all namespaces and service checks. Each exporter reads "
+        f"the checks of every task group at least every {ROUND_SECONDS_MAX:g} s.",
+        why="If the exporter cannot read a job, a check or a node, no alert about it can fire.",
+        remedy="The finding says what to change: the token, `consul_checks` or `-checks-per-second`.",
         subjects=answering,
         look=_sees,
     ),

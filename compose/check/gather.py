@@ -137,7 +137,7 @@ def ask_prometheus(url: str, clock: Clock | None = None, series: SeriesQueries |
     except PrometheusFailure as error:
         return PrometheusFacts(url=client.shown, error=str(error))
     except (ValueError, KeyError, TypeError) as error:
-        return PrometheusFacts(url=client.shown, error=f"its response is not from the Prometheus API: {error!r}")
+        return PrometheusFacts(url=client.shown, error=f"the response is not from the Prometheus API: {error!r}")
 
 
 def _prometheus(url: str, ask: Callable[..., Any], clock: Clock) -> PrometheusFacts:
@@ -190,7 +190,7 @@ def _relabelling(ask: Callable[..., Any]) -> dict[str, Any]:
         jobs = load_values(ask("status/config")["yaml"])["scrape_configs"] or ()
         return {"relabelling": {job["job_name"]: job.get("metric_relabel_configs") or () for job in jobs}}
     except YamlError as error:
-        return {"relabelling_error": f"its configuration cannot be read: {error}"}
+        return {"relabelling_error": f"the configuration cannot be read: {error}"}
     except (PrometheusFailure, KeyError, TypeError):
         return {}
 
@@ -208,6 +208,6 @@ def ask_alertmanager(url: str) -> AlertmanagerFacts:
     try:
         return AlertmanagerFacts(url=url, routing=read_routing(Alertmanagers([url]).status()))
     except YamlError as error:
-        return AlertmanagerFacts(url=url, error=f"its configuration cannot be read: {error}")
+        return AlertmanagerFacts(url=url, error=f"the configuration cannot be read: {error}")
     except (AlertmanagerError, ValueError) as error:
         return AlertmanagerFacts(url=url, error=str(error))

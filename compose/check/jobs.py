@@ -21,7 +21,7 @@ JOB_CHECKS = (
     Check(
         name="job-settings",
         what="Every `outrider_*` key in a job's `meta` is valid, and Outrider can parse every periodic schedule.",
-        why="An invalid setting is ignored. If a schedule cannot be parsed, its missed runs are not reported.",
+        why="An invalid setting is ignored. If Outrider cannot parse a job's schedule, no alert fires when the job misses a run.",
         remedy="Correct the job file, and run the job again.",
         subjects=_asked,
         look=_problems,

@@ -34,7 +34,7 @@ def _senders(facts: Facts) -> Sequence[str]:
 
 def _sends(url: str, facts: Facts) -> Iterator[Seen]:
     if any(prometheus.url == url and prometheus.alertmanagers == 0 for prometheus in facts.prometheus):
-        yield Seen(Weight.ERROR, url, "it has no Alertmanager to send alerts to")
+        yield Seen(Weight.ERROR, url, "no Alertmanager is configured in this Prometheus")
 
 
 NOTIFICATION_CHECKS = (
@@ -50,7 +50,7 @@ NOTIFICATION_CHECKS = (
         name="alertmanagers",
         what="Each Prometheus sends its alerts to an Alertmanager.",
         why="Without Alertmanager, no notification is sent.",
-        remedy="Add Alertmanager under `alerting` in the configuration of Prometheus, as generated/prometheus.yml does.",
+        remedy="Add Alertmanager under `alerting` in the Prometheus configuration. See generated/prometheus.yml for an example.",
         subjects=_senders,
         look=_sends,
     ),

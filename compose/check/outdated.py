@@ -36,7 +36,9 @@ def _alerts(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     ours = {rule.group for rule in alerts if (rule.name, rule.expr) in written and rule.name == "NomadQuorumLost"}
     changed |= {rule.name for rule in alerts if rule.group in ours and rule.name not in facts.rules}
     if changed:
-        yield Seen(Weight.ERROR, prometheus.url, f"its rules are older than outrider.yaml: {some(sorted(changed))}")
+        yield Seen(
+            Weight.ERROR, prometheus.url, f"the loaded rules are older than outrider.yaml: {some(sorted(changed))}"
+        )
 
 
 def _with_routing(facts: Facts) -> Sequence[AlertmanagerFacts]:
@@ -49,14 +51,15 @@ def _routes(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
     names = alertmanager.routing.names
     is_merged = any(name.startswith(prefix_of(facts.settings)) for name in names)
     if is_merged and facts.fingerprint not in names:
-        yield Seen(Weight.ERROR, alertmanager.url, "its routes and receivers are older than outrider.yaml")
+        yield Seen(Weight.ERROR, alertmanager.url, "the loaded routes and receivers are older than outrider.yaml")
 
 
 OUTDATED_CHECKS = (
     Check(
         name="loaded-alerts",
-        what="The loaded alerts match outrider.yaml in their `for`, labels and texts. No disabled alert is still loaded.",
-        why="A change in outrider.yaml has no effect until it is built and loaded.",
+        what="The loaded alerts have the same `for` duration, labels and texts as in outrider.yaml. Disabled alerts "
+        "are not loaded.",
+        why="A change in outrider.yaml has no effect until you build and load the new rules.",
         remedy="Run `outrider deploy` or `outrider build --merge-prometheus YOURS.yml --apply`, or load generated/rules/nomad.yml again.",
         subjects=with_settings,
         look=_alerts,

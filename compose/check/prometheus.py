@@ -48,22 +48,27 @@ def _interval(seconds: float, place: str, facts: Facts) -> Iterator[Seen]:
     expected = facts.longest_scrape_interval_seconds
     said = format_duration(seconds)
     if seconds >= PROMETHEUS_EXPIRY_SECONDS / SCRAPES_OF_AN_EVENT:
-        seen = f"the interval is {said}, but Nomad exports an event's counter for only {PROMETHEUS_EXPIRY_SECONDS:g} s"
-        yield Seen(Weight.ERROR, place, seen, why="Prometheus can miss an event, and its alert then never fires.")
+        seen = (
+            f"the interval is {said}, but Nomad exports a counter for only {PROMETHEUS_EXPIRY_SECONDS:g} s after the "
+            "event that it counts"
+        )
+        yield Seen(
+            Weight.ERROR, place, seen, why="Prometheus can miss an event. The alert for that event then never fires."
+        )
     elif seconds > expected:
         window = format_duration(facts.shortest_window_seconds)
         yield Seen(
             Weight.ERROR,
             place,
-            f"the interval is {said}, but the rules were built for {format_duration(expected)}. Their "
-            f"shortest range is {window} and must contain {WINDOW_SCRAPES:g} scrapes",
+            f"the interval is {said}, but the rules were built for {format_duration(expected)}. The shortest "
+            f"range in the rules is {window}, and that range must contain {WINDOW_SCRAPES:g} scrapes",
         )
     elif 0 < seconds < expected and facts.settings is not None:
         yield Seen(
             Weight.WARNING,
             place,
             f"the interval is {said}, but outrider.yaml says {format_duration(expected)}",
-            why="Alerts fire later than they could, because the rules are built for the `scrape_interval` in outrider.yaml.",
+            why="Alerts fire later than necessary, because the rules are built for the `scrape_interval` in outrider.yaml.",
             remedy=f"Set `scrape_interval: {said}` in outrider.yaml. Then run `outrider build` and reload Prometheus.",
         )
 
@@ -73,7 +78,7 @@ def _rules(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     wanted = facts.rules if facts.settings is not None else frozenset(_SIGNS_OF_RULES)
     lacking = sorted(wanted - {rule.name for rule in prometheus.rules})
     if lacking:
-        seen = f"it has not loaded {len(lacking)} of {len(wanted)} rules, such as {lacking[0]}"
+        seen = f"Prometheus has not loaded {len(lacking)} of {len(wanted)} rules, such as {lacking[0]}"
         yield Seen(Weight.ERROR, prometheus.url, seen)
     if facts.settings is not None:
         yield from _as_built(prometheus, facts.settings, lacking)
@@ -82,7 +87,7 @@ def _rules(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             yield Seen(
                 Weight.ERROR,
                 f"{prometheus.url}, rule {rule.name}",
-                f"its last evaluation failed: {rule.error}",
+                f"the rule's last evaluation failed: {rule.error}",
                 why="Alerts that depend on this rule cannot fire.",
                 remedy="The usual cause is two targets with the same labels. Give each target a unique `instance` label.",
             )
@@ -97,7 +102,7 @@ def _as_built(prometheus: PrometheusFacts, settings: RuleSettings, lacking: Sequ
         yield Seen(
             Weight.ERROR,
             prometheus.url,
-            f"it has an outdated version of {len(old)} of {len(written)} rules, such as {old[0]}",
+            f"Prometheus has an outdated version of {len(old)} of {len(written)} rules, such as {old[0]}",
             why="The loaded rules were built from other settings, or by another version of Outrider.",
             remedy="Run `outrider build --apply --merge-prometheus YOURS.yml` or `outrider deploy`, or load generated/rules/nomad.yml again.",
         )
@@ -109,7 +114,7 @@ def _as_built(prometheus: PrometheusFacts, settings: RuleSettings, lacking: Sequ
             Weight.ERROR if seconds > expected else Weight.WARNING,
             f"{prometheus.url}, interval of the rule group",
             f"the interval is {format_duration(seconds)}, but outrider.yaml says {format_duration(expected)}",
-            why="The detection times of the alerts depend on this interval.",
+            why="This interval affects how quickly alerts fire.",
             remedy="Load generated/rules/nomad.yml unchanged, or set `evaluation_interval` in outrider.yaml to this interval.",
         )
 
@@ -118,7 +123,11 @@ def _clock(prometheus: PrometheusFacts, _: Facts) -> Iterator[Seen]:
     seconds = prometheus.clock_seconds
     if seconds is not None and abs(seconds) > _CLOCK_SECONDS_MAX:
         direction = "ahead of" if seconds > 0 else "behind"
-        yield Seen(Weight.WARNING, prometheus.url, f"its clock is {abs(seconds):.1f} s {direction} this machine's")
+        yield Seen(
+            Weight.WARNING,
+            prometheus.url,
+            f"Prometheus's clock is {abs(seconds):.1f} s {direction} this machine's clock",
+        )
 
 
 def _scraped(facts: Facts) -> Sequence[AgentFacts]:
@@ -137,7 +146,7 @@ def _samples(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
 
 def _head(prometheus: PrometheusFacts, _: Facts) -> Iterator[Seen]:
     if prometheus.head_series is not None and prometheus.head_series > HEAD_SERIES_MAX:
-        seen = f"it holds {prometheus.head_series} series (threshold: {HEAD_SERIES_MAX})"
+        seen = f"Prometheus holds {prometheus.head_series} series (threshold: {HEAD_SERIES_MAX})"
         yield Seen(Weight.WARNING, prometheus.url, seen)
 
 
@@ -152,15 +161,15 @@ PROMETHEUS_CHECKS = (
     ),
     Check(
         name="token-files",
-        what="Each token file for Prometheus contains only the token. Files that cannot be read here are skipped.",
-        why="Prometheus sends the whole file as the token, so its scrapes or its discovery fail.",
+        what="Each token file for Prometheus contains only the token. A file is skipped if it cannot be read on this machine.",
+        why="Prometheus sends the whole file as the token. Any extra content makes scrapes or service discovery fail.",
         remedy="Save only the token in the file, as UTF-8 without a byte order mark.",
         subjects=lambda facts: tuple(facts.token_files),
         look=_token_file,
     ),
     Check(
         name="scrape-intervals",
-        what="The scrape interval is below 30 s, and matches the interval in the rules.",
+        what="The scrape interval is below 30 s, and the rules were built for that interval.",
         why="With too few samples in a range, rates are wrong or missing.",
         remedy="Use the same `scrape_interval` in Prometheus and in outrider.yaml. If you change outrider.yaml, run `outrider build`.",
         subjects=answering,
@@ -176,7 +185,7 @@ PROMETHEUS_CHECKS = (
     ),
     Check(
         name="prometheus-clock",
-        what="The clock of each Prometheus is within 1 s of this machine's.",
+        what="The clock of each Prometheus is within 1 s of this machine's clock.",
         why="The rules compare certificate expiry and heartbeat times with the clock of Prometheus.",
         remedy="Sync the host's clock with NTP or chrony.",
         subjects=answering,

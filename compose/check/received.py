@@ -87,10 +87,10 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
         said = [f"drop {some(dropped)}"] * bool(dropped) + [f"rename {some(renamed)}"] * bool(renamed)
         yield _seen(
             f"{prometheus.url}, metric_relabel_configs of job {pool}",
-            f"they {' and '.join(said)}, which rules need",
+            f"the relabelling steps {' and '.join(said)}, but the rules need these metrics",
             names,
             facts,
-            "Exclude these metrics from every `drop` and `replace` action, and include them in every `keep`.",
+            "Exclude these metrics from every `drop` and `replace` action. Include them in every `keep` action.",
         )
     explained = {name for names in relabelled.values() for name in names}
     missing = {name: targets for name, targets in _missing(prometheus, facts).items() if name not in explained}
@@ -98,10 +98,12 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     if strays:
         yield _seen(
             f"{prometheus.url}, job {_pools(missing[name] for name in strays)}",
-            f"the rules do not receive {some(strays)}, because no target has the same {_labels(prometheus.strays[strays[0]], prometheus, facts)}",
+            f"the rules do not receive {some(strays)}, because the series are labelled "
+            f"{_labels(prometheus.strays[strays[0]], prometheus, facts)} and no target is labelled that way",
             strays,
             facts,
-            "Remove `honor_labels: true` from the job, and any `metric_relabel_configs` that change these labels.",
+            "Remove `honor_labels: true` from the scrape job. Also remove any `metric_relabel_configs` that "
+            "change these labels.",
         )
     gone = [name for name in missing if name not in prometheus.strays]
     if gone:
@@ -110,7 +112,7 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
         yield _seen(
             f"{prometheus.url}, job {_pools(missing[name] for name in gone)}",
             f"the rules receive {gone[0]} from {has} of {should} agents that export it"
-            + (f"; also incomplete: {some(gone[1:])}" if gone[1:] else ""),
+            + (f"; these metrics are also incomplete: {some(gone[1:])}" if gone[1:] else ""),
             [name for name in gone if not received.get(name)],
             facts,
             "Check that the scrape job's `metric_relabel_configs`, `params` and `metrics_path` do not drop or change these series.",
@@ -157,9 +159,9 @@ def _labels(stray: Mapping[str, str], prometheus: PrometheusFacts, facts: Facts)
 RECEIVED_CHECKS = (
     Check(
         name="series",
-        what="Prometheus stores every series that the rules need, from every agent, with the target's labels.",
+        what="Prometheus stores all required series from every agent, and each series has the labels of its target.",
         why="The rules join series with `up` on the labels `cluster`, `region` and `instance`.",
-        remedy="Remove `honor_labels`, and any `metric_relabel_configs` that drop, rename or relabel these series.",
+        remedy="Remove `honor_labels`. Also remove any `metric_relabel_configs` that drop, rename or relabel these series.",
         subjects=with_settings,
         look=_received,
     ),

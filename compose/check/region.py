@@ -50,12 +50,20 @@ class Size:
 
 
 SIZES = (
-    Size(1, "One server is only for testing: if it fails, the cluster is down.", is_sound=False),
+    Size(1, "Use a single server only for testing. If that server fails, the cluster is down.", is_sound=False),
     Size(2, "Two servers are worse than one: if either fails, all writes stop.", is_sound=False),
     Size(3, "The minimum for production.", is_sound=True),
-    Size(4, "Four servers tolerate one failure, as three do, and writes are slower.", is_sound=False),
-    Size(5, "Five servers tolerate a failure even while one is down for maintenance.", is_sound=True),
-    Size(6, "Six servers tolerate two failures, as five do, and writes are slower.", is_sound=False),
+    Size(
+        4,
+        "Four servers tolerate only one failure, the same as three servers. Writes are slower with four.",
+        is_sound=False,
+    ),
+    Size(5, "Five servers tolerate a failure even while one server is down for maintenance.", is_sound=True),
+    Size(
+        6,
+        "Six servers tolerate only two failures, the same as five servers. Writes are slower with six.",
+        is_sound=False,
+    ),
     Size(7, "The recommended maximum: each write waits for four servers.", is_sound=True),
 )
 """How many servers a region may have, and what that means."""
@@ -74,12 +82,12 @@ def _size(region: RegionFacts, _: Facts) -> Iterator[Seen]:
     many = sum(member.get("Status") != "left" for member in region.members)
     size = next((each for each in SIZES if each.servers == many), None)
     if size is None:
-        yield Seen(Weight.WARNING, _named(region), f"it has {many} servers; the recommended maximum is 7")
+        yield Seen(Weight.WARNING, _named(region), f"the region has {many} servers; the recommended maximum is 7")
     elif not size.is_sound:
         yield Seen(
             Weight.WARNING,
             _named(region),
-            f"it has {counted(many, 'server')} and tolerates {counted(size.tolerance, 'failure')}",
+            f"the region has {counted(many, 'server')} and tolerates {counted(size.tolerance, 'failure')}",
             why=size.remark,
         )
 
@@ -88,7 +96,7 @@ def _members(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
     for member in region.members:
         status = member.get("Status")
         if status not in {"alive", "left"}:
-            yield Seen(Weight.ERROR, f"server {member.get('Name')}", f"its gossip status is {status}")
+            yield Seen(Weight.ERROR, f"server {member.get('Name')}", f"the server's gossip status is {status}")
     expected = facts.expected.get(region.name)
     alive = sum(member.get("Status") == "alive" for member in region.members)
     if expected is not None and alive != expected.servers:
@@ -110,7 +118,7 @@ def _autopilot(region: RegionFacts, _: Facts) -> Iterator[Seen]:
             yield Seen(
                 Weight.ERROR,
                 f"server {server.get('Name')}",
-                f"autopilot reports it unhealthy, last contact {contact} ago",
+                f"autopilot reports the server as unhealthy; the last contact was {contact} ago",
             )
     voters = len(health.get("Voters") or ())
     tolerance = health.get("FailureTolerance")
@@ -119,7 +127,7 @@ def _autopilot(region: RegionFacts, _: Facts) -> Iterator[Seen]:
         yield Seen(
             Weight.ERROR,
             _named(region),
-            f"its {voters} voters tolerate {counted(tolerance, 'failure')}, but should tolerate {expected}",
+            f"the region's {voters} voters tolerate {counted(tolerance, 'failure')}, but should tolerate {expected}",
         )
     others = [server.get("Name") for server in health.get("Servers") or () if not server.get("Voter", True)]
     if others:
@@ -128,14 +136,14 @@ def _autopilot(region: RegionFacts, _: Facts) -> Iterator[Seen]:
             _named(region),
             f"non-voting servers: {', '.join(map(str, others))}",
             why="A non-voter does not add to the failure tolerance.",
-            remedy="Wait until autopilot promotes the server. For a read replica, ignore this warning.",
+            remedy="Wait until autopilot promotes the server. If the server is a read replica, ignore this warning.",
         )
 
 
 def _leader(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
     leaders = [agent.name for agent in facts.servers_of(region.name) if agent.is_leader]
     if not region.leader and not leaders:
-        yield Seen(Weight.ERROR, _named(region), "it has no leader")
+        yield Seen(Weight.ERROR, _named(region), "the region has no leader")
     if len(leaders) > 1:
         yield Seen(Weight.ERROR, _named(region), f"{', '.join(leaders)} each claim to be the leader")
 
@@ -167,7 +175,7 @@ def _commit(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
 def _disk(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
     # They measure the same writes: one finding is enough.
     for metric in DISK_TIMERS:
-        found = list(_slow(agent, metric, DISK_MILLISECONDS_MAX, "a write to its Raft log takes"))
+        found = list(_slow(agent, metric, DISK_MILLISECONDS_MAX, "a write to the Raft log takes"))
         if found:
             yield from found
             return
@@ -222,8 +230,9 @@ def _log(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
         yield Seen(
             Weight.ERROR,
             agent.place,
-            f"its Raft log covers only the last {age / 1000:.0f} s",
-            why="A follower that is down for longer must load a whole snapshot, and may never catch up.",
+            f"the server's Raft log covers only the last {age / 1000:.0f} s",
+            why="If a follower is down for longer than the log covers, the follower must load a whole snapshot and "
+            "may never catch up.",
             remedy="Find the source of the writes, such as jobs in a crash loop. On Nomad, you can also raise "
             "`server.raft_trailing_logs`.",
             metric=raft.LEADER_OLDEST_LOG_AGE.name,
@@ -238,7 +247,8 @@ def _snapshot(agent: AgentFacts, entries: int) -> Iterator[Seen]:
         yield Seen(
             Weight.WARNING,
             agent.place,
-            f"its last snapshot was {age / 3_600:.1f} h and {entries} entries ago; a snapshot is due every {due} entries",
+            f"the last snapshot is {age / 3600:.1f} h old, and {entries} entries were written after it; a "
+            f"snapshot is due every {due} entries",
             metric=outrider.RAFT_SNAPSHOT_AGE_SECONDS.name,
         )
 
@@ -256,14 +266,14 @@ REGION_CHECKS = (
         name="members",
         what="All servers are alive, and their number matches outrider.yaml.",
         why="While a server is down, the region tolerates fewer failures.",
-        remedy="Start the server, or remove it with `server force-leave` and add a new one.",
+        remedy="Start the server. If you cannot, remove it with `server force-leave` and add a new server.",
         subjects=_regions,
         look=_members,
     ),
     Check(
         name="autopilot",
-        what="Autopilot reports every server healthy, and the failure tolerance matches the number of voters.",
-        why="The region tolerates fewer failures than its size suggests.",
+        what="Autopilot reports every server as healthy. The failure tolerance is as expected for the number of voters.",
+        why="The region tolerates fewer failures than expected for its number of servers.",
         remedy="Run `operator autopilot health`, and read the log of the unhealthy server.",
         subjects=_regions,
         look=_autopilot,
@@ -287,7 +297,7 @@ REGION_CHECKS = (
     Check(
         name="commit-time",
         what="A Raft commit takes 50 ms or less.",
-        why="Every placement waits for several commits.",
+        why="Placing an allocation takes several Raft commits.",
         remedy="Check the servers' disks, then the network between them.",
         subjects=_leading,
         look=_commit,
@@ -296,13 +306,13 @@ REGION_CHECKS = (
         name="disk",
         what="Writing to the Raft log takes 25 ms or less.",
         why="Every write to the cluster waits for this disk.",
-        remedy="Put `data_dir` on a dedicated SSD with power-loss protection.",
+        remedy="Put `data_dir` on a dedicated SSD that has power-loss protection.",
         subjects=_raft_servers,
         look=_disk,
     ),
     Check(
         name="raft-log",
-        what="Snapshots are taken on time and keep the Raft log short. The log still covers at least the last minute.",
+        what="Snapshots are taken on time, so the Raft log stays short. The Raft log covers at least the last minute.",
         why="A long log fills the disk and makes a restart slow.",
         remedy="Check the free space in `data_dir`, and look for snapshot errors in the server's log.",
         subjects=_raft_servers,

@@ -145,8 +145,9 @@ def unscraped_watchers(facts: Facts) -> Iterator[str]:
             is_scraped = any(takes(facts.dialect, role, target) for target in prometheus.targets)
             if not is_scraped and selector_of(role, facts.dialect) == shipped:
                 yield (
-                    f"{prometheus.url} does not scrape {role.capitalize()} ({shipped}), so alerts about it cannot fire; "
-                    "add its job with `outrider build --apply --merge-prometheus YOURS.yml`"
+                    f"{prometheus.url} does not scrape {role.capitalize()} ({shipped}), so alerts about "
+                    f"{role.capitalize()} cannot fire; add the scrape job with `outrider build --apply "
+                    "--merge-prometheus YOURS.yml`"
                 )
 
 
@@ -182,7 +183,10 @@ def _remedy(role: str, of_agents: Sequence[ScrapeTarget], facts: Facts) -> str:
     if role in _ROLES and not of_agents:
         return "Add the scrape jobs with `outrider build --apply --merge-prometheus YOURS.yml`."
     if role == CLIENT_ROLE and facts.has_http_discovery:
-        return "Start `outrider serve`, or the service at `http.url` in outrider.yaml. Prometheus discovers the clients through that service."
+        return (
+            "Start the service that Prometheus uses to discover the clients. This is `outrider serve`, or the "
+            "service at `http.url` in outrider.yaml."
+        )
     jobs = sorted({target.labels.get("job", "") for target in of_agents} - {""})
     if role not in _ROLES or len(jobs) != 1:
         return f"Set `selectors` in outrider.yaml to match the labels of these targets, or add the targets to Prometheus. {_RELOAD}"
@@ -190,7 +194,7 @@ def _remedy(role: str, of_agents: Sequence[ScrapeTarget], facts: Facts) -> str:
     both = [agent.place for agent in facts.agents if agent.roles == Role.AGENT]
     return (
         f"If this job scrapes all agents, set `selectors: {{servers: {job}, clients: {job}}}` in outrider.yaml. "
-        "List every server with the name or address in its `instance` label. "
+        "List every server in outrider.yaml, using the name or address from the server's `instance` label. "
         + (f"These agents are both server and client, so list them under `clients` too: {some(both)}. " if both else "")
         + _RELOAD
     )
@@ -210,8 +214,8 @@ def _same_targets(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             Weight.ERROR,
             f"outrider.yaml, selectors.servers ({selector_of(SERVER_ROLE, facts.dialect)}) and selectors.clients "
             f"({selector_of(CLIENT_ROLE, facts.dialect)})",
-            f"the rules count these targets of {prometheus.url} as both server and client, because both selectors match: "
-            f"{some([agent.name for agent in halves])}",
+            f"both selectors match these targets of {prometheus.url}, so the rules count each target as both "
+            f"server and client: {some([agent.name for agent in halves])}",
             why="Clients are counted as servers, so a lost quorum is not detected.",
             remedy=f"List all servers in outrider.yaml, or use selectors that separate servers from clients. {_RELOAD}",
         )
@@ -238,9 +242,10 @@ def _labels(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
         yield Seen(
             Weight.ERROR,
             f"{prometheus.url}, job {pool}",
-            f'its targets {some(agents)} {has}, but the rules select {label}="{value}"',
-            remedy=f"Give these targets the label `{label}: {value}`. If another label holds the {name}, set `labels.{name}` in "
-            f'outrider.yaml to the name of that label. If you have only one {name} and no label for it, set `labels.{name}` to "". {_RELOAD}',
+            f'the targets {some(agents)} {has}, but the rules select {label}="{value}"',
+            remedy=f"Give these targets the label `{label}: {value}`. If the targets have the {name} in a different "
+            f"label, set `labels.{name}` in outrider.yaml to the name of that label. If you have only one {name} "
+            f'and no label for it, set `labels.{name}` to "". {_RELOAD}',
         )
 
 
@@ -255,7 +260,7 @@ def _targets(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     ]
     if lacking:
         verb = "is" if len(lacking) == 1 else "are"
-        seen = f"{some([agent.place for agent in lacking])} {verb} not among its targets"
+        seen = f"{some([agent.place for agent in lacking])} {verb} not among the targets of this Prometheus"
         yield Seen(Weight.ERROR, prometheus.url, seen)
     for agent in facts.agents:
         target = target_of(agent, prometheus, facts)
@@ -285,7 +290,7 @@ def _numbers(prometheus: PrometheusFacts, facts: Facts, said: Role) -> Iterator[
         if scraped < len(live) and not role & said:
             names = _unscraped(live, targets, facts.dialect)
             named = f"; not scraped: {some(names)}" if len(names) == len(live) - scraped else ""
-            seen = f"it scrapes {scraped} of {counted(len(live), what)}{named}"
+            seen = f"Prometheus scrapes {scraped} of {counted(len(live), what)}{named}"
             yield Seen(Weight.WARNING, prometheus.url, seen)
 
 
@@ -311,7 +316,7 @@ def _target(
         yield Seen(
             Weight.ERROR,
             place,
-            f"{agent.place} answers from this machine, but Prometheus cannot scrape it: {target.error}",
+            f"{agent.place} can be reached from this machine, but Prometheus cannot scrape it: {target.error}",
             remedy="Check the target's address, the firewall and the TLS settings between Prometheus and the agent.",
         )
     yield from _role(target, agent, place, facts, said)
@@ -328,14 +333,14 @@ def _role(target: ScrapeTarget, agent: AgentFacts, place: str, facts: Facts, sai
             Weight.WARNING,
             place,
             f"the agent is both server and client, but the rules treat it only as a {word}",
-            why="The rules watch only one of its roles, or count the agent twice.",
+            why="The rules either monitor only one of the agent's two roles, or count the agent twice.",
             remedy=f"List the agent under both `servers` and `clients` in outrider.yaml. {_RELOAD}",
         )
     else:
         yield Seen(
             Weight.ERROR,
             place,
-            f"the agent is not a {word}, but the rules treat it as one",
+            f"the agent is not a {word}, but the rules treat it as a {word}",
             why="The alerts count the wrong number of servers and clients.",
             remedy=f"In outrider.yaml, move the agent from `{word}s` to `{other}s`, or fix `selectors`. {_RELOAD}",
         )
@@ -350,8 +355,8 @@ def _not_asked(prometheus: PrometheusFacts, facts: Facts, asked: Sequence[Scrape
             yield Seen(
                 Weight.ERROR,
                 f"{prometheus.url}, target {target.url}",
-                f"it is down: {target.error}",
-                remedy="Start the program at this address, or remove it from the targets of Prometheus.",
+                f"the target is down: {target.error}",
+                remedy="Start the program at this address, or remove the address from the targets of Prometheus.",
             )
 
 
@@ -359,7 +364,7 @@ TARGET_CHECKS = (
     Check(
         name="selectors",
         what="The server selector matches the servers, and the client selector matches the clients.",
-        why="The rules see only the targets that their selectors match.",
+        why="The rules ignore a target unless a selector matches it.",
         remedy=f"Set `selectors` in outrider.yaml to match the labels of the targets. {_RELOAD}",
         subjects=with_settings,
         look=_selectors,
@@ -374,7 +379,7 @@ TARGET_CHECKS = (
     ),
     Check(
         name="targets",
-        what="Every live server and ready client is a target, is up, and has the right role.",
+        what="Prometheus scrapes every live server and every ready client. Each target is up and has the right role.",
         why="No alert can fire for an agent that is not scraped.",
         remedy=f"Add the agent to outrider.yaml. {_RELOAD}",
         subjects=answering,

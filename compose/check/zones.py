@@ -25,11 +25,11 @@ def _merged_zones(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
 ZONE_CHECKS = (
     Check(
         name="zone-labels",
-        what="The target label `datacenter` differs for each Nomad datacenter.",
-        why="NomadZoneDown cannot fire for a zone that shares its label with another zone.",
+        what="Targets in different Nomad datacenters have different `datacenter` labels.",
+        why="If two zones have the same label, NomadZoneDown cannot fire for either zone alone.",
         remedy=(
             'With Consul discovery, add `tags = ["datacenter=ZONE"]` to the `consul` block of each Nomad agent. '
-            "For listed agents, correct `datacenter` in outrider.yaml."
+            "For agents that are listed in outrider.yaml, correct `datacenter` in that file."
         ),
         subjects=answering,
         look=_merged_zones,

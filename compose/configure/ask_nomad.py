@@ -110,8 +110,8 @@ def _access(api: ApiSettings, agent: AgentFacts) -> Access:
         return Access()
     if api.tls_skip_verify or api.ca_path:
         raise ConfigureError(
-            f"{api.address} is reached with {'--tls-skip-verify' if api.tls_skip_verify else '--ca-path'}, which Prometheus "
-            "has no setting for; give the CA file with --ca-cert"
+            f"you connect to {api.address} with {'--tls-skip-verify' if api.tls_skip_verify else '--ca-path'}, "
+            "but the generated Prometheus configuration needs a CA file; give the CA file with --ca-cert"
         )
     role = "server" if Role.SERVER in agent.roles else "client"
     usual = Access(is_https=True, server_name=_USUAL_NAME).server_name_of(role, agent.region)
@@ -175,7 +175,11 @@ def _problem(api: ApiSettings) -> str:
             text = session.get_text("/v1/metrics", {"format": "prometheus"})
     except ApiError as error:
         is_off = error.status == HTTPStatus.UNSUPPORTED_MEDIA_TYPE
-        return "its `telemetry` block lacks `prometheus_metrics = true`" if is_off else explained(api.address, error)
+        return (
+            "`prometheus_metrics = true` is missing from the server's `telemetry` block"
+            if is_off
+            else explained(api.address, error)
+        )
     except ApiFailure as error:
         return explained(api.address, error)
     return "" if SERIES_OF_SERVERS in text else f"no server answers at {api.address}"

@@ -67,13 +67,14 @@ def ask_alertmanager(url: str, cluster: str, regions: Sequence[str], receiver: s
     except AlertmanagerError as error:
         raise ConfigureError(f"--alertmanager {url}: {error}") from None
     except YamlError as error:
-        raise ConfigureError(f"--alertmanager {url}: its configuration cannot be read: {error}") from None
+        raise ConfigureError(f"--alertmanager {url}: Alertmanager's configuration cannot be read: {error}") from None
     except ValueError:
         raise ConfigureError(f"{url} is not Alertmanager; check the address") from None
     theirs = tuple(name for name in routing.notifying if not name.startswith(PREFIX))
     if receiver and receiver not in theirs:
         raise ConfigureError(
-            f"--receiver is {receiver!r}, and {url} has no such receiver that notifies anyone; it has {', '.join(theirs) or 'none'}"
+            f"--receiver is {receiver!r}, but at {url} that receiver does not exist or notifies nobody; the "
+            f"usable receivers are: {', '.join(theirs) or 'none'}"
         )
     routes = [each for each in routing.route.get("routes") or () if not str(each.get("receiver")).startswith(PREFIX)]
     unmerged = replace(routing, route={**routing.route, "routes": routes})
@@ -108,14 +109,14 @@ def ask_grafana(url: str) -> str:
             body = None
         except requests.RequestException as error:
             raise ConfigureError(
-                f"no Grafana answers at {place} ({type(error).__name__}); is it running there?"
+                f"Grafana does not answer at {place} ({type(error).__name__}); check that Grafana is running there"
             ) from None
     if not isinstance(body, Mapping) or "database" not in body:
-        raise ConfigureError(f"{place} is not Grafana; give the URL that you open in a browser, with its path")
+        raise ConfigureError(f"{place} is not Grafana; give the URL that you open in a browser, including the path")
     return place
 
 
 def _check_url(option: str, url: str, example: str) -> None:
     parts: Any = urlsplit(url)
     if parts.scheme not in {"http", "https"} or not parts.hostname:
-        raise ConfigureError(f"{option} is {url!r}, which is not a URL; write one such as {example}")
+        raise ConfigureError(f"{option} is {url!r}, which is not a URL; write a URL such as {example}")

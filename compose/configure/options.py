@@ -28,16 +28,21 @@ _CHOICES = ("receiver", "create_token")
 
 _OPTIONS = (
     click.option("--nomad", metavar="URL", help="HTTP address of any agent of the cluster. [env: NOMAD_ADDR]"),
-    click.option("--prometheus", metavar="URL", help="Your Prometheus, whether it scrapes Nomad already or not."),
-    click.option("--alertmanager", metavar="URL", help="Your Alertmanager, whose receivers are used."),
+    click.option("--prometheus", metavar="URL", help="URL of your Prometheus. It does not have to scrape Nomad yet."),
     click.option(
-        "--receiver", metavar="NAME", help="The Alertmanager receiver to notify. [default: chosen by its routes]"
+        "--alertmanager", metavar="URL", help="URL of your Alertmanager. Outrider uses its existing receivers."
     ),
-    click.option("--grafana", metavar="URL", help="Your Grafana, for the links in notifications."),
+    click.option(
+        "--receiver",
+        metavar="NAME",
+        help="The Alertmanager receiver to notify. [default: the receiver that Alertmanager's routes select]",
+    ),
+    click.option("--grafana", metavar="URL", help="URL of your Grafana. Notifications link to it."),
     click.option(
         "--create-token",
         metavar="FILE",
-        help="With ACLs: create a read-only policy and a token for `outrider serve`. Needs a management token.",
+        help="If ACLs are enabled, create a read-only policy and a token for `outrider serve`. This option needs a "
+        "management token.",
     ),
     click.option(
         "-f",
@@ -83,10 +88,12 @@ def asks_around(command: Callable[[Asked, Path], None]) -> Callable[..., None]:
         known = _remembered(file)
         given = {name: text or known.get(name) for name, text in options.items()}
         if not given["nomad"] and not os.environ.get("NOMAD_ADDR"):
-            raise click.UsageError("name an agent of the cluster, such as --nomad http://10.0.0.11:4646")
+            raise click.UsageError(
+                "give the address of any agent in the cluster, such as --nomad http://10.0.0.11:4646"
+            )
         watchers = {name: given.pop(name) or "" for name in (*_WATCHERS, *_CHOICES)}
         if watchers["receiver"] and not watchers["alertmanager"]:
-            raise click.UsageError("--receiver names a receiver of your Alertmanager; add --alertmanager URL")
+            raise click.UsageError("--receiver needs the address of your Alertmanager; add --alertmanager URL")
         if watchers["create_token"]:
             watchers["create_token"] = str(Path(watchers["create_token"]).absolute())
         address = given.pop("nomad")

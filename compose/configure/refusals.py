@@ -12,21 +12,22 @@ _SHOWN_MAX = 120
 _OF_UNREACHABLE = (
     (
         "certificate is not valid for",
-        "give the name in its certificate with --tls-server-name, such as server.REGION.nomad",
+        "set --tls-server-name to a name in the agent's certificate, such as server.REGION.nomad",
     ),
-    ("failed to verify certificate", "name the file of the CA that signed it with --ca-cert"),
+    ("failed to verify certificate", "set --ca-cert to the file of the CA that signed the agent's certificate"),
     ("CERTIFICATE_REQUIRED", "give a client certificate with --client-cert and --client-key"),
     ("no client certificate was shown", "give a client certificate with --client-cert and --client-key"),
-    ("WRONG_VERSION_NUMBER", "it does not use TLS: write http://"),
-    ("RECORD_LAYER_FAILURE", "it does not use TLS: write http://"),
-    ("invalid path", "give existing files with --ca-cert, --client-cert and --client-key"),
-    ("EOF", "if it uses TLS, write https://"),
-    ("reset by peer", "if it uses TLS, write https://"),
+    ("WRONG_VERSION_NUMBER", "the agent does not use TLS, so start the address with http://"),
+    ("RECORD_LAYER_FAILURE", "the agent does not use TLS, so start the address with http://"),
+    ("invalid path", "check that the files in --ca-cert, --client-cert and --client-key exist"),
+    ("EOF", "if the agent uses TLS, start the address with https://"),
+    ("reset by peer", "if the agent uses TLS, start the address with https://"),
 )
 """What stands in the reason, and the remedy; the first that is there counts."""
 _OF_STATUS = {
-    HTTPStatus.UNAUTHORIZED: "a proxy in front of Nomad asks for a login; set NOMAD_HTTP_AUTH=USER:PASSWORD, or name the agent itself",
-    HTTPStatus.NOT_FOUND: "Nomad's API is not at this URL; give the HTTP address of an agent, with the path of a proxy if there is one",
+    HTTPStatus.UNAUTHORIZED: "a proxy in front of Nomad asks for a login; set NOMAD_HTTP_AUTH=USER:PASSWORD, or give the agent's own address",
+    HTTPStatus.NOT_FOUND: "Nomad's API is not at this URL; give the HTTP address of an agent; if the agent is behind a proxy, include "
+    "the proxy's path",
 }
 _DENIALS = ("ACL token not found", "Permission denied")
 _NOMAD_SPEAKS_TLS = "HTTP request to an HTTPS server"
@@ -35,14 +36,17 @@ _NOMAD_SPEAKS_TLS = "HTTP request to an HTTPS server"
 def explained(place: str, error: ApiFailure, api: ApiSettings | None = None, needed: str = READING_TOKEN) -> str:
     """Return what *error*, of a request with *api* to the URL *place*, means and what to do. The command needs the token *needed*."""
     if isinstance(error, ApiMalformed):
-        return f"{place} does not answer with Nomad's API; give the HTTP address of an agent, not of a proxy's page"
+        return (
+            f"{place} returned a response that is not from Nomad's API; give the HTTP address of an agent, not the "
+            "address of a proxy's web page"
+        )
     if isinstance(error, ApiError):
         remedy = (
             f"{token_remedy(api or ApiSettings(), needed)} in NOMAD_TOKEN or --token"
             if is_denied(error)
             else _remedy(error)
         )
-        return f"{place} refuses with {error.status} ({_shown(error.body)}); {remedy}"
+        return f"{place} refused the request with status {error.status} ({_shown(error.body)}); {remedy}"
     reason = str(error).partition('": ')[2] or str(error)
     remedy = next((remedy for sign, remedy in _OF_UNREACHABLE if sign in reason), "is a Nomad agent running there?")
     return f"cannot connect to {place} ({_shown(reason.rpartition(': connect: ')[2])}); {remedy}"
@@ -57,9 +61,9 @@ def is_denied(error: ApiFailure) -> bool:
 
 def _remedy(error: ApiError) -> str:
     if _NOMAD_SPEAKS_TLS in error.body:
-        return "it uses TLS: write https://"
+        return "the agent uses TLS, so start the address with https://"
     if HTTPStatus.MULTIPLE_CHOICES <= error.status < HTTPStatus.BAD_REQUEST:
-        return "a proxy in front of Nomad redirects the request; name the agent itself"
+        return "a proxy in front of Nomad redirects the request; give the agent's own address"
     known = {int(status): remedy for status, remedy in _OF_STATUS.items()}
     return known.get(error.status, "look at the log of that agent")
 
@@ -67,6 +71,6 @@ def _remedy(error: ApiError) -> str:
 def _shown(text: str) -> str:
     """Return the beginning of *text* on one line, and of a page of HTML only what it is."""
     if re.match(r"\s*<(?:!doctype|html)", text, re.IGNORECASE):
-        return "a page of HTML"
+        return "an HTML page"
     line = " ".join(text.split())
     return line if len(line) <= _SHOWN_MAX else f"{line[:_SHOWN_MAX]}…"

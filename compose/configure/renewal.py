@@ -14,13 +14,12 @@ import yaml
 from compose.settings.yaml_loader import YamlError, load_nodes
 
 _HEAD = (
-    "# Written by `{command}`.\n"
-    "# You may edit this file. Run `outrider configure` to update it: the command refreshes the settings that you did not\n"
-    "# change, keeps your edits, and shows both."
+    "# Written by `{command}`.\n# You may edit this file. Run `outrider configure` to update it. The command "
+    "keeps your edits and refreshes\n# the other settings. It prints what it kept and what it changed."
 )
 _COMMAND = re.compile(r"(?<=^# Written by `)outrider configure.*(?=`\.$)", re.MULTILINE)
 _LINE = re.compile(r"^# Fingerprints, .*?: *(?P<pairs>.*)\n?", re.MULTILINE)
-_LAST = "# Fingerprints, by which your changes are known: "
+_LAST = "# Fingerprints, used to detect your edits: "
 
 
 class NotOurs(ValueError):
@@ -92,7 +91,7 @@ def _parts(text: str) -> tuple[str, dict[str, str]]:
     except YamlError as error:
         raise NotOurs(f"cannot be read ({error})") from None
     if not isinstance(node, yaml.MappingNode) or node.flow_style or not node.value:
-        raise NotOurs("has no settings, one key a line")
+        raise NotOurs("does not contain YAML settings with one key per line")
     lines = text.splitlines()
     keys = {str(key.value): key.start_mark.line for key, _ in node.value}
     starts = [_first_line(lines, line) for line in keys.values()]

@@ -24,7 +24,7 @@ def changes(file: Path, old: str, new: Renewal) -> Iterator[str]:
     yield f"changed {file}:" if lines else f"{file} is up to date"
     yield from (f"  {line}" for line in lines if not line.startswith("@@"))
     for key, text in new.kept.items():
-        yield f"kept your `{key}`; the detected value is"
+        yield f"kept your value of `{key}`; the detected value is"
         yield from (f"  {line}" for line in text.splitlines() if not line.startswith("#"))
 
 
@@ -34,11 +34,11 @@ def notes(found: Found, *, has_receivers: bool = False) -> Iterator[str]:
     numbers = tuple(int(part) for part in version.split(".")[:2] if part.isdecimal())
     if numbers < OLDEST_NOMAD and not found.cluster.is_outrider:
         oldest = ".".join(map(str, OLDEST_NOMAD))
-        yield f"note: this is Nomad {version}, and the alerts were tried on {oldest} and later; upgrade Nomad"
+        yield f"note: this is Nomad {version}, but the alerts were tested only on {oldest} and later; upgrade Nomad"
     for region in found.cluster.denied:
         yield (
-            f"note: the region {region} refused the token and is not watched; to add it, run this again with a token that "
-            "was created with -global"
+            f"note: the region {region} refused the token and is not monitored; to add the region, run this "
+            "command again with a token that was created with -global"
         )
     for server in found.cluster.servers:
         if server.problem:
@@ -47,9 +47,15 @@ def notes(found: Found, *, has_receivers: bool = False) -> Iterator[str]:
     if has_receivers or (found.alertmanager and found.alertmanager.notified):
         return
     if found.alertmanager and found.alertmanager.receivers:
-        yield f"note: nobody is notified yet; choose with --receiver: {', '.join(found.alertmanager.receivers)}"
+        yield (
+            "note: nobody is notified yet; choose one of these receivers with --receiver: "
+            f"{', '.join(found.alertmanager.receivers)}"
+        )
     else:
-        yield "note: nobody is notified yet; choose a receiver in the file, or name your Alertmanager with --alertmanager"
+        yield (
+            "note: nobody is notified yet; add a receiver to the settings file, or give the URL of your Alertmanager "
+            "with --alertmanager"
+        )
 
 
 def token_notes(files: Mapping[str, str]) -> Iterator[str]:
@@ -67,15 +73,15 @@ def _about_prometheus(found: Found) -> Iterator[str]:
     jobs = ", ".join(scraping.jobs)
     for server in found.cluster.servers:
         if server.address not in scraping.names:
-            yield f"note: server {server.name} is not a target of {prometheus.url}; add {server.address} to its job {jobs}"
+            yield f"note: server {server.name} is not a target of {prometheus.url}; add {server.address} to the scrape job {jobs}"
     if scraping.interval_seconds > LONGEST_INTERVAL_SECONDS:
         most = format_duration(LONGEST_INTERVAL_SECONDS)
         yield (
             f"note: {prometheus.url} scrapes Nomad every {format_duration(scraping.interval_seconds)}; set "
-            f"`scrape_interval: {most}` or less in its job {jobs}"
+            f"`scrape_interval: {most}` or less in the scrape job {jobs}"
         )
     for name in prometheus.unscraped:
-        yield f"note: {prometheus.url} does not scrape {name.capitalize()}; `outrider build --merge-prometheus` adds a job"
+        yield f"note: {prometheus.url} does not scrape {name.capitalize()}; `outrider build --merge-prometheus` adds the scrape job"
 
 
 def next_steps(found: Found, file: Path) -> Iterator[str]:
@@ -84,8 +90,11 @@ def next_steps(found: Found, file: Path) -> Iterator[str]:
     merges += " --merge-alertmanager YOUR_alertmanager.yml" if found.alertmanager else ""
     named = shlex.quote(str(file))
     if found.cluster.has_acl and not found.token_file:
-        yield "note: `outrider serve` needs a token; with a management token, add --create-token FILE"
+        yield (
+            "note: `outrider serve` needs a token; to create the token, run this command again with a management "
+            "token and --create-token FILE"
+        )
     yield "next:"
-    yield f"  outrider serve -f {named}     # beside Prometheus, for as long as it runs"
+    yield f"  outrider serve -f {named}     # keep this running next to Prometheus"
     yield f"  outrider build -f {named}{merges}{' --apply' if merges else ''}"
     yield f"  outrider check -f {named}"

@@ -60,12 +60,12 @@ def blocks(found: Found) -> Iterator[Block]:
         yield from _words_of(scraping)
     selectors = {**(scraping.selectors if scraping else {}), **(found.prometheus.selectors if found.prometheus else {})}
     if selectors:
-        yield Block("selectors", selectors, "How your Prometheus tells its targets apart.")
+        yield Block("selectors", selectors, "The label selectors that match each kind of target in your Prometheus.")
     yield from _watchers(found)
     yield _receivers(found.alertmanager)
     if found.grafana:
         link = {"dashboard": f"{found.grafana}/d/outrider-cluster"}
-        yield Block("links", link, "In notifications. Links to runbooks lead to `outrider serve`.")
+        yield Block("links", link, "The links in notifications. Runbook links open the pages of `outrider serve`.")
 
 
 def cluster_name(found: Found) -> str:
@@ -79,13 +79,16 @@ def cluster_name(found: Found) -> str:
 def _about_cluster(scraping: Scraping | None) -> str:
     if scraping is not None and scraping.cluster:
         label = scraping.labels.get("cluster", "cluster")
-        return f"The label `{label}` of its targets in your Prometheus, so both must have the same value."
-    return "The name of this cluster in alerts and dashboards. Nomad has none: choose one."
+        return (
+            f"The name of this cluster. It must equal the `{label}` label of the cluster's targets in your Prometheus."
+        )
+    return "The name of this cluster in alerts and dashboards. Nomad has no cluster name, so you can choose any name."
 
 
 def _topology(cluster: FoundCluster, scraping: Scraping | None) -> Iterator[Block]:
     token = (
-        " ACLs are on: `outrider check` and `outrider serve` need a token with generated/policy.hcl; Prometheus needs none."
+        " ACLs are on, so `outrider check` and `outrider serve` need a token that has the policy in "
+        "generated/policy.hcl. Prometheus needs no token."
         if cluster.has_acl
         else ""
     )
@@ -96,11 +99,15 @@ def _topology(cluster: FoundCluster, scraping: Scraping | None) -> Iterator[Bloc
         yield Block("regions", regions, about)
         return
     [region] = cluster.regions
-    yield Block("region", region.name, "The region as Nomad calls it.")
+    yield Block("region", region.name, "The name of the Nomad region.")
     agents = _agents(region, scraping)
     yield Block("servers", agents["servers"], about)
     if "clients" in agents:
-        yield Block("clients", agents["clients"], "Servers that are clients, too. All other clients are found.")
+        yield Block(
+            "clients",
+            agents["clients"],
+            "Servers that also run as clients. All other clients are discovered automatically.",
+        )
 
 
 def _agents(region: FoundRegion, scraping: Scraping | None) -> dict[str, Any]:
@@ -122,8 +129,8 @@ def _serve(found: Found) -> Block:
     return Block(
         "serve",
         {"address": address, **token},
-        "Where Prometheus reaches `outrider serve`, which watches the jobs and serves the runbooks. Add `url` if people "
-        "reach it at another address.",
+        "`outrider serve` watches the jobs and serves the runbooks. Prometheus connects to it at `address`. Add "
+        "`url` if people need a different address to open the runbooks.",
     )
 
 
@@ -133,14 +140,15 @@ def _discovery(scraping: Scraping | None) -> Block:
         return Block(
             "discovery",
             "static",
-            f"Clients come and go, so none is listed: your Prometheus finds them by its own jobs ({jobs}), and nothing "
-            "else is needed.",
+            "Clients are not listed here, because they change often. Your Prometheus already finds the clients "
+            f"with its own scrape jobs ({jobs}).",
         )
     return Block(
         "discovery",
         "http",
-        "Clients come and go, so none is listed: Prometheus asks `outrider serve` for them. This works with every "
-        "Prometheus and needs no Consul; telemetry/scrape/SCRAPING.md has the other ways.",
+        "Clients are not listed here, because they change often. Prometheus gets the list of clients from "
+        "`outrider serve`. This works with every Prometheus and does not need Consul. For other discovery "
+        "methods, see telemetry/scrape/SCRAPING.md.",
     )
 
 
@@ -150,36 +158,46 @@ def _access(access: Access) -> Block:
     return Block(
         "scrape",
         {"scheme": "https", **files},
-        "The agents use TLS. Prometheus needs these files at the same paths on its machine.",
+        "The agents use TLS. These files must exist at the same paths on the Prometheus machine.",
     )
 
 
 def _words_of(scraping: Scraping) -> Iterator[Block]:
     if scraping.labels:
         yield Block(
-            "labels", dict(scraping.labels), "Your targets' names for Outrider's labels. Empty if they lack the label."
+            "labels",
+            dict(scraping.labels),
+            "Maps each Outrider label to the label name on your targets. An empty value means that your targets "
+            "do not have the label.",
         )
     seconds = min(scraping.interval_seconds, LONGEST_INTERVAL_SECONDS)
-    about = "How often your Prometheus scrapes Nomad: the rules depend on this interval."
+    about = "How often your Prometheus scrapes Nomad. The rules depend on this interval."
     if scraping.interval_seconds > seconds:
         about = (
-            f"Your Prometheus scrapes Nomad every {format_duration(scraping.interval_seconds)}, and the rules need "
-            f"{format_duration(seconds)} or less: set scrape_interval in its job."
+            f"Your Prometheus scrapes Nomad every {format_duration(scraping.interval_seconds)}, but the rules "
+            f"need {format_duration(seconds)} or less. Lower scrape_interval in the scrape job for Nomad."
         )
     yield Block("scrape_interval", format_duration(seconds), about)
 
 
 def _watchers(found: Found) -> Iterator[Block]:
     if found.prometheus is not None:
-        yield _watcher("prometheus", found.prometheus.url, "`outrider check` asks it")
+        yield _watcher("prometheus", found.prometheus.url, "The Prometheus that `outrider check` queries")
     if found.alertmanager is not None:
-        yield _watcher("alertmanager", found.alertmanager.url, "Prometheus sends alerts there")
+        yield _watcher("alertmanager", found.alertmanager.url, "The Alertmanager that receives alerts from Prometheus")
         version = _minor(found.alertmanager.version)
         if version != str(OLDEST):
-            yield Block("alertmanager_version", version, "The generated files may use every feature of this version.")
+            yield Block(
+                "alertmanager_version",
+                version,
+                "The generated files may use every feature of this Alertmanager version.",
+            )
     elif found.prometheus is not None and found.prometheus.alertmanagers:
         addresses = list(found.prometheus.alertmanagers)
-        about = "Where your Prometheus sends alerts. Run `outrider configure` with --alertmanager to use its receivers."
+        about = (
+            "The Alertmanager that receives alerts from your Prometheus. To use Alertmanager's existing receivers, "
+            "run `outrider configure` with --alertmanager."
+        )
         yield Block("alertmanager", addresses[0] if len(addresses) == 1 else addresses, about)
 
 
@@ -202,16 +220,17 @@ def _minor(version: str) -> str:
 def _receivers(alertmanager: FoundAlertmanager | None) -> Block:
     if alertmanager is None or not alertmanager.receivers:
         example = {"name": "operators", "webhook": {"url": "http://127.0.0.1:9095/"}}
-        about = "Nobody is notified yet. Write a receiver instead of the [], such as the one below (alert_rules/RECEIVERS.md)."
+        about = "Nobody is notified yet. Replace the [] with a receiver, as in the example below. See alert_rules/RECEIVERS.md."
         return Block("receivers", [], about, (example,))
     chosen = [_existing(name, severities) for name, severities in alertmanager.notified.items()]
     others = tuple(_existing(name) for name in alertmanager.receivers if name not in alertmanager.notified)
     if not chosen:
-        about = "Nobody is notified yet. Write receivers of your Alertmanager instead of the []; it has those below."
+        about = "Nobody is notified yet. Your Alertmanager's receivers are listed below. Replace the [] with one or more of them."
         return Block("receivers", [], about, others)
-    about = "Receivers of your Alertmanager. Alerts about a job also take its routes for the job's team." + (
-        " Its other receivers are below; uncomment one to notify it too." if others else ""
-    )
+    about = (
+        "The receivers to notify in your Alertmanager. An alert about a job also follows your Alertmanager's routes "
+        "for the job's team."
+    ) + (" Alertmanager's other receivers are listed below. Uncomment a receiver to notify it too." if others else "")
     return Block("receivers", chosen, about, others)
 
 

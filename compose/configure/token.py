@@ -32,27 +32,27 @@ def create_token(api: ApiSettings, file: Path) -> str:
     except ApiFailure as error:
         if is_denied(error):
             raise ConfigureError(
-                f"{api.address} does not let this token create another; --create-token needs a management token in "
-                "NOMAD_TOKEN (in a federation, a token from the authoritative region)"
+                f"{api.address} does not allow this token to create tokens; --create-token needs a management token in "
+                "NOMAD_TOKEN (with federated regions, use a token from the authoritative region)"
             ) from None
         raise ConfigureError(explained(api.address, error, api)) from None
-    return f"created the read-only ACL policy `{POLICY_NAME}` and a token with it, in {file}"
+    return f"created the read-only ACL policy `{POLICY_NAME}` and a token with that policy; the token is in {file}"
 
 
 def _check_token(api: ApiSettings, file: Path) -> None:
     """Raise ConfigureError unless *file* holds a token with our policy. Any other file is somebody's, and stays."""
-    remedy = "remove the file, or name another with --create-token"
+    remedy = "remove the file, or give another file with --create-token"
     try:
         with NomadApi(replace(api, token=read_token(file))) as session:
             policies = session.get("/v1/acl/token/self").value.get("Policies") or ()
     except (OSError, TokenError):
-        raise ConfigureError(f"{file} exists, and no token can be read from it; {remedy}") from None
+        raise ConfigureError(f"{file} exists, but no token can be read from it; {remedy}") from None
     except ApiError as error:
         if not is_denied(error):
             raise
         policies = ()
     if POLICY_NAME not in policies:
-        raise ConfigureError(f"{file} holds no valid token with the policy `{POLICY_NAME}`; {remedy}")
+        raise ConfigureError(f"{file} does not contain a valid token with the policy `{POLICY_NAME}`; {remedy}")
 
 
 def _apply_policy(session: NomadApi) -> None:
@@ -67,8 +67,9 @@ def _apply_policy(session: NomadApi) -> None:
         return
     if policy.get("Description") != _DESCRIPTION:
         raise ConfigureError(
-            f"the cluster has another ACL policy named `{POLICY_NAME}`; to overwrite it, run `outrider build`, then "
-            f"`nomad acl policy apply {POLICY_NAME} generated/policy.hcl`; otherwise, leave out --create-token"
+            f"the cluster already has a different ACL policy named `{POLICY_NAME}`. To overwrite that policy, run "
+            f"`outrider build`, then `nomad acl policy apply {POLICY_NAME} generated/policy.hcl`. To keep that "
+            "policy, leave out --create-token"
         )
     kept = {name: policy[name] for name in ("Name", "Description", "JobACL") if name in policy}
     session.put(_POLICY_PATH, kept | {"Rules": policy_text()})

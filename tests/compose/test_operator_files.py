@@ -158,4 +158,4 @@ def test_yaml_in_answers_has_the_same_limits():
 
     assert ("", 4000) == (prometheus.error, prometheus.head_series)
     for said in (prometheus.relabelling_error, alertmanager.error, configured.output):
-        assert "its configuration cannot be read: line 100: the YAML is nested more than 100 levels" in said
+        assert "configuration cannot be read: line 100: the YAML is nested more than 100 levels" in said

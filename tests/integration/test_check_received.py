@@ -142,11 +142,11 @@ def test_a_healthy_cluster_brings_no_finding(check, name):
     [
         ("nothing-matches", "selectors", "so no alert can fire. No target matches selectors.servers "),
         ("same-targets", "selectors", ": s1, s2, s3 and 2 more"),
-        ("dropped", "series", "they drop nomad_nomad_heartbeat_active"),
+        ("dropped", "series", "the relabelling steps drop nomad_nomad_heartbeat_active"),
         (
             "honoured",
             "series",
-            'the rules do not receive nomad_raft_appliedIndex, because no target has the same instance="elsewhere"',
+            'the rules do not receive nomad_raft_appliedIndex, because the series are labelled instance="elsewhere"',
         ),
         ("slow", "scrape-intervals", "the interval is 6s, but the rules were built for 3s"),
     ],

@@ -56,7 +56,7 @@ def slow(facts, name, metric):
         (lambda f: in_zones(f, "ab"), "2 servers and tolerates 0"),
         (lambda f: in_zones(f, "abc", "failed"), "port 4648"),
         (lambda f: changed(f, "s1", "stats", "nomad", leader_addr=""), "port 4647"),
-        (lambda f: changed(f, "c1", "stats", "client", node_id="unknown"), "c1: the client runs"),
+        (lambda f: changed(f, "c1", "stats", "client", node_id="unknown"), "c1: the client is running"),
         (lambda f: changed(f, "c2", "config", "ACL", Enabled=False), "c2: ACLs are off"),
         (lambda f: changed(f, "s3", "config", "TLSConfig", EnableRPC=False), "s3: tls.rpc is off"),
         (lambda f: changed(f, "s3", "config", "TLSConfig", RPCUpgradeMode=True), "rpc_upgrade_mode"),

@@ -31,7 +31,7 @@ def test_a_real_nomads_agents_and_the_catalogue_agree(check):
 
     assert 0 == done.exit_code, done.output
     assert done.output.startswith("checked ")
-    assert "things on 3 agents: nothing to say\n" in done.output
+    assert "things on 3 agents: no problems found\n" in done.output
 
 
 def test_what_is_unknown_is_a_finding_with_its_remedy(check):

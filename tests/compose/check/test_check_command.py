@@ -105,7 +105,7 @@ def test_a_healthy_cluster_has_nothing_to_say(world):
     assert 0 == done.exit_code, done.output
     [line] = done.stdout.splitlines()
     assert line.startswith("checked ")
-    assert line.endswith(" things on 5 agents: nothing to say")
+    assert line.endswith(" things on 5 agents: no problems found")
 
 
 def scrape(authority, server_name):
@@ -128,7 +128,7 @@ def test_agents_that_speak_tls_are_asked_as_the_settings_say(world, tmp_path):
     done = world(authority=authority, more=scrape(authority, "{role}.{region}.nomad")).check()
 
     assert 0 == done.exit_code, done.output
-    assert done.stdout.endswith(" things on 5 agents: nothing to say\n")
+    assert done.stdout.endswith(" things on 5 agents: no problems found\n")
 
 
 def test_an_agent_with_another_name_is_not_believed(world, tmp_path):
@@ -138,7 +138,7 @@ def test_an_agent_with_another_name_is_not_believed(world, tmp_path):
     done = world(authority=authority, more=scrape(authority, "server.{region}.nomad")).check()
 
     assert 1 == done.exit_code
-    refused = [line for line in done.output.splitlines() if "it does not answer" in line]
+    refused = [line for line in done.output.splitlines() if "the agent does not answer" in line]
     assert ["c1", "c2"] == [line.split()[1] for line in refused]
     assert "is not valid for 'server.global.nomad'" in refused[0]
 
@@ -162,7 +162,7 @@ def test_agents_that_prometheus_found_are_looked_at_too(world):
     done = made.check()
 
     assert 0 == done.exit_code, done.output
-    assert done.stdout.endswith(" things on 5 agents: nothing to say\n")
+    assert done.stdout.endswith(" things on 5 agents: no problems found\n")
 
 
 def test_the_catalogue_is_compared_with_the_agents_of_the_settings(world, tmp_path):
@@ -174,7 +174,7 @@ def test_the_catalogue_is_compared_with_the_agents_of_the_settings(world, tmp_pa
     unread = made.check("catalogue")
 
     assert 0 == done.exit_code, done.output
-    assert " things on 5 agents: nothing to say" in done.output
+    assert " things on 5 agents: no problems found" in done.output
     assert 2 == unread.exit_code
     assert "the options after `catalogue`" in unread.output
 
@@ -204,7 +204,7 @@ def test_an_exporter_in_the_settings_is_no_agent(world):
     done = world(more=["exporters:", '  - {name: exporter, address: "127.0.0.1:1"}']).check()
 
     assert 1 == done.exit_code, done.output
-    assert "names an exporter for demo/global" in done.stdout
+    assert "lists an exporter for demo/global" in done.stdout
     assert done.stdout.endswith(" things on 5 agents: 1 error\n")
 
 
@@ -233,7 +233,7 @@ def test_json_has_the_findings_as_objects(world):
     assert 1 == done.exit_code
     assert ["targets"] * len(body["findings"]) == [each["check"] for each in body["findings"]]
     assert {"check", "weight", "place", "seen", "why", "remedy", "metric"} == set(body["findings"][0])
-    assert body["findings"][0]["seen"].endswith("is not among its targets")
+    assert body["findings"][0]["seen"].endswith("is not among the targets of this Prometheus")
 
 
 def test_addresses_alone_are_enough(world, tmp_path, monkeypatch):
@@ -249,7 +249,7 @@ def test_addresses_alone_are_enough(world, tmp_path, monkeypatch):
     assert 0 == alone.exit_code, alone.output
     assert "note: Prometheus was not checked" in alone.output
     assert 0 == both.exit_code, both.output
-    assert "on 3 agents: nothing to say" in both.output
+    assert "on 3 agents: no problems found" in both.output
 
 
 def test_a_prometheus_that_is_none_is_one_error(world):

@@ -71,7 +71,7 @@ def test_an_agent_that_is_down_is_one_error(facts):
     """What does not answer is said once, with the reason."""
     silent = with_agent(facts, "c2", body={}, scrape=None, self_error="connection refused", served_at=None)
 
-    assert ("answers", Weight.ERROR, "c2", "it does not answer: connection refused") in found(silent)
+    assert ("answers", Weight.ERROR, "c2", "the agent does not answer: connection refused") in found(silent)
     assert ["answers"] == [check for check, *_ in found(silent)]
 
 
@@ -145,7 +145,7 @@ def test_a_clock_that_is_off_is_a_warning(facts):
     late = with_agent(facts, "s1", served_at=facts.agents[0].asked_at - 30)
     rounded = with_agent(facts, "s1", served_at=facts.agents[0].asked_at - 1)
 
-    assert [("clocks", Weight.WARNING, "s1", "its clock is 30 s behind this machine's")] == found(late)
+    assert [("clocks", Weight.WARNING, "s1", "the agent's clock is 30 s behind this machine's clock")] == found(late)
     assert [] == found(rounded)
 
 
@@ -204,7 +204,7 @@ def test_no_leader_and_two_leaders_are_errors(facts):
     none = with_region(with_body(facts, "s2", lambda body: body["stats"]["nomad"].update(leader="false")), leader="")
     two = with_body(facts, "s1", lambda body: body["stats"]["nomad"].update(leader="true"))
 
-    assert ("leader", Weight.ERROR, "region demo/global", "it has no leader") in found(none)
+    assert ("leader", Weight.ERROR, "region demo/global", "the region has no leader") in found(none)
     assert ("leader", Weight.ERROR, "region demo/global", Says("s1, s2")) in found(two)
 
 
@@ -276,7 +276,9 @@ def test_an_agent_that_prometheus_does_not_scrape_is_an_error(facts):
     lacking = with_prometheus(facts, targets=tuple(targets))
     down = with_target(facts, "c1", health="down", error="connection refused")
 
-    assert [("targets", Weight.ERROR, "http://prometheus:9090", "s3 is not among its targets")] == found(lacking)
+    assert [
+        ("targets", Weight.ERROR, "http://prometheus:9090", "s3 is not among the targets of this Prometheus")
+    ] == found(lacking)
     assert [Says("c1", "connection refused")] == [each[3] for each in found(down)]
 
 
@@ -316,7 +318,7 @@ def test_a_client_that_is_scraped_as_a_server_is_an_error(facts):
     wrong = with_target(facts, "c1", labels={**labels, "role": "server"})
 
     assert ("targets", Weight.ERROR) == found(wrong)[0][:2]
-    assert Says("not a server", "treat it as one") == found(wrong)[0][3]
+    assert Says("not a server", "treat it as a server") == found(wrong)[0][3]
 
 
 @pytest.mark.parametrize(
@@ -361,7 +363,7 @@ def test_rules_that_are_not_loaded_or_fail_are_errors(facts):
             "rules",
             Weight.ERROR,
             "http://prometheus:9090, rule NomadServerDown",
-            "its last evaluation failed: many-to-many matching",
+            "the rule's last evaluation failed: many-to-many matching",
         )
     ] == found(failing)
 
@@ -390,7 +392,9 @@ def test_what_else_a_shared_prometheus_scrapes_is_left_alone(facts):
 
     assert [] == found(with_prometheus(facts, targets=(*targets, other, exporter, theirs)))
     for down in (watcher, ours):
-        assert ["it is down: refused"] == [each[3] for each in found(with_prometheus(facts, targets=(*targets, down)))]
+        assert ["the target is down: refused"] == [
+            each[3] for each in found(with_prometheus(facts, targets=(*targets, down)))
+        ]
 
 
 def test_prometheus_itself_is_looked_at(facts):
@@ -400,7 +404,7 @@ def test_prometheus_itself_is_looked_at(facts):
     full = with_prometheus(facts, head_series=3_000_000)
 
     assert [("prometheus", Weight.ERROR)] == [each[:2] for each in found(silent)]
-    assert ["its clock is 5.0 s behind this machine's"] == [each[3] for each in found(skewed)]
+    assert ["Prometheus's clock is 5.0 s behind this machine's clock"] == [each[3] for each in found(skewed)]
     assert [("head-series", Weight.WARNING)] == [each[:2] for each in found(full)]
 
 
@@ -424,9 +428,9 @@ def test_a_check_needs_a_name_and_sentences():
     """What cannot stand on the page of checks cannot be built."""
     fields = {"what": "A.", "why": "B.", "remedy": "C.", "subjects": lambda facts: facts.agents, "look": lambda *_: ()}
 
-    with pytest.raises(ValueError, match="words in lower case"):
+    with pytest.raises(ValueError, match="lower-case words"):
         Check(name="No Name", **fields)
-    with pytest.raises(ValueError, match="no sentence"):
+    with pytest.raises(ValueError, match="not a sentence"):
         Check(name="name", **{**fields, "why": "B"})
 
 

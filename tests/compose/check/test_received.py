@@ -136,9 +136,14 @@ def test_relabelling_is_told_before_its_first_event(facts):
     dropped = with_prometheus(facts, relabelling={"nomad-server": [events], "nomad-client": [events]})
 
     place = f"{URL}, metric_relabel_configs of job nomad-server"
-    assert [("series", Weight.ERROR, place, "they drop nomad_nomad_plan_node_rejected, which rules need")] == found(
-        dropped
-    )
+    assert [
+        (
+            "series",
+            Weight.ERROR,
+            place,
+            "the relabelling steps drop nomad_nomad_plan_node_rejected, but the rules need these metrics",
+        )
+    ] == found(dropped)
 
 
 def test_a_series_with_the_labels_of_nobody_is_told_with_them(facts):

@@ -126,12 +126,21 @@ def test_certificates_for_names_are_recognised(nomad, tmp_path):
 @pytest.mark.parametrize(
     ("answer", "said"),
     [
-        (Answer("Permission denied", 403), "refuses with 403 (Permission denied); give a token with agent:read"),
-        (Answer("<!DOCTYPE html><p>Log in"), "does not answer with Nomad's API; give the HTTP address of an agent"),
-        (Answer("<html>nginx", 502), "refuses with 502 (a page of HTML)"),
-        (Answer("", 302), "redirects the request; name the agent itself"),
+        (
+            Answer("Permission denied", 403),
+            "refused the request with status 403 (Permission denied); give a token with agent:read",
+        ),
+        (
+            Answer("<!DOCTYPE html><p>Log in"),
+            "returned a response that is not from Nomad's API; give the HTTP address of an agent",
+        ),
+        (Answer("<html>nginx", 502), "refused the request with status 502 (an HTML page)"),
+        (Answer("", 302), "redirects the request; give the agent's own address"),
         (Answer('{"Config": {}}'), "is not a Nomad agent"),
-        (Answer("Client sent an HTTP request to an HTTPS server.", 400), "it uses TLS: write https://"),
+        (
+            Answer("Client sent an HTTP request to an HTTPS server.", 400),
+            "the agent uses TLS, so start the address with https://",
+        ),
     ],
 )
 def test_a_bad_answer_gets_one_sentence(answer, said, tmp_path):
@@ -154,7 +163,7 @@ def test_an_unknown_authority_is_named_by_its_remedy(nomad, tmp_path):
 
     done = configure(tmp_path, "--nomad", nomad(context))
 
-    assert "name the file of the CA that signed it with --ca-cert" in done.output
+    assert "set --ca-cert to the file of the CA that signed the agent's certificate" in done.output
 
 
 def test_a_file_written_by_hand_stays(nomad, tmp_path):
@@ -171,7 +180,7 @@ def test_an_old_nomad_is_told_of(nomad, tmp_path):
     """The file is written, and the note says what to do."""
     done = configure(tmp_path, "--nomad", nomad(Version={"Version": "1.2.6"}))
 
-    assert "note: this is Nomad 1.2.6, and the alerts were tried on 1.3 and later; upgrade Nomad" in done.output
+    assert "note: this is Nomad 1.2.6, but the alerts were tested only on 1.3 and later; upgrade Nomad" in done.output
 
 
 def test_our_own_agent_is_no_old_nomad(tmp_path):
@@ -205,7 +214,7 @@ def test_a_receiver_can_be_chosen_without_an_edit(nomad, tmp_path):
         configure(tmp_path, "--nomad", nomad(), "--alertmanager", alertmanager, "--receiver", "chat: #1")
         configure(tmp_path)
 
-    assert "it has pager, chat: #1" in wrong.output
+    assert "the usable receivers are: pager, chat: #1" in wrong.output
     assert ["chat: #1"] == [each.name for each in load_settings(tmp_path / "outrider.yaml").rules.receivers]
 
 

@@ -54,7 +54,7 @@ def test_what_somebody_deleted_stays_away():
     assert new.index("cluster: nomad") < new.index("region: eu") < new.index("servers:")
 
 
-@pytest.mark.parametrize("text", ["cluster: mine\n", "a: [\n# Fingerprints, by which your changes are known: a=1\n"])
+@pytest.mark.parametrize("text", ["cluster: mine\n", "a: [\n# Fingerprints, used to detect your edits: a=1\n"])
 def test_a_file_of_somebody_else_is_refused(text):
     """Written by hand, or broken since."""
     with pytest.raises(NotOurs):
