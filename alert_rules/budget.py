@@ -1,11 +1,11 @@
 """How long detection takes at most: computed from the intervals and the hold, never typed in.
 
 A promise is made of what has to happen until the expression is true (its onset), the evaluation that follows, the
-hold (which ends at an evaluation), and Alertmanager's group_wait. Network and load come on top.
+hold (which ends at an evaluation), the back end's delay, and Alertmanager's group_wait. Network and load come on top.
 """
 
 import math
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from alert_rules.settings import Severity, Times
 
@@ -46,17 +46,19 @@ AUTOPILOT_SECONDS = 2.0
 class Onset:
     """What has to happen before an expression is true, at worst: a delay at the source, scrapes, scrapes that hang.
 
-    *evaluations* counts those that a look-back over recorded series needs beyond the one that fires.
+    *evaluations* counts those that a look-back over recorded series needs beyond the one that fires. *gaps* is 1
+    where samples must stay away for longer than a gap in remote write.
     """
 
     scrapes: float = 0.0
     timeouts: float = 0.0
     seconds: float = 0.0
     evaluations: float = 0.0
+    gaps: float = 0.0
 
     def plus(self, *, seconds: float = 0.0, evaluations: float = 0.0) -> "Onset":
         """Return this onset with more to wait for."""
-        return Onset(self.scrapes, self.timeouts, self.seconds + seconds, self.evaluations + evaluations)
+        return replace(self, seconds=self.seconds + seconds, evaluations=self.evaluations + evaluations)
 
 
 NOTHING = Onset()
@@ -74,7 +76,7 @@ OUTAGE = Onset(scrapes=max(GONE.scrapes + GONE.timeouts, FROZEN.scrapes), second
 """Servers are gone, and what is left of their cluster freezes; an exporter that spoke for them is silent, too."""
 EVENT = Onset(scrapes=2)
 """A scrape brings an event, and the steps in which events are counted reach it."""
-WINDOW = Onset(scrapes=1 + WINDOW_SCRAPES)
+WINDOW = Onset(scrapes=1 + WINDOW_SCRAPES, gaps=1)
 """A window slides past the last sign of life."""
 
 
@@ -84,8 +86,8 @@ def over(seconds: float) -> Onset:
 
 
 def window_seconds(times: Times) -> float:
-    """Return the length of the window in which at least the last four scrapes lie."""
-    return WINDOW_SCRAPES * times.scrape_interval_seconds
+    """Return the length of the window in which at least the last four scrapes lie, also during a gap in remote write."""
+    return WINDOW_SCRAPES * times.scrape_interval_seconds + times.gap_seconds
 
 
 def scrape_timeout_seconds(times: Times) -> float:
@@ -100,6 +102,7 @@ def onset_seconds(onset: Onset, times: Times) -> float:
         + onset.scrapes * times.scrape_interval_seconds
         + onset.timeouts * scrape_timeout_seconds(times)
         + onset.evaluations * times.evaluation_interval_seconds
+        + onset.gaps * times.gap_seconds
     )
 
 
@@ -117,7 +120,7 @@ def firing_seconds(onset: Onset, hold_seconds: float, times: Times) -> float:
 
 def promised_seconds(onset: Onset, hold_seconds: float, times: Times) -> float:
     """Return the time from the fault to the notification at most, in seconds."""
-    return firing_seconds(onset, hold_seconds, times) + times.group_wait_seconds
+    return firing_seconds(onset, hold_seconds, times) + times.delay_seconds + times.group_wait_seconds
 
 
 def bridge_seconds(times: Times) -> float:

@@ -4,6 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
 
+from alert_rules.backend import FAST_SECONDS, Backend, Form
 from alert_rules.dialect import CLUSTER, ONLY_CLIENT_ROLE, REGION, SHIPPED_SELECTORS, Dialect
 from alert_rules.receivers import Channel, ChannelError, Existing, MuteTime
 from alert_rules.versions import OLDEST, AlertmanagerVersion
@@ -67,6 +68,10 @@ class Times:
     group_wait_seconds: float = 5.0
     group_interval_seconds: float = 60.0
     repeat_interval_seconds: float = 4 * 3_600.0
+    delay_seconds: float = 0.0
+    """How far in the past the back end evaluates the rules."""
+    gap_seconds: float = 0.0
+    """How long samples may be held up on their way to the back end."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -166,6 +171,27 @@ class RuleSettings:
     alertmanager_version: AlertmanagerVersion = OLDEST
     has_discovery: bool = False
     """Whether Prometheus gets its targets from an HTTP endpoint, which may be down."""
+    backend: Backend = field(default_factory=Backend)
+
+    @property
+    def form(self) -> Form:
+        """The form of the rules: as chosen, or else the one that the back end and the intervals need."""
+        if self.backend.form is not None:
+            return self.backend.form
+        if not self.backend.is_plain_prometheus:
+            return Form.PORTABLE
+        slowest = max(self.times.scrape_interval_seconds, self.times.evaluation_interval_seconds)
+        return Form.VERDICTS if slowest > FAST_SECONDS else Form.STANDARD
+
+    @property
+    def is_portable(self) -> bool:
+        """Whether the rules have the portable form."""
+        return self.form is Form.PORTABLE
+
+    @property
+    def needs_verdicts(self) -> bool:
+        """Whether the rules are right only with `outrider serve` or `outrider exporter`."""
+        return self.form is not Form.STANDARD
 
     @property
     def has_existing_receivers(self) -> bool:

@@ -11,7 +11,8 @@ from alert_rules.dialect import INSTANCE
 from alert_rules.output.kubernetes import Manifest
 from alert_rules.rule_set import rule_set
 from alert_rules.rule_types import RuleError
-from alert_rules.settings import ExpectedRegion, Links, RuleSettings, Times
+from alert_rules.settings import ExpectedRegion, Links, RuleSettings
+from compose.settings.backend import Login, read_backend
 from compose.settings.deploy import DeploySettings, read_deploy
 from compose.settings.jobs import read_job_defaults
 from compose.settings.receivers import read_mute_times, read_receivers, read_version
@@ -34,6 +35,7 @@ class Settings:
     manifest: Manifest = field(default_factory=Manifest)
     serve: ServeSettings | None = None
     deploy: DeploySettings = field(default_factory=DeploySettings)
+    login: Login = field(default_factory=Login)
     source: str = field(default="", compare=False, repr=False)
     """The text of the file, which the Nomad jobs carry."""
 
@@ -51,7 +53,7 @@ def load_settings(path: Path) -> Settings:
 def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
     """Return the settings in *text*; *file* names it in errors."""
     top = read_sections(text, file)
-    times = _times(top)
+    backend, times, login = read_backend(top)
     serve = read_serve(top)
     lookups = read_lookups(top, None, serve.endpoints if serve else ())
     scrape = read_scrape(top, times.scrape_interval_seconds)
@@ -101,6 +103,7 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
         prometheus_servers=len(watchers["prometheus"]),
         alertmanagers=len(watchers["alertmanager"]),
         has_discovery=lookups.discovery is Discovery.HTTP,
+        backend=backend,
     )
     manifest, deploy = manifest_of(top), read_deploy(top, len(regions))
     read_job_defaults(top)  # for the exporter, which reads them by itself
@@ -109,32 +112,9 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
         rule_set(rules)
     except RuleError as error:
         raise top.error("rules", f"cannot be: {error}") from None
-    return Settings(description=description, rules=rules, manifest=manifest, serve=serve, deploy=deploy, source=text)
-
-
-def _times(top: Section) -> Times:
-    shipped = Times()
-    times = Times(
-        scrape_interval_seconds=top.seconds("scrape_interval", shipped.scrape_interval_seconds),
-        evaluation_interval_seconds=top.seconds("evaluation_interval", shipped.evaluation_interval_seconds),
-        group_wait_seconds=top.seconds("group_wait", shipped.group_wait_seconds),
-        group_interval_seconds=top.seconds("group_interval", shipped.group_interval_seconds),
-        repeat_interval_seconds=top.seconds("repeat_interval", shipped.repeat_interval_seconds),
+    return Settings(
+        description=description, rules=rules, manifest=manifest, serve=serve, deploy=deploy, login=login, source=text
     )
-    if times.scrape_interval_seconds > 15:
-        # A real Nomad's event series live for 60 s: four scrapes must see them.
-        raise top.error(
-            "scrape_interval",
-            f"is {times.scrape_interval_seconds:g}s; the rules need at most 15s: write 5s. Your own Prometheus keeps its global interval, as each job in "
-            "fragments/scrape_configs.yml has one of its own",
-        )
-    if times.repeat_interval_seconds < times.group_interval_seconds:
-        raise top.error(
-            "repeat_interval",
-            f"is {times.repeat_interval_seconds:g}s, but `group_interval` is {times.group_interval_seconds:g}s; "
-            "make `repeat_interval` at least as long",
-        )
-    return times
 
 
 _WATCHERS = {"prometheus": "127.0.0.1:9090", "alertmanager": "127.0.0.1:9093"}

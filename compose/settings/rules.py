@@ -9,9 +9,11 @@ selectors: {servers: 'job="nomad", tier="server"'}
 """
 
 import re
+from dataclasses import asdict
 from difflib import get_close_matches
 
 from alert_rules.alerts import SPECS
+from alert_rules.backend import FAST_SECONDS
 from alert_rules.budget import window_seconds
 from alert_rules.dialect import (
     ALERTMANAGER_ROLE,
@@ -50,7 +52,9 @@ _ROLES = {
 
 def windows_of(top: Section, times: Times) -> Windows:
     """Return how far back the rules look; none may hold fewer than four scrapes."""
-    shipped = Windows()
+    shipped, least = Windows(), window_seconds(times)
+    if times.gap_seconds or times.scrape_interval_seconds > FAST_SECONDS:
+        shipped = Windows(**{name: max(seconds, least) for name, seconds in asdict(shipped).items()})
     section = top.section("windows")
     if section is None:
         return shipped
@@ -60,12 +64,12 @@ def windows_of(top: Section, times: Times) -> Windows:
         events_seconds=section.seconds("events", shipped.events_seconds),
     )
     section.finish()
-    least = window_seconds(times)
+    gap = " and a gap in remote write" if times.gap_seconds else ""
     for name in ("mean", "recent", "events"):
         value = getattr(chosen, f"{name}_seconds")
         if value < least:
             raise section.error(
-                name, f"is {format_duration(value)}; it must hold four scrapes, {format_duration(least)} at least"
+                name, f"is {format_duration(value)}; it must hold four scrapes{gap}, {format_duration(least)} at least"
             )
     return chosen
 

@@ -83,7 +83,7 @@ regions:
             "o.yaml:7: expected_server is not a known setting; did you mean 'expected_servers'?",
         ),
         (MINIMAL + "scrape_interval: 5\n", 'o.yaml:7: scrape_interval is \'5\'; write a duration such as "5s" or "1m"'),
-        (MINIMAL + "scrape_interval: 30s\n", "o.yaml:7: scrape_interval is 30s; the rules need at most 15s"),
+        (MINIMAL + "scrape_interval: 2m\n", "o.yaml:7: scrape_interval is 2m; the rules need 1m or less"),
         (MINIMAL + "group_wait: 0s\n", "o.yaml:7: group_wait is '0s'; it must be longer than 0s"),
         (
             MINIMAL + "repeat_interval: 30s\n",

@@ -1,0 +1,61 @@
+"""What stores the series and evaluates the rules, and which form of the rules it can run."""
+
+from dataclasses import dataclass
+from enum import Enum
+
+
+class Kind(Enum):
+    """A program that evaluates rules; the value is the word in outrider.yaml."""
+
+    PROMETHEUS = "prometheus"
+    VICTORIAMETRICS = "victoriametrics"
+    MIMIR = "mimir"
+    """Also the ruler of Grafana Cloud."""
+    GRAFANA = "grafana"
+    """Grafana-managed alerting."""
+
+    @property
+    def title(self) -> str:
+        """The name of the product."""
+        return "VictoriaMetrics" if self is Kind.VICTORIAMETRICS else self.value.title()
+
+
+class Form(Enum):
+    """How the rules are written; the value is the word in outrider.yaml."""
+
+    STANDARD = "standard"
+    """For a Prometheus that scrapes every agent itself, and often."""
+    VERDICTS = "verdicts"
+    """The same, but an alert that `outrider serve` can decide rests on its verdict alone."""
+    PORTABLE = "portable"
+    """With verdicts, and without anything that needs Prometheus's own ruler; see `alert_rules.portable`."""
+
+
+DELAY_SECONDS = {Kind.PROMETHEUS: 0.0, Kind.VICTORIAMETRICS: 30.0, Kind.MIMIR: 60.0, Kind.GRAFANA: 60.0}
+"""The defaults of vmalert's `-rule.evalDelay`, Mimir's `-ruler.evaluation-delay-duration` and Grafana's `rule_query_offset`."""
+
+GAP_SECONDS = 120.0
+"""How long remote write may stall without effect on any alert: longer than a restart of the receiving side."""
+
+FAST_SECONDS = 15.0
+"""The longest interval at which Nomad's own metrics suffice. Its event series live for 60 s, and four scrapes must see them."""
+
+SLOWEST_SECONDS = 60.0
+"""The longest interval with verdicts. Four scrapes still fit into the five minutes that a query looks back."""
+
+GRAFANA_STEP_SECONDS = 10.0
+"""Grafana's scheduler ticks this often, and refuses a group whose interval is no multiple of it."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Backend:
+    """With *remote_write* the series arrive from other scrapers. Without a *form*, the back end and the intervals decide."""
+
+    kind: Kind = Kind.PROMETHEUS
+    remote_write: bool = False
+    form: Form | None = None
+
+    @property
+    def is_plain_prometheus(self) -> bool:
+        """Whether one Prometheus both scrapes and evaluates."""
+        return self.kind is Kind.PROMETHEUS and not self.remote_write

@@ -1,0 +1,149 @@
+"""The section `backend` of outrider.yaml, and the intervals that a back end allows.
+
+backend: victoriametrics
+backend: {kind: mimir, tenant: team-a, username: "123456", password_file: /etc/outrider/mimir-password}
+"""
+
+import base64
+import re
+from dataclasses import dataclass, fields
+from pathlib import Path
+
+from alert_rules.backend import (
+    DELAY_SECONDS,
+    FAST_SECONDS,
+    GAP_SECONDS,
+    GRAFANA_STEP_SECONDS,
+    SLOWEST_SECONDS,
+    Backend,
+    Form,
+    Kind,
+)
+from alert_rules.settings import Times
+from compose.settings.yaml_reader import Section, SettingsError
+from telemetry.saved_text import NoText, read_saved
+from telemetry.scrape.duration import format_duration
+from telemetry.tokens import TOKEN_BYTES_MAX, TokenError, can_be_sent, read_token, shown_path
+
+_KINDS = {kind.value: kind for kind in Kind}
+_FORMS = {form.value: form for form in Form}
+_HEADER_NAME = re.compile(r"[A-Za-z0-9-]+")
+_PAIRS = (("username", "password_file"), ("cert_file", "key_file"))
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Login:
+    """How Outrider's commands identify themselves to the query API. An empty text means: not set."""
+
+    tenant: str = ""
+    tenant_header: str = "X-Scope-OrgID"
+    username: str = ""
+    password_file: str = ""
+    token_file: str = ""
+    ca_file: str = ""
+    cert_file: str = ""
+    key_file: str = ""
+
+    def headers(self) -> dict[str, str]:
+        """Read the files, and return the headers of a request. Raises SettingsError, which never repeats a secret."""
+        headers = {self.tenant_header: self.tenant} if self.tenant else {}
+        name, path = ("token_file", self.token_file) if self.token_file else ("password_file", self.password_file)
+        if not path:
+            return headers
+        try:
+            return headers | {"Authorization": self._authorization(Path(path))}
+        except OSError as error:
+            problem = f"{shown_path(path)} cannot be read: {error.strerror}; correct the path or the file's mode"
+        except NoText as error:
+            problem = f"{path}: {error}; save only the password in it"
+        except TokenError as error:
+            problem = str(error)
+        raise SettingsError(f"backend.{name}: {problem}")
+
+    def _authorization(self, path: Path) -> str:
+        if self.token_file:
+            return f"Bearer {read_token(path, ())}"
+        password = read_saved(path, TOKEN_BYTES_MAX).strip()
+        if not password or "\n" in password:
+            raise NoText("has several lines" if password else "is empty")
+        return f"Basic {base64.b64encode(f'{self.username}:{password}'.encode()).decode()}"
+
+
+def read_backend(top: Section) -> tuple[Backend, Times, Login]:
+    """Return the back end, the intervals and the login. Raises SettingsError."""
+    if top.has("backend") and not isinstance(top.plain("backend"), dict):
+        section, kind = top.empty("backend"), top.choice("backend", _KINDS, Kind.PROMETHEUS)
+    else:
+        section = top.section("backend") or top.empty("backend")
+        kind = section.choice("kind", _KINDS, Kind.PROMETHEUS)
+    backend = Backend(
+        kind=kind,
+        remote_write=section.boolean("remote_write", default=kind is not Kind.PROMETHEUS),
+        form=section.choice("form", _FORMS, Form.STANDARD) if section.has("form") else None,
+    )
+    times = _times(top, backend, section.duration("delay") if section.has("delay") else DELAY_SECONDS[kind])
+    if backend.form in {Form.STANDARD, Form.VERDICTS} and not backend.is_plain_prometheus:
+        raise section.error(
+            "form", f"is {backend.form.value}, which needs a Prometheus that scrapes by itself; remove the line"
+        )
+    if backend.form is Form.STANDARD and times.scrape_interval_seconds > FAST_SECONDS:
+        raise section.error(
+            "form", f"is standard, which needs a `scrape_interval` of {FAST_SECONDS:g}s or less; remove the line"
+        )
+    login = _login(section)
+    section.finish()
+    return backend, times, login
+
+
+def _times(top: Section, backend: Backend, delay_seconds: float) -> Times:
+    shipped, is_grafana = Times(), backend.kind is Kind.GRAFANA
+    times = Times(
+        scrape_interval_seconds=top.seconds("scrape_interval", shipped.scrape_interval_seconds),
+        evaluation_interval_seconds=top.seconds(
+            "evaluation_interval", GRAFANA_STEP_SECONDS if is_grafana else shipped.evaluation_interval_seconds
+        ),
+        group_wait_seconds=top.seconds("group_wait", shipped.group_wait_seconds),
+        group_interval_seconds=top.seconds("group_interval", shipped.group_interval_seconds),
+        repeat_interval_seconds=top.seconds("repeat_interval", shipped.repeat_interval_seconds),
+        delay_seconds=delay_seconds,
+        gap_seconds=GAP_SECONDS if backend.remote_write else 0.0,
+    )
+    if times.scrape_interval_seconds > SLOWEST_SECONDS:
+        raise top.error(
+            "scrape_interval",
+            f"is {format_duration(times.scrape_interval_seconds)}; the rules need {format_duration(SLOWEST_SECONDS)} or "
+            "less. Your Prometheus can keep its global interval, because each generated scrape job sets its own",
+        )
+    if is_grafana and times.evaluation_interval_seconds % GRAFANA_STEP_SECONDS:
+        raise top.error(
+            "evaluation_interval",
+            f"is {format_duration(times.evaluation_interval_seconds)}; Grafana needs a multiple of "
+            f"{GRAFANA_STEP_SECONDS:g}s, such as 10s or 1m",
+        )
+    if times.repeat_interval_seconds < times.group_interval_seconds:
+        raise top.error(
+            "repeat_interval",
+            f"is {times.repeat_interval_seconds:g}s, but `group_interval` is {times.group_interval_seconds:g}s; "
+            "make `repeat_interval` at least as long",
+        )
+    return times
+
+
+def _login(section: Section) -> Login:
+    for name in ("password", "token"):
+        if section.has(name):
+            raise section.error(name, f"does not belong here; put it into a file and name that in {name}_file")
+    given = {each.name: text for each in fields(Login) if (text := section.optional_text(each.name))}
+    for one, other in (*_PAIRS, *(pair[::-1] for pair in _PAIRS), ("tenant_header", "tenant")):
+        if one in given and other not in given:
+            raise section.error(one, f"is set without `{other}`; add `{other}`, or remove this line")
+    login = Login(**given)
+    if login.token_file and login.username:
+        raise section.error("token_file", "and `username` are two ways to log in; keep one")
+    if not can_be_sent(login.tenant):
+        raise section.error("tenant", f"is {login.tenant!r}; write it in ASCII, without spaces")
+    if not _HEADER_NAME.fullmatch(login.tenant_header):
+        raise section.error("tenant_header", f"is {login.tenant_header!r}; write a header's name, like X-Scope-OrgID")
+    if ":" in login.username:
+        raise section.error("username", "has a colon; write only the name, and put the password into `password_file`")
+    return login
