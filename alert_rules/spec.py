@@ -79,6 +79,21 @@ class Context:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class VerdictForm:
+    """An alert on the verdicts of `outrider serve` alone. It reads no recorded series, and is right at any interval.
+
+    *summary* and *description* are empty where those of the alert fit.
+    """
+
+    expr: str
+    onset: Onset | Callable[[Context], Onset]
+    summary: str = ""
+    description: str = ""
+    hold_seconds: float = 0.0
+    unit: Unit = Unit.BOOLEAN
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class AlertSpec:
     """One alert as it ships.
 
@@ -108,6 +123,7 @@ class AlertSpec:
     alert: str
     expr: str
     expr_with_both: str = ""
+    verdict: VerdictForm | None = None
     severity: Severity
     summary: str
     description: str
@@ -143,6 +159,23 @@ class AlertSpec:
     def all_panels(self) -> tuple[On, ...]:
         """Every panel that the runbook names, the one to look at first in front."""
         return (*self.own_panels, *(On(each.dashboard, title) for each in self.see_also for title in each.titles))
+
+    def on_verdicts(self) -> "AlertSpec":
+        """Return the alert in its `verdict` form; unchanged if it has none."""
+        form = self.verdict
+        if form is None:
+            return self
+        return replace(
+            self,
+            expr=form.expr,
+            expr_with_both="",
+            onset=form.onset,
+            summary=form.summary or self.summary,
+            description=form.description or self.description,
+            hold_seconds=form.hold_seconds,
+            unit=form.unit,
+            needs_client_targets=False,
+        )
 
     def can_fire(self, version: str, *, has_exporter: bool) -> bool:
         """Tell whether the alert can fire on a Nomad of *version*."""

@@ -64,6 +64,18 @@ class ApiFailure(Exception):
 class ApiUnreachable(ApiFailure):
     """No answer came; the message names the request and the reason as Nomad's own client does."""
 
+    @property
+    def is_refused(self) -> bool:
+        """Whether the host answered that nothing listens on the port."""
+        return any(isinstance(cause, ConnectionRefusedError) for cause in _causes(self))
+
+    @property
+    def is_about_tls(self) -> bool:
+        """Whether something listens, and TLS failed."""
+        return any(
+            isinstance(cause, ssl.SSLError) and not isinstance(cause, ssl.SSLEOFError) for cause in _causes(self)
+        )
+
 
 class ApiError(ApiFailure):
     """The API answered that it will not, or cannot."""

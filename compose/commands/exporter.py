@@ -6,7 +6,7 @@ import os
 import signal
 import threading
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from importlib.metadata import version
 from pathlib import Path
 from types import FrameType
@@ -68,6 +68,15 @@ class _Choice:
                 "NAME=HOST:PORT for each"
             )
         return region.servers, api, access.is_https
+
+    def with_region(self, settings: ExporterSettings) -> ExporterSettings:
+        """Return *settings* with the expected servers and the clients of the file's region. Raises SettingsError."""
+        if self.servers or self.file is None:
+            return settings
+        regions, access = load_regions(self.file)
+        region = self._region(regions)
+        name = access.server_name_of("client", region.name)
+        return replace(settings, expected_servers=region.expected_servers, clients=region.clients, client_tls_name=name)
 
     def consul(self) -> ConsulSettings | None:
         """Return the Consul that the file names for the chosen region. Raises SettingsError."""
@@ -185,7 +194,7 @@ def exporter_command(
         servers, api, is_https = choice.watched(given_api(token_file, credentials))
         is_https = is_https or tls or api.chooses_tls or api.address.startswith("https://")
         try:
-            return ExporterSettings(
+            settings = ExporterSettings(
                 servers=servers,
                 poll_seconds=poll,
                 list_seconds=lists,
@@ -198,6 +207,7 @@ def exporter_command(
                 state_file=state_file,
                 memory=None if state_file is None else read_memory(state_file),
             )
+            return choice.with_region(settings)
         except (SettingsError, ValueError) as error:
             raise click.ClickException(str(error)) from None
 

@@ -77,6 +77,11 @@ def read_plan(options: Options) -> Plan:
                 api=named(api, access.server_name_of("server", region.name)),
                 job_defaults=job_defaults,
                 consul=consuls.get(key),
+                expected_servers=region.expected_servers,
+                clients=region.clients,
+                client_tls_name=access.server_name_of("client", region.name),
+                scrape_seconds=settings.description.scrape_interval_seconds,
+                evaluation_seconds=settings.description.evaluation_interval_seconds,
             )
         except ValueError as error:
             raise SettingsError(f"{file}: region {region.name}: {error}") from None

@@ -3,21 +3,25 @@
 Holds no clock: every moment is handed in, in seconds of one monotonic clock.
 """
 
+import logging
 import threading
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from telemetry.catalogue import exporter, outrider
-from telemetry.exporting.bodies import Autopilot
+from telemetry.exporting.bodies import Autopilot, NodeCounts
 from telemetry.exporting.series import Expiry, Found, ServerView, certificate_series, cluster_series, server_series
-from telemetry.exporting.settings import ExporterSettings
+from telemetry.exporting.settings import CLIENTS_ASKED, ExporterSettings
 from telemetry.exporting.sight import Sight
 from telemetry.exporting.source import OF_EACH_SERVER, OF_THE_CLUSTER, Source
+from telemetry.exporting.verdicts import Answer, Evidence, State, Verdicts
 from telemetry.exporting.workload import Workload
 from telemetry.registry import Sampled
 
-TASKS = ("server", "autopilot", "lists", "jobs", "checks", "consul", "state")
-"""The kinds of readers; each server has one of the first."""
+log = logging.getLogger(__name__)
+
+TASKS = ("server", "probe", "autopilot", "lists", "jobs", "checks", "consul", "state")
+"""The kinds of readers; each server has one of the first two."""
 
 
 @dataclass(slots=True)
@@ -30,6 +34,8 @@ class _Server:
     view: ServerView = field(default_factory=ServerView)
     viewed_at: float = 0.0
     expiry: Expiry | None = None
+    answer: Answer = Answer.UNCLEAR
+    answered_at: float = 0.0
 
 
 @dataclass(slots=True)
@@ -68,6 +74,11 @@ class Board:
         """The jobs, once they have been read. It outlives a reload and every loss of sight."""
         self.sight = Sight()
         self._differences = 0
+        self._verdicts = Verdicts()
+        self._clients_answer = Answer.UNCLEAR, now
+        self._nodes: tuple[NodeCounts, float] | None = None
+        self.client_addresses: dict[str, str] = {}
+        """The HTTP addresses of a few clients by their ID. They outlive a reload, which may come during an outage."""
         self.watch(settings, now)
 
     def watch(self, settings: ExporterSettings, now: float) -> None:
@@ -101,6 +112,32 @@ class Board:
             if known is not None:
                 known.polled, known.reachable, known.view, known.viewed_at = True, reachable, view, now
 
+    def probed(self, server: str, answer: Answer, now: float) -> None:
+        """Take down what *server* answered when it was asked for the leader."""
+        with self._lock:
+            known = self._servers.get(server)
+            if known is not None:
+                known.answer, known.answered_at = answer, now
+                self._judge(now)
+
+    def clients_probed(self, answer: Answer, now: float) -> None:
+        """Take down what the clients answered when they were asked for the leader."""
+        with self._lock:
+            self._clients_answer = answer, now
+
+    def needs_clients(self, now: float) -> bool:
+        """Whether only clients can tell if there is a leader: no server reports one, and not every server answers."""
+        with self._lock:
+            answers = list(self._answers(now).values())
+            expected = max(self._settings.expected_servers, len(answers))
+            is_probed = any(server.answered_at for server in self._servers.values())
+        return is_probed and Answer.LEADER not in answers and answers.count(Answer.NO_LEADER) < expected
+
+    def ready_clients(self) -> tuple[str, ...]:
+        """Return the IDs of a few ready clients, enough of which are no servers."""
+        with self._lock:
+            return () if self._nodes is None else self._nodes[0].ready[: CLIENTS_ASKED + len(self._servers)]
+
     def certified(self, server: str, expiry: Expiry | None) -> None:
         """Take down when the certificate of *server* expires, None when it showed none."""
         with self._lock:
@@ -113,6 +150,10 @@ class Board:
         with self._lock:
             if server in self._servers:
                 self._cluster[source] = _Reading(server, found, now)
+                # A server without a leader may have just started, with an old or empty list.
+                if isinstance(found, NodeCounts) and self._servers[server].view.has_leader:
+                    self._nodes = found, now
+                    self._verdicts.judge_clients(found, now, self._settings.hold_seconds)
 
     def forget(self, source: Source) -> None:
         """Let go of what *source* gave: it is known to be so no longer."""
@@ -147,7 +188,11 @@ class Board:
     def sample(self, now: float) -> list[Sampled]:
         """Return the present value of every series but the process's."""
         with self._lock:
-            return [*self._cluster_samples(now), *self._own_samples(now)]
+            self._judge(now)
+            if self._nodes is not None and now - self._nodes[1] > self._settings.list_kept_seconds:
+                self._verdicts.judge_clients(None, now, self._settings.hold_seconds)
+            verdicts = self._verdicts.samples(now, self._settings.hold_seconds)
+            return [*self._cluster_samples(now), *verdicts, *self._own_samples(now)]
 
     def check_invariants(self) -> None:
         """Assert what must always hold; for tests."""
@@ -155,6 +200,37 @@ class Board:
             assert set(self._reads) == {(name, source) for name in self._servers for source in Source}
             assert all(seen.server in self._servers for seen in self._cluster.values())
             assert all(0 <= reads.failed <= reads.ended for reads in self._reads.values())
+
+    def _is_fresh(self, at: float, now: float) -> bool:
+        return now - at <= self._settings.view_kept_seconds
+
+    def _answers(self, now: float) -> dict[str, Answer]:
+        return {
+            name: server.answer if self._is_fresh(server.answered_at, now) else Answer.UNCLEAR
+            for name, server in self._servers.items()
+        }
+
+    def _judge(self, now: float) -> None:
+        pilot, (clients, asked_at) = self._cluster.get(Source.AUTOPILOT), self._clients_answer
+        found = pilot.found if pilot is not None and self._is_fresh(pilot.at, now) else None
+        views = (server.view for server in self._servers.values() if self._is_fresh(server.viewed_at, now))
+        evidence = Evidence(
+            servers=self._answers(now),
+            clients=clients if now - asked_at <= self._settings.clients_kept_seconds else Answer.UNCLEAR,
+            expected=self._settings.expected_servers,
+            voters=next((view.own.voters for view in views if view.own is not None and view.leads), 0),
+            autopilot=found if isinstance(found, Autopilot) else None,
+        )
+        told = {
+            "the quorum is lost": self._verdicts.quorum_lost,
+            "there is no leader": self._verdicts.no_leader,
+            "cannot tell whether there is a leader: no server or client gives a usable answer": self._verdicts.unknown,
+        }
+        before = {text for text, verdict in told.items() if verdict.state is State.YES}
+        self._verdicts.judge_servers(evidence, now)
+        for text, verdict in told.items():
+            if verdict.state is State.YES and text not in before:
+                log.warning("%s servers=%r", text, {name: each.value for name, each in evidence.servers.items()})
 
     def _cluster_samples(self, now: float) -> Iterator[Sampled]:
         settings = self._settings

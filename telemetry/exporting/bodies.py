@@ -31,6 +31,10 @@ TROUBLES_MAX = 50
 VERSION_LETTERS_MAX = 64
 """Of what a server says it runs, which becomes a label."""
 
+NAME_LETTERS_MAX = 253
+"""Of a client's name, which becomes a label: the longest host name."""
+
+_GONE = frozenset({"down", "disconnected"})
 _COUNTED = Annotated[int, msgspec.Meta(ge=0)]
 _DURATION = re.compile(r"(?:\d+(?:\.\d+)?(?:h|ms|m|s|us|µs|μs|ns))+\Z")
 _DURATION_PART = re.compile(r"(\d+(?:\.\d+)?)(h|ms|m|s|us|µs|μs|ns)")
@@ -84,10 +88,17 @@ class Autopilot:
 
 @dataclass(frozen=True, slots=True)
 class NodeCounts:
-    """Clients by (status, eligibility), every combination included, and how many are drained."""
+    """Clients by (status, eligibility), every combination included, and how many are drained.
+
+    *in_service* leaves out clients that ended while ineligible, or were replaced by one of the same name. *down* has name and
+    ID of those in service that are down or disconnected. *ready* has the IDs of the ready ones, in order.
+    """
 
     kinds: Mapping[tuple[str, str], int]
     draining: int
+    in_service: int = 0
+    down: frozenset[tuple[str, str]] = frozenset()
+    ready: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -141,12 +152,25 @@ def node_counts(items: Iterable[Any]) -> NodeCounts:
     """Return how many clients there are of each kind, from the items of /v1/nodes."""
     counts: Counter[tuple[str, str]] = Counter()
     draining = 0
-    for item in items:
-        node = _convert(item, _Node)
+    nodes = [_convert(item, _Node) for item in items]
+    for node in nodes:
         counts[_known(node.Status, NODE_STATUSES), _known(node.SchedulingEligibility, ELIGIBILITIES)] += 1
         draining += node.Drain
     zeros = dict.fromkeys(((status, word) for status in NODE_STATUSES for word in ELIGIBILITIES), 0)
-    return NodeCounts(zeros | counts, draining)
+    alive = [node for node in nodes if node.Status not in _GONE]
+    newest = {node.Name: node for node in sorted(nodes, key=lambda node: (node.Status not in _GONE, node.CreateIndex))}
+    down = frozenset(
+        (node.Name[:NAME_LETTERS_MAX], node.ID[:NAME_LETTERS_MAX])
+        for node in newest.values()
+        if node.Status in _GONE and node.SchedulingEligibility != "ineligible"
+    )
+    ready = tuple(sorted(node.ID for node in alive if node.Status == "ready"))
+    return NodeCounts(zeros | counts, draining, in_service=len(alive) + len(down), down=down, ready=ready)
+
+
+def http_address(body: Any) -> str:
+    """Return where a client's agent listens, from the body of /v1/node/ID."""
+    return _convert(body, _WithAddress).HTTPAddr
 
 
 def decode_statuses(body: bytes) -> Any:
@@ -278,6 +302,13 @@ class _Node(msgspec.Struct, frozen=True):
     Status: str
     SchedulingEligibility: str
     Drain: bool
+    ID: str = ""
+    Name: str = ""
+    CreateIndex: int = 0
+
+
+class _WithAddress(msgspec.Struct, frozen=True):
+    HTTPAddr: str
 
 
 class _WithStatus(msgspec.Struct, frozen=True):
@@ -305,6 +336,6 @@ class _Count(msgspec.Struct, frozen=True):
     Count: _COUNTED
 
 
-for _kind in (_AnySelf, _Self, _Autopilot, _Node, _WithStatus, _Plugin, _Volume, _Count):
+for _kind in (_AnySelf, _Self, _Autopilot, _Node, _WithAddress, _WithStatus, _Plugin, _Volume, _Count):
     # msgspec studies a type at its first use, and the process crashes when two threads do so at once.
     msgspec.json.Decoder(_kind)

@@ -1,4 +1,4 @@
-"""The threads of an exporter: one for each server, and one each for autopilot, lists, jobs and checks.
+"""The threads of an exporter: two for each server, and one each for clients, autopilot, lists, jobs and checks.
 
 So a server that hangs costs nobody else's freshness, and a slow list costs no word about the leader.
 """
@@ -12,6 +12,7 @@ from telemetry.exporting.board import Board
 from telemetry.exporting.check_readers import ConsulChecksReader, NomadChecksReader
 from telemetry.exporting.job_reader import JobsReader
 from telemetry.exporting.journal import Journal
+from telemetry.exporting.probes import ClientsProbe, ServerProbe
 from telemetry.exporting.readers import AutopilotReader, ListsReader, Reading, ServerReader
 from telemetry.exporting.settings import ExporterSettings
 from telemetry.exporting.state_file import StateWriter
@@ -51,6 +52,8 @@ class Poller:
         reading = Reading(self._board, self._journal, self._clock, self._stop)
         named: list[tuple[str, _Reader]] = [
             *((f"server {server.name}", ServerReader(server, settings, reading)) for server in settings.servers),
+            *((f"probe {server.name}", ServerProbe(server, settings, reading)) for server in settings.servers),
+            ("probe of clients", ClientsProbe(settings, reading)),
             ("autopilot", AutopilotReader(settings, reading)),
             ("lists", ListsReader(settings, reading)),
             ("jobs", JobsReader(settings, reading)),

@@ -19,6 +19,12 @@ CHECKS_PER_SECOND = 15.0
 LEADERLESS_POLL_SECONDS = 1.0
 """While a server has no leader: rules page after 9 s without one, and must not be told of a fail-over that is over."""
 
+CLIENTS_ASKED = 3
+"""Clients that are asked for the leader when no server reports one."""
+
+_SLOWEST_SECONDS = 60.0
+_MARGIN_SECONDS = 15.0
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ConsulSettings:
@@ -51,6 +57,14 @@ class ExporterSettings:
     state_file: Path | None = None
     memory: Memory | None = None
     """What *state_file* held."""
+    expected_servers: int = 0
+    """0 for as many as are listed, or as Raft has voters."""
+    clients: tuple[Target, ...] = ()
+    client_tls_name: str = ""
+    """The name in the clients' certificates, if it differs from that of the servers."""
+    scrape_seconds: float = _SLOWEST_SECONDS
+    evaluation_seconds: float = _SLOWEST_SECONDS
+    """The intervals at which the series are scraped, and the rules evaluated."""
 
     def __post_init__(self) -> None:
         if not self.servers:
@@ -87,6 +101,16 @@ class ExporterSettings:
     def view_kept_seconds(self) -> float:
         """How old a server's view may be: two polls in which it did not answer. Only a stuck reader lets one age."""
         return 2 * (self.poll_seconds + self.timeout_seconds)
+
+    @property
+    def clients_kept_seconds(self) -> float:
+        """How old the clients' answer may be: two rounds in which each of their two requests times out."""
+        return 2 * (1 + 2 * CLIENTS_ASKED * self.timeout_seconds)
+
+    @property
+    def hold_seconds(self) -> float:
+        """How long a verdict stays at least: until the rules have seen it, and a second scraper that comes once a minute."""
+        return max(2 * self.scrape_seconds + self.evaluation_seconds, _SLOWEST_SECONDS + _MARGIN_SECONDS)
 
     @property
     def list_kept_seconds(self) -> float:

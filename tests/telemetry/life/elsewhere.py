@@ -97,6 +97,13 @@ PROVEN: dict[Metric, Proven] = {
             f"{_JOB_READER}::test_what_cannot_be_read_is_said_until_it_can", "of a server that refuses and then answers"
         ),
     ),
+    **dict.fromkeys(
+        metrics_of("verdicts").values(),
+        Proven(
+            "tests/telemetry/exporting/test_verdicts.py::test_verdicts_follow_a_random_history",
+            "against the faults that the test draws",
+        ),
+    ),
     workload.NAME: Proven(
         "tests/telemetry/exporting/test_workload.py::test_a_name_is_exported_while_it_differs_from_the_id",
         "against the name that the job was registered with",

@@ -214,6 +214,7 @@ ELSEWHERE = frozenset(
     metric.name
     for metric in (
         *metrics_of("workload").values(),
+        *metrics_of("verdicts").values(),
         *metrics_of("consul").values(),
         *OF_ACLS,
         *OF_RECORDS,

@@ -1,0 +1,58 @@
+"""What `outrider serve` concludes about the servers and clients of a region.
+
+A verdict is 1 or 0, and absent while it is unknown. It has already waited for a failover or a restart, and a 1 stays until
+the slowest scrape has seen it.
+"""
+
+from functools import partial
+
+from telemetry.catalogue.metric import Kind, Metric, Presence, Role, Unit
+
+_known = partial(Metric, kind=Kind.GAUGE, exporter=Role.EXPORTER, present=Presence.WHILE_READ, source="Outrider")
+
+QUORUM_LOST = _known(
+    "outrider_verdict_quorum_lost",
+    "1 once a majority of the servers is gone and no agent reports a leader, until there is a leader again.",
+    Unit.BOOLEAN,
+)
+NO_LEADER = _known(
+    "outrider_verdict_no_leader",
+    "1 once a majority of the servers runs without a leader for longer than a failover, until there is a leader again.",
+    Unit.BOOLEAN,
+)
+UNKNOWN = _known(
+    "outrider_verdict_unknown",
+    "1 while the exporter cannot tell whether there is a leader: either it is cut off, or every agent is down.",
+    Unit.BOOLEAN,
+    present=Presence.ALWAYS,
+)
+FAILURES_TOLERATED = _known(
+    "outrider_verdict_failures_tolerated",
+    "Servers that can fail now without a loss of the quorum; absent while no server reports a leader.",
+    Unit.COUNT,
+)
+QUORUM_AT_RISK = _known(
+    "outrider_verdict_quorum_at_risk",
+    "1 once a region of three or more servers has tolerated no failure for longer than a restart.",
+    Unit.BOOLEAN,
+)
+SERVER_DOWN = _known(
+    "outrider_verdict_server_down",
+    "1 once this server has been gone for longer than a restart; absent if only the exporter cannot reach it.",
+    Unit.BOOLEAN,
+    labels=("server",),
+)
+CLIENT_DOWN = _known(
+    "outrider_verdict_client_down",
+    "1 while Nomad lists this client as down or disconnected, even if its agent runs. Then 0 for a few minutes, and absent.",
+    Unit.BOOLEAN,
+    labels=("client", "node_id"),
+)
+CLIENTS = _known(
+    "outrider_verdict_clients",
+    "Clients that Nomad lists, without those that ended while ineligible or were replaced by one of the same name.",
+    Unit.COUNT,
+)
+CLIENTS_DOWN = _known(
+    "outrider_verdict_clients_down", "Clients that Nomad lists as down or disconnected, of those counted.", Unit.COUNT
+)

@@ -1,0 +1,135 @@
+"""The readers behind the verdicts. They ask only for the leader, which needs no token and costs a server almost nothing."""
+
+from dataclasses import replace
+from http import HTTPStatus
+from urllib.parse import quote
+
+from telemetry.exporting import bodies
+from telemetry.exporting.bodies import BodyError
+from telemetry.exporting.readers import Reading
+from telemetry.exporting.settings import CLIENTS_ASKED, ExporterSettings
+from telemetry.exporting.source import Source
+from telemetry.exporting.verdicts import Answer
+from telemetry.nomad_api import ApiError, ApiFailure, ApiMalformed, ApiUnreachable, NomadApi
+from telemetry.scrape.address import is_host_port
+from telemetry.scrape.description import Target
+
+PROBE_SECONDS = 1.0
+
+
+class ServerProbe:
+    """Asks one server for the leader every second. `ServerReader` asks the same less often, and logs what goes wrong."""
+
+    task = "probe"
+
+    def __init__(self, target: Target, settings: ExporterSettings, reading: Reading) -> None:
+        self._name = target.name
+        self._reading = reading
+        self._api = NomadApi(settings.api_of(target, settings.timeout_seconds), clock=reading.clock)
+
+    def close(self) -> None:
+        """Close the connection."""
+        self._api.close()
+
+    def step(self) -> float:
+        """Ask once."""
+        began = self._reading.clock.monotonic()
+        try:
+            answer = _ask_for_leader(self._api)
+        except ApiUnreachable as error:
+            answer = Answer.REFUSED if error.is_refused else Answer.UNCLEAR if error.is_about_tls else Answer.SILENT
+        except (ApiFailure, BodyError):
+            answer = Answer.UNCLEAR
+        now = self._reading.clock.monotonic()
+        if not self._reading.is_over:
+            self._reading.board.probed(self._name, answer, now)
+        return max(0.0, began + PROBE_SECONDS - now)
+
+
+class ClientsProbe:
+    """Asks a few clients' agents for the leader while servers are missing and no other server reports one.
+
+    Clients that report a leader show that the exporter is cut off from the servers. Clients that answer and have no leader
+    show an outage. The clients get no token, because only Nomad's list vouches for their addresses.
+    """
+
+    task = "probe"
+
+    def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
+        self._settings = settings
+        self._reading = reading
+
+    def close(self) -> None:
+        """Nothing stays open."""
+
+    def step(self) -> float:
+        """Ask the clients if that is needed; otherwise look up their addresses while a server can tell."""
+        board = self._reading.board
+        answer = Answer.UNCLEAR
+        if board.needs_clients(self._reading.clock.monotonic()):
+            answer = self._best_answer()
+        else:
+            self._look_up()
+        if not self._reading.is_over:
+            board.clients_probed(answer, self._reading.clock.monotonic())
+        return PROBE_SECONDS
+
+    def _best_answer(self) -> Answer:
+        known = (*self._reading.board.client_addresses.values(), *(each.address for each in self._settings.clients))
+        servers = {server.address for server in self._settings.servers}
+        best = Answer.SILENT
+        for address in [each for each in dict.fromkeys(known) if each and each not in servers][:CLIENTS_ASKED]:
+            answer = self._ask(Target(name=address, address=address))
+            if answer is Answer.LEADER:
+                return answer
+            if answer is Answer.NO_LEADER:
+                best = answer
+        return best
+
+    def _ask(self, client: Target) -> Answer:
+        settings = self._settings.api_of(client, self._settings.timeout_seconds)
+        name = self._settings.client_tls_name or settings.tls_server_name
+        with NomadApi(replace(settings, token="", http_auth="", tls_server_name=name)) as api:
+            try:
+                api.get("/v1/agent/health", accept={HTTPStatus.INTERNAL_SERVER_ERROR})
+            except ApiFailure:
+                return Answer.SILENT
+            try:
+                return _ask_for_leader(api)
+            except ApiUnreachable:
+                # A client that reaches no server keeps trying for longer than the timeout.
+                return Answer.NO_LEADER
+            except (ApiFailure, BodyError) as error:
+                failed = isinstance(error, ApiError) and error.status == HTTPStatus.INTERNAL_SERVER_ERROR
+                return Answer.NO_LEADER if failed else Answer.UNCLEAR
+
+    def _look_up(self) -> None:
+        """Read the HTTP address of each chosen client once; Nomad's list has no port."""
+        board = self._reading.board
+        known, chosen = board.client_addresses, board.ready_clients()
+        servers = {server.name: server for server in self._settings.servers}
+        server = next((servers[name] for name in board.candidates() if name in servers), None)
+        if not chosen or server is None or known.keys() == set(chosen):
+            return
+        with NomadApi(self._settings.api_of(server, self._settings.timeout_seconds)) as api:
+            try:
+                board.client_addresses = {
+                    each: known[each] if each in known else _address(api, each) for each in chosen
+                }
+            except ApiUnreachable:
+                return  # `ServerReader` logs it, and the next step tries again.
+
+
+def _ask_for_leader(api: NomadApi) -> Answer:
+    """Raises ApiFailure and BodyError."""
+    leader = bodies.leader_address(api.get(Source.LEADER.path, stale=True).value)
+    return Answer.LEADER if leader else Answer.NO_LEADER
+
+
+def _address(api: NomadApi, node_id: str) -> str:
+    """Return the HTTP address of a client; empty if Nomad has none, so that it is not asked again every second."""
+    try:
+        address = bodies.http_address(api.get(f"/v1/node/{quote(node_id, safe='')}", stale=True).value)
+    except (ApiError, ApiMalformed, BodyError):
+        return ""
+    return address if is_host_port(address) else ""

@@ -1,0 +1,89 @@
+"""The probes on real sockets: what a refusal, a hang and a client's answer do to the verdicts."""
+
+import json
+
+import pytest
+
+from telemetry.catalogue import verdicts
+from telemetry.exporting.probes import ClientsProbe, ServerProbe
+from tests.telemetry.exporting.fake_nomad import FakeNomad
+
+LEADER, HEALTH = "/v1/status/leader", "/v1/agent/health"
+
+
+@pytest.fixture
+def client():
+    agent = FakeNomad("c1")
+    agent.answers[HEALTH] = (200, b"{}")
+    yield agent
+    agent.close()
+
+
+@pytest.fixture
+def world(make):
+    servers = FakeNomad("s1", leads=True), FakeNomad("s2"), FakeNomad("s3")
+    return make(*servers, token="a-secret", timeout_seconds=5.0, scrape_seconds=5.0, evaluation_seconds=5.0)
+
+
+def probe(world, seconds):
+    """Take the probes' steps once a second; return the verdicts quorum lost and unknown."""
+    probes = [ServerProbe(server.target, world.settings, world.reading) for server in world.servers]
+    probes.append(ClientsProbe(world.settings, world.reading))
+    for _ in range(seconds):
+        world.clock.advance(1.0)
+        for each in probes:
+            each.step()
+    for each in probes:
+        each.close()
+    return world.of(verdicts.QUORUM_LOST).get(()), world.of(verdicts.UNKNOWN)[()]
+
+
+def test_servers_that_refuse_connections_have_lost_the_quorum(world, caplog):
+    """No other agent has to confirm it, and the log says it once."""
+    before = probe(world, 1)
+    for server in world.servers:
+        server.close()
+
+    assert ((0, 0), (1, 0)) == (before, probe(world, 4))
+    assert 1 == caplog.text.count("the quorum is lost")
+
+
+@pytest.mark.parametrize(
+    ("answer", "expected"),
+    [
+        ((200, b'"10.0.0.1:4647"'), (0, 0)),
+        ((200, b'""'), (1, 0)),
+        ((500, b"no servers"), (1, 0)),
+        ((0, b""), (1, 0)),
+        ((403, b"Forbidden"), (None, 1)),
+    ],
+)
+def test_a_client_from_nomads_list_tells_an_outage_from_isolation(world, client, answer, expected):
+    """It is asked only while no server answers, and never gets the token."""
+    listed = world.servers[0].lists["/v1/nodes"][0]
+    listed["Status"] = "ready"
+    body = json.dumps({"HTTPAddr": client.target.address}).encode()
+    world.servers[0].answers[f"/v1/node/{listed['ID']}"] = (200, body)
+    client.answers[LEADER] = answer
+    probe(world.read_all(), 3)
+    asked = list(client.seen)
+    for server in world.servers:
+        server.answers[LEADER] = (0, b"")
+
+    assert expected == probe(world, 17)
+    assert [] == asked
+    assert {HEALTH, LEADER} == client.asked_with(None) == set(client.paths())
+
+
+def test_the_list_of_a_server_without_a_leader_ends_no_verdict_about_a_client(world):
+    """A server that has just started lists nothing. Once the last good list is old, the verdict is unknown."""
+    world.servers[0].lists["/v1/nodes"][0] |= {"Status": "down", "SchedulingEligibility": "eligible"}
+    down = world.read_all().of(verdicts.CLIENT_DOWN)
+    for server in world.servers:
+        server.leader, server.index, server.lists["/v1/nodes"] = "", 1, []
+    world.clock.advance(78.0)
+
+    assert [1] == list(down.values())
+    assert down == world.read_all().of(verdicts.CLIENT_DOWN)
+    world.clock.advance(3.0)
+    assert {} == world.of(verdicts.CLIENT_DOWN) == world.of(verdicts.CLIENTS)

@@ -1,0 +1,236 @@
+"""The verdicts about servers and clients: single histories, and random ones against what really happened."""
+
+import random
+from dataclasses import dataclass
+
+import pytest
+
+from telemetry.catalogue import verdicts
+from telemetry.exporting import bodies
+from telemetry.exporting.bodies import Autopilot
+from telemetry.exporting.verdicts import CLIENTS_MAX, Answer, Evidence, Verdicts
+
+HOLD = 75
+ANSWERS = {"L": Answer.LEADER, "n": Answer.NO_LEADER, "r": Answer.REFUSED, "-": Answer.SILENT, "?": Answer.UNCLEAR}
+PAGES = (verdicts.QUORUM_LOST, verdicts.NO_LEADER, verdicts.UNKNOWN)
+
+
+class Region:
+    """Verdicts that get one answer of each server every second."""
+
+    def __init__(self, expected=0):
+        self.verdicts, self.now, self.expected = Verdicts(), 0, expected
+
+    def see(self, servers, seconds=1, *, clients="?", healthy=None, voters=0):
+        """*servers* has a letter of `ANSWERS` for each server; *healthy* is autopilot's count of voters."""
+        answers = {f"s{number}": ANSWERS[letter] for number, letter in enumerate(servers, 1)}
+        spare = max(0, (healthy or 0) - (voters or len(servers)) // 2 - 1)
+        pilot = Autopilot("s1", healthy=True, failure_tolerance=spare, voters_healthy=healthy) if healthy else None
+        evidence = Evidence(
+            servers=answers, clients=ANSWERS[clients], expected=self.expected, voters=voters, autopilot=pilot
+        )
+        for _ in range(seconds):
+            self.now += 1
+            self.verdicts.judge_servers(evidence, self.now)
+        return self
+
+    def listed(self, *nodes):
+        self.verdicts.judge_clients(bodies.node_counts(nodes), self.now, HOLD)
+        return self
+
+    def of(self, metric):
+        return {each.labels: each.value for each in self.verdicts.samples(self.now, HOLD) if each.metric is metric}
+
+    def value(self, metric):
+        return self.of(metric).get(())
+
+    def pages(self):
+        return tuple(self.value(metric) for metric in PAGES)
+
+
+def node(name, status, *, created=1, eligibility="eligible"):
+    return {
+        "ID": f"{name}-{created}",
+        "Name": name,
+        "Status": status,
+        "SchedulingEligibility": eligibility,
+        "Drain": False,
+        "CreateIndex": created,
+    }
+
+
+@pytest.mark.parametrize(
+    ("servers", "clients", "seconds", "pages"),
+    [
+        ("nrr", "?", 2, (1, 0, 0)),
+        ("rrr", "?", 2, (1, 0, 0)),
+        ("n--", "?", 9, (1, 0, 0)),
+        ("---", "n", 9, (1, 0, 0)),
+        ("nnn", "?", 9, (0, 1, 0)),
+        ("nnr", "?", 9, (0, 1, 0)),
+        ("nnrrr", "?", 2, (1, 0, 0)),
+        ("r", "?", 25, (1, 0, 0)),
+        ("nr", "?", 25, (1, 0, 0)),
+        ("---", "-", 15, (None, None, 1)),
+        ("???", "?", 15, (None, None, 1)),
+    ],
+)
+def test_a_verdict_comes_after_its_patience(servers, clients, seconds, pages):
+    """Refusals are proof at once. Silence needs an agent that answers, and the time of a failover."""
+    region = Region().see("L" * len(servers)).see(servers, seconds, clients=clients)
+    before = region.pages()
+
+    assert 1 not in before
+    assert pages == region.see(servers, clients=clients).pages()
+
+
+@pytest.mark.parametrize(("servers", "clients"), [("L--", "?"), ("Lrr", "?"), ("n--", "L"), ("rrr", "L"), ("---", "L")])
+def test_one_agent_with_a_leader_shows_that_the_exporter_is_cut_off(servers, clients):
+    """A firewall between the exporter and the servers is no outage."""
+    assert (0, 0, 0) == Region().see("LLL").see(servers, 300, clients=clients).pages()
+
+
+def test_addresses_that_never_answered_prove_nothing():
+    """They may be wrong. A restarted exporter also says no 0, which would resolve the page of its predecessor."""
+    assert (None, None, 1) == Region().see("rrr", 300).pages()
+    assert (None, None, 0) == Region().see("nrr", 120).pages()
+    assert (1, None, 0) == Region().see("nrr", 121).pages()
+
+
+def test_servers_that_are_not_listed_may_have_the_quorum():
+    """The one listed server of three is gone, by the settings or by what the leader said."""
+    assert (None, None, 1) == Region(expected=3).see("L").see("r", 300).pages()
+    assert (None, None, 1) == Region().see("L", voters=3).see("r", 300).pages()
+
+
+def test_a_lost_quorum_ends_only_with_a_leader():
+    """Servers that are back and elect nobody neither resolve the page nor open a second one."""
+    region = Region().see("LLL").see("nrr", 100).see("nnn", 100)
+
+    assert (1, 0, 0) == region.pages()
+    assert (0, 0, 0) == region.see("LLL").pages()
+
+
+def test_a_pause_of_the_exporter_is_no_evidence():
+    """Two elections that are a minute apart do not add up."""
+    region = Region().see("LLL").see("nnr", 3)
+    region.now += 60
+
+    assert (0, 0, 0) == region.see("nnr", 3).pages()
+
+
+@pytest.mark.parametrize(
+    ("servers", "healthy", "down", "tolerated"),
+    [("LLr", 3, 1, 0), ("LL-", 2, 1, 0), ("LL-", None, 1, 0), ("LL-", 3, None, 1), ("LLn", 2, 0, 0)],
+)
+def test_a_silent_server_is_down_unless_autopilot_counts_it(servers, healthy, down, tolerated):
+    """The leader reaches a server that the exporter does not reach. A refusal goes before autopilot, which is late."""
+    region = Region().see("LLL").see(servers, 41, healthy=healthy)
+
+    assert down == region.of(verdicts.SERVER_DOWN).get(("s3",))
+    assert (tolerated, 1 - tolerated) == (
+        region.value(verdicts.FAILURES_TOLERATED),
+        region.value(verdicts.QUORUM_AT_RISK),
+    )
+
+
+def test_a_rolling_restart_is_no_risk_and_a_crash_loop_is():
+    """No failure is tolerated for 90 s in both."""
+    rolling, looping = Region().see("LLL"), Region().see("LLL")
+    for servers in ("rLL", "LrL", "LLr"):
+        rolling.see(servers, 15, healthy=2).see("LLL", 15, healthy=2)
+        looping.see("rLL", 15, healthy=2).see("LLL", 15, healthy=2)
+
+    assert (0, 1) == (rolling.value(verdicts.QUORUM_AT_RISK), looping.value(verdicts.QUORUM_AT_RISK))
+
+
+def test_five_servers_wait_for_autopilot_to_remove_two():
+    """Three voters that are left tolerate a failure again."""
+    region = Region(expected=5).see("LLLLL").see("LLLrr", 70, healthy=3, voters=5)
+    before = region.value(verdicts.FAILURES_TOLERATED)
+
+    region.see("LLLrr", 70, healthy=3, voters=3)
+
+    assert (0, 1) == (before, region.value(verdicts.FAILURES_TOLERATED))
+    assert 0 == region.value(verdicts.QUORUM_AT_RISK)
+
+
+def test_clients_that_are_down_are_named_unless_drained_or_replaced():
+    """Nomad lists a client that an autoscaler ended, or a machine that was installed again, for a day."""
+    region = Region().listed(
+        node("well", "ready"),
+        node("dead", "down"),
+        node("away", "disconnected"),
+        node("drained", "down", eligibility="ineligible"),
+        node("reinstalled", "down", created=2),
+        node("reinstalled", "ready"),
+    )
+
+    assert {("dead", "dead-1"): 1, ("away", "away-1"): 1} == region.of(verdicts.CLIENT_DOWN)
+    assert (4, 2) == (region.value(verdicts.CLIENTS), region.value(verdicts.CLIENTS_DOWN))
+
+
+def test_the_end_of_a_client_that_was_down_is_exported_before_its_series_goes():
+    """The rules remember the last value while no exporter knows, so that value has to be 0."""
+    region = Region().listed(node("c", "down"))
+    seen = [list(region.see("LLL", 70).listed(node("c", "ready")).of(verdicts.CLIENT_DOWN).values()) for _ in range(4)]
+
+    assert [[1], [0], [0], []] == seen
+
+
+def test_the_named_clients_are_bounded_and_the_count_is_not():
+    """No cluster makes series without bound."""
+    region = Region().listed(*(node(f"c{number}", "down") for number in range(CLIENTS_MAX + 5)))
+
+    assert (CLIENTS_MAX, CLIENTS_MAX + 5) == (len(region.of(verdicts.CLIENT_DOWN)), region.value(verdicts.CLIENTS_DOWN))
+
+
+@dataclass
+class Second:
+    """What was true in one second, and what was exported."""
+
+    has_leader: bool
+    is_seen: bool
+    page: float | None
+
+
+def history(seed):
+    """Return 1,500 s in which servers die, hang and split, and the exporter loses its way to them and to the clients."""
+    draw = random.Random(seed)
+    size = draw.choice((3, 5))
+    region, found = Region(size).see("L" * size), []
+    while len(found) < 1_500:
+        fates = [draw.choice("r-") if draw.random() < draw.choice((0, 0.4, 1)) else "" for _ in range(size)]
+        can_lead = fates.count("") > size // 2 and draw.random() < 0.85
+        is_cut = [draw.random() < draw.choice((0, 0, 1)) for _ in range(size + 1)]
+        election = draw.randint(0, 4) if found and found[-1].has_leader else 0
+        for second in range(draw.choice((6, 20, 90, 200))):
+            has_leader = can_lead and second >= election
+            *servers, clients = (
+                "-" if cut else fate or ("L" if has_leader else "n")
+                for cut, fate in zip(is_cut, [*fates, ""], strict=True)
+            )
+            lost, leaderless, _ = region.see("".join(servers), clients=clients).pages()
+            is_seen = bool({*servers, clients} & {"L", "n"}) or servers.count("r") > size // 2
+            found.append(Second(has_leader, is_seen, 1 if 1 in {lost, leaderless} else lost))
+    return found
+
+
+@pytest.mark.parametrize("seed", range(25))
+def test_verdicts_follow_a_random_history(seed):
+    """No false page, no missed one, and no false end; a scraper that comes once a minute sees each page at any phase."""
+    seconds = history(seed)
+    paged = False
+    for now, second in enumerate(seconds):
+        recent = seconds[max(0, now - 9) : now + 1]
+        begins = second.page == 1 and (now == 0 or seconds[now - 1].page != 1)
+        if begins:
+            assert not any(each.has_leader for each in recent[-3:]), f"false page at {now}"
+            assert all(each.page == 1 for each in seconds[now : now + 61]), f"a scrape misses the page of {now}"
+        if len(recent) == 10 and all(each.is_seen and not each.has_leader for each in recent):
+            assert 1 == second.page, f"missed page at {now}"
+        if paged and not (second.has_leader and second.is_seen):
+            assert second.page != 0, f"false end at {now}"
+        if all(each.has_leader and each.is_seen for each in seconds[max(0, now - HOLD) : now + 1]):
+            assert 0 == second.page, f"no end at {now}"
+        paged = (paged or begins) and not (second.has_leader and second.is_seen)
