@@ -83,7 +83,8 @@ class ClientAgent:
         self._logger = logger
         self._rng = rng or random.Random()
         self._background = Tasks(logger, recorder)
-        self._drivers: dict[str, Driver] = {"raw_exec": RawExec(logger, enabled=settings.raw_exec_enabled)}
+        raw_exec = RawExec(logger, enabled=settings.raw_exec_enabled, process_group=settings.raw_exec_process_group)
+        self._drivers: dict[str, Driver] = {"raw_exec": raw_exec}
         isolating = Exec(logger, enabled=True)
         isolating.chroot = tuple(settings.chroot_env.items()) or isolating.chroot
         self._drivers |= {

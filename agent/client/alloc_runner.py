@@ -12,6 +12,9 @@ from agent.model.job import SECOND_NS, JobType, RestartPolicy, Task, TaskGroup
 
 RUNS_FOR_EVER = frozenset({JobType.SERVICE, JobType.SYSTEM})
 
+IMAGE_SIGNAL = "STOPSIGNAL"
+"""The kill signal of a container whose task names none: the one that its image names."""
+
 
 def client_status(states: Mapping[str, TaskStateInfo]) -> tuple[ClientStatus, str]:
     """Return the status of an allocation with these tasks, and Nomad's description of it."""
@@ -78,6 +81,6 @@ def rules_of(alloc: Allocation, task: Task, kill_timeout_max_seconds: float) -> 
     return TaskRules(
         policy=policy,
         restart_on_success=cycle.sidecar and cycle.hook != "poststop" if cycle.hook else runs_for_ever,
-        kill_signal=task.kill_signal or ("SIGTERM" if task.driver == "docker" else ""),
+        kill_signal=task.kill_signal or (IMAGE_SIGNAL if task.driver == "docker" else ""),
         kill_timeout_seconds=min(task.kill_timeout / SECOND_NS, kill_timeout_max_seconds),
     )

@@ -188,7 +188,11 @@ class AllocSync:
                 self.queue(runner.alloc)
         elif not alloc.terminal:
             self._logger.info("allocation received: alloc=%s job=%s group=%s", alloc.id, alloc.job_id, alloc.task_group)
-            others = self._runners.values() if alloc.ports or alloc.previous_allocation else ()
+            others = (
+                self._runners.values()
+                if alloc.ports or alloc.previous_allocation or alloc.preempted_allocations
+                else ()
+            )
             before = [other for other in others if other.is_in_the_way_of(alloc)]
             self._runners[alloc.id] = runner = AllocRunner(self._context, alloc)
             runner.start(before)

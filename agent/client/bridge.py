@@ -44,6 +44,11 @@ def namespace_of(alloc_id: str) -> Path:
     return Path("/run/netns") / alloc_id
 
 
+def address_of(alloc_id: str) -> str:
+    """Return the allocation's address on the bridge, or "" while it has none."""
+    return next((link.name for link in _LEASES.glob("*") if link.resolve().name == alloc_id), "")
+
+
 class Bridge:
     """Makes and removes namespaces, one at a time. Its methods raise OSError."""
 
@@ -57,7 +62,7 @@ class Bridge:
             await _ip(f"-n {alloc_id} link set lo up")
             if not connected:
                 return
-            address, outer = _leased(alloc_id) or _lease(alloc_id), f"veth{alloc_id[:8]}"
+            address, outer = address_of(alloc_id) or _lease(alloc_id), f"veth{alloc_id[:8]}"
             await _ip(f"link add {NAME} type bridge", f"addr replace {_GATEWAY}/{SUBNET.prefixlen} dev {NAME}")
             await _ip(
                 f"link set {NAME} address 02:00:ac:1a:40:01 up",
@@ -83,7 +88,7 @@ class Bridge:
     async def remove(self, alloc_id: str, ports: Sequence[PortMapping]) -> None:
         """Remove whatever `make` has made for the allocation."""
         async with self._lock:
-            address = _leased(alloc_id)
+            address = address_of(alloc_id)
             rules = [f"iptables -w -D {rule}" for rule in _forwards(address, ports)] if address else []
             for command in (*rules, f"ip link delete veth{alloc_id[:8]}", f"ip netns delete {alloc_id}"):
                 with contextlib.suppress(OSError):
@@ -108,10 +113,6 @@ def _forwards(address: str, ports: Sequence[PortMapping]) -> list[str]:
         for chain in ("PREROUTING", "OUTPUT")
         for protocol in ("tcp", "udp")
     ]
-
-
-def _leased(alloc_id: str) -> str:
-    return next((link.name for link in _LEASES.glob("*") if link.resolve().name == alloc_id), "")
 
 
 def _lease(alloc_id: str) -> str:

@@ -10,6 +10,7 @@ from typing import Any
 
 from agent.client.metadata import combined_metadata
 from agent.model.alloc import Allocation
+from agent.model.blocks import Parameterized, read
 from agent.model.job import Task
 from agent.model.node import Node
 from telemetry.scrape.address import join_host_port
@@ -21,6 +22,8 @@ _REFERENCE = re.compile(r"\$\{\s*+([^}\s]*+)(\s*+\})?")
 """Also matches a reference that is not closed: to try again at each `${` inside it would take quadratic time."""
 _INDEXED = re.compile(r"""\A(env|attr|meta)\[["']?([^"'\]]+)["']?\]\Z""")
 _NOT_IN_A_NAME = re.compile(r"[^A-Za-z0-9_]")
+_NOT_IN_NOMADS_NAME = re.compile(r"[^A-Za-z0-9_.]")
+_ESCAPED = re.compile(r"\$(\$\{)|%(%\{)")
 
 INHERITED = ("PATH", "HOME", "USER", "LOGNAME", "SHELL", "LANG", "LC_ALL", "TZ", "TMPDIR")
 """The variables that a task inherits from the agent. Nomad passes all except known secrets; this list also keeps back
@@ -44,6 +47,8 @@ def task_env(
     paths: TaskPaths,
     inherited: Mapping[str, str],
     from_templates: Mapping[str, str] | None = None,
+    *,
+    bridge_address: str = "",
 ) -> dict[str, str]:
     """Return the whole environment of *task*; its `env` block wins over Nomad's variables, and its templates over that."""
     job = alloc.job
@@ -70,20 +75,36 @@ def task_env(
     if resources is not None:
         env["NOMAD_CPU_LIMIT"] = str(resources.cpu)
         env["NOMAD_MEMORY_LIMIT"] = str(resources.memory_mb)
-    for key, value in combined_metadata(alloc.job, alloc.task_group, task).items():
-        name = _NOT_IN_A_NAME.sub("_", key)
-        env[f"NOMAD_META_{name}"] = value
-        env[f"NOMAD_META_{name.upper()}"] = value
     for port in alloc.ports:
-        label, address = _NOT_IN_A_NAME.sub("_", port.label), join_host_port(port.host_ip, port.value)
+        address = join_host_port(port.host_ip, port.value)
         values = {
             "IP": port.host_ip, "HOST_IP": port.host_ip,
             "ADDR": address, "HOST_ADDR": address, "HOST_PORT": port.value,
             "PORT": port.to or port.value, "ALLOC_PORT": port.to or port.value,
         }  # fmt: skip
-        env |= {f"NOMAD_{name}_{label}": str(value) for name, value in values.items()}
+        if bridge_address:
+            inside = join_host_port(bridge_address, port.to or port.value)
+            values |= {"ALLOC_IP": bridge_address, "ALLOC_ADDR": inside, "ALLOC_INTERFACE": "eth0"}
+        env |= {f"NOMAD_{name}_{label}": str(value) for label in _names(port.label) for name, value in values.items()}
+    optional = read(Parameterized, job.parameterized_job).meta_optional if job and job.dispatched else None
+    meta = dict.fromkeys(optional or (), "") | combined_metadata(job, alloc.task_group, task)
+    env |= _meta_env(Words(env | _meta_env(meta), node, region).fill_all(meta))
     known = Words({**env, **(from_templates or {})}, node, region)
-    return env | dict(known.fill_all(task.env or {})) | dict(from_templates or {})
+    return env | {name: known.fill_all(value) for name, value in (task.env or {}).items()} | dict(from_templates or {})
+
+
+def _meta_env(meta: Mapping[str, str]) -> dict[str, str]:
+    return {
+        f"NOMAD_META_{spelt}": value
+        for key, value in meta.items()
+        for name in _names(key)
+        for spelt in (name, name.upper())
+    }
+
+
+def _names(text: str) -> tuple[str, str]:
+    """Return *text* as part of a variable's name: with its dots, as in Nomad, and without them, for shells."""
+    return _NOT_IN_NOMADS_NAME.sub("_", text), _NOT_IN_A_NAME.sub("_", text)
 
 
 @dataclass(slots=True)
@@ -130,20 +151,29 @@ class Words:
 
         return _REFERENCE.sub(value, text)
 
-    def fill_all(self, value: Any) -> Any:
-        """Return *value*, a driver's configuration, with references filled in everywhere except in keys."""
+    def fill_all(self, value: Any, *, escapes: bool = False) -> Any:
+        """Return *value* with references filled in everywhere, also in keys.
+
+        With *escapes*, `$${` and `%%{` stand for `${` and `%{`, because Nomad reads a driver's configuration as HCL.
+        """
         match value:
+            case str() if escapes:
+                parts = _ESCAPED.split(value)
+                parts[::3] = [self._fill(part, self._spent) for part in parts[::3]]
+                return "".join(filter(None, parts))
             case str():
                 return self._fill(value, self._spent)
             case list() | tuple():
-                return [self.fill_all(item) for item in value]
+                return [self.fill_all(item, escapes=escapes) for item in value]
             case dict():
-                return {key: self.fill_all(item) for key, item in value.items()}
+                return {self.fill_all(key): self.fill_all(item, escapes=escapes) for key, item in value.items()}
             case _:
                 return value
 
     def lookup(self, name: str, default: str) -> str:
         """Return the value of a reference, or *default*."""
+        if name.startswith(("node.attr", "node.meta")):
+            name = name.removeprefix("node.")
         indexed = _INDEXED.match(name)
         root, _, rest = name.partition(".")
         if indexed:
@@ -156,7 +186,7 @@ class Words:
             case "meta":
                 return self.node.meta.get(rest, default)
             case _:
-                return self._node_words.get(name) or self.env.get(name, default)
+                return self._node_words.get(name, self.env.get(name, default))
 
 
 def _index(name: str) -> str:

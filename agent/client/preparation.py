@@ -43,6 +43,7 @@ class Preparation:
         self._group = group
         self._identity_env: dict[str, dict[str, str]] = {}
         self._shared_made = False
+        self._bridge_address = ""
         self._lost_secrets: set[str] = set()
         """Tasks whose artifacts in `secrets` must be fetched again."""
         self._making_shared = asyncio.Lock()
@@ -135,7 +136,10 @@ class Preparation:
         inherited = os.environ if driver is not None and driver.inherits_env else {}
         node, region = context.node(), context.settings.region
         more = self._identity_env.get(task.name, {}) | (more or {})
-        return Words(task_env(self._alloc, task, node, region, paths, inherited, more), node, region)
+        if self.network.mode == blocks.BRIDGE and not self._bridge_address:
+            self._bridge_address = bridge.address_of(self._alloc.id)
+        env = task_env(self._alloc, task, node, region, paths, inherited, more, bridge_address=self._bridge_address)
+        return Words(env, node, region)
 
     async def spec(self, task: Task, run: int) -> TaskSpec:
         """Return the driver's specification of one run."""
@@ -153,13 +157,15 @@ class Preparation:
             Path(os.devnull) if is_quiet else self.directory.log(task.name, name) for name in ("stdout", "stderr")
         )
         return TaskSpec(
-            task_id=f"{self._alloc.id}/{task.name}/{run}", name=task.name, config=words.fill_all(task.config or {}),
+            task_id=f"{self._alloc.id}/{task.name}/{run}", name=task.name,
+            config=words.fill_all(task.config or {}, escapes=True),
             env=words.env, user=task.user or self.driver(task).default_user, task_dir=self.directory.task(task.name),
             status_file=self._context.store.status_file(self._alloc.id, task.name, run), stdout=stdout, stderr=stderr,
             cpu_mhz=resources.cpu, cpu_share=resources.cpu / max(1, self._context.node().node_resources.cpu.cpu_shares),
             memory_mb=resources.memory_mb, ports=self._alloc.ports, mounts=mounts,
             log_limits=None if is_quiet else task.log_config or LogConfig(),
             network=str(bridge.namespace_of(self._alloc.id)) if self.network.is_isolated else "",
+            address=self._bridge_address,
         )  # fmt: skip
 
     async def _fetch(self, task: Task, artifact: blocks.Artifact) -> None:

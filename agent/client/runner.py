@@ -1,6 +1,7 @@
 """Runs one allocation: carries out what `task_runner` decides, with directories, drivers, timers and records."""
 
 import asyncio
+import contextlib
 import signal
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from functools import cache, partial
@@ -11,7 +12,7 @@ import msgspec
 from agent.client import alloc_runner, consul_services, task_runner
 from agent.client.artifacts import ArtifactError
 from agent.client.context import RunnerContext
-from agent.client.drivers.base import Command, DriverError, TaskHandle, TaskSpec
+from agent.client.drivers.base import OWN_STOP_SIGNAL, Command, DriverError, TaskHandle, TaskSpec
 from agent.client.preparation import Preparation
 from agent.client.services import Checks, Offer, offers
 from agent.client.task_identities import TaskIdentities
@@ -26,6 +27,7 @@ from agent.client.task_runner import (
     Exited,
     Kill,
     Note,
+    Notify,
     Phase,
     Restart,
     SetupFailed,
@@ -63,6 +65,8 @@ class AllocRunner:
         self._preparation = Preparation(context, alloc, self._group)
         self._dir = self._preparation.directory
         self._offers_problem = ""
+        self._template_env: dict[str, dict[str, str]] = {}
+        """By task: the variables of its templates, which its services may use."""
         self._offers = self._read_offers()
         self._checks = Checks(
             context.clock,
@@ -99,9 +103,9 @@ class AllocRunner:
         return self._checks.results
 
     def is_in_the_way_of(self, new: Allocation) -> bool:
-        """Return whether *new* replaces this allocation, or needs one of its ports."""
+        """Return whether *new* replaces this allocation, or needs its ports or its resources."""
         shares_port = not held_by(new.ports).isdisjoint(held_by(self._alloc.ports))
-        return shares_port or new.previous_allocation == self._alloc.id
+        return shares_port or self._alloc.id in {new.previous_allocation, *(new.preempted_allocations or ())}
 
     async def until_ended(self) -> None:
         """Return once all tasks are dead."""
@@ -215,12 +219,10 @@ class AllocRunner:
     def signal(self, name: str, task: str = "") -> None:
         """Send the signal *name* to *task*, or to every running task; raises RequestRefused."""
         known = {each.name for each in signal.Signals}
-        if f"SIG{name.removeprefix('SIG')}" not in known:
+        if f"SIG{name.upper().removeprefix('SIG')}" not in known:
             raise RequestRefused(f'unknown signal "{name}"; there are {", ".join(sorted(known))}', 400)
         for each in self._running(task):
-            handle = self._lives[each].handle
-            if handle is not None:
-                self._signal(each, handle, name)
+            self.post(each, Notify(name, f"Task being sent signal {name}"))
 
     def _running(self, task: str) -> list[str]:
         if task and task not in self._lives:
@@ -304,7 +306,9 @@ class AllocRunner:
     # --- services and health
 
     def _read_offers(self) -> list[Offer]:
-        words = cache(lambda name: self._preparation.words(self._tasks.get(name) or Task()))
+        words = cache(
+            lambda name: self._preparation.words(self._tasks.get(name) or Task(), self._template_env.get(name))
+        )
         try:
             found, self._offers_problem = offers(self._alloc, self._group, self._context.settings.datacenter, words), ""
         except ValueError as error:
@@ -405,6 +409,8 @@ class AllocRunner:
                 self.post(task.name, Note("Downloading Artifacts", "Client is downloading artifacts"))
             await self._preparation.fetch_inputs(task)
         await self._preparation.refetch_secrets(task)
+        if task.name in self._templates and self._rules(task.name).policy.render_templates:
+            self._templates.pop(task.name)[1].cancel()
         await self._watch_inputs(task)
         spec = await self._preparation.spec(task, info.restarts)
         await self._preparation.driver(task).fetch(spec)
@@ -423,6 +429,12 @@ class AllocRunner:
             await self._identities[name][0].ready.wait()
         if task.templates and self._lives[name].phase is not Phase.DEAD:
             await self._watch_templates(name).ready.wait()
+            if task.services:
+                with contextlib.suppress(OSError, ValueError):  # the task's start reports the same error
+                    self._template_env[name] = await self._preparation.templates(task).environment()
+        if task.services and (offered := self._read_offers()) != self._offers:
+            self._offers = offered
+            self._publish()
 
     def _watch_templates(self, name: str) -> TemplateWatcher:
         if name not in self._templates:
@@ -441,7 +453,8 @@ class AllocRunner:
 
     def _signal(self, name: str, handle: TaskHandle, signal_name: str) -> None:
         try:
-            number = signal.Signals["SIG" + signal_name.removeprefix("SIG")]
+            is_own = signal_name == alloc_runner.IMAGE_SIGNAL
+            number = OWN_STOP_SIGNAL if is_own else signal.Signals["SIG" + signal_name.upper().removeprefix("SIG")]
         except KeyError:
             self._context.logger.warning(
                 "unknown kill_signal, using SIGTERM: alloc=%s task=%s signal=%s", self._alloc.id, name, signal_name

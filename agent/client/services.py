@@ -22,6 +22,9 @@ from telemetry.scrape.address import join_host_port
 
 OUTPUT_BYTES_MAX = 3 * 1024
 
+REDIRECTS_MAX = 10
+"""As in Go's HTTP client, which Nomad's checks use."""
+
 
 @dataclass(frozen=True, slots=True)
 class Offer:
@@ -148,6 +151,8 @@ async def probe(check: blocks.Check, host: str, port: int) -> tuple[bool, int, s
                 return await _http(check, url_of(check, join_host_port(host, port)))
             _, writer = await asyncio.open_connection(host, port)
             writer.close()
+    except aiohttp.TooManyRedirects:
+        return False, 0, f"nomad: stopped after {REDIRECTS_MAX} redirects"
     except (OSError, ValueError, OverflowError, aiohttp.ClientError) as error:
         return False, 0, f"nomad: {str(error) or 'no answer within the timeout'}"
     return True, 0, "nomad: tcp ok"
@@ -161,9 +166,14 @@ def url_of(check: blocks.Check, address: str) -> str:
 async def _http(check: blocks.Check, url: str) -> tuple[bool, int, str]:
     headers = [(name, value) for name, values in (check.header or {}).items() for value in values]
     async with (
-        aiohttp.ClientSession(headers=headers) as session,
+        aiohttp.ClientSession(cookie_jar=aiohttp.DummyCookieJar()) as session,
         session.request(
-            check.method or "GET", url, data=check.body or None, ssl=not check.tls_skip_verify, allow_redirects=False
+            check.method or "GET",
+            url,
+            headers=headers,
+            data=check.body or None,
+            ssl=not check.tls_skip_verify,
+            max_redirects=REDIRECTS_MAX,
         ) as answer,
     ):
         if answer.status < 400:

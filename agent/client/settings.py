@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from agent.config.options import is_allowed
+from agent.config.options import PROCESS_GROUP, is_allowed
 from agent.config.schema import (
     AgentConfig,
     ArtifactLimits,
@@ -41,6 +41,7 @@ class ClientSettings:
     memory_total_mb: int = 0
     reserved: Reserved = field(default_factory=Reserved)
     raw_exec_enabled: bool = False
+    raw_exec_process_group: bool = False
     mock_enabled: bool = False
     kill_timeout_max_seconds: float = KILL_TIMEOUT_MAX_SECONDS
     publish_allocation_metrics: bool = False
@@ -82,6 +83,7 @@ def settings_of(config: AgentConfig, data_dir: Path) -> ClientSettings:
         memory_total_mb=client.memory_total_mb,
         reserved=client.reserved,
         raw_exec_enabled=config.raw_exec_enabled,
+        raw_exec_process_group=client.options.get(PROCESS_GROUP, "").lower() in {"1", "true"},
         mock_enabled=client.options.get("driver.mock_driver.enable", "").lower() in {"1", "true"},
         publish_allocation_metrics=config.telemetry.publish_allocation_metrics,
         publish_node_metrics=config.telemetry.publish_node_metrics,

@@ -176,7 +176,7 @@ class Wake:
 
 @dataclass(frozen=True, slots=True)
 class Signal:
-    """Send a signal, given by name, to all processes of the task."""
+    """Send a signal, given by name, to the task."""
 
     handle: TaskHandle
     name: str

@@ -8,6 +8,8 @@ from dataclasses import dataclass
 
 RAW_EXEC = "raw_exec"
 
+PROCESS_GROUP = f"driver.{RAW_EXEC}.process_group"
+
 _ENABLE = f"driver.{RAW_EXEC}.enable"
 _ALLOWED = ("driver.allowlist", "driver.whitelist")
 _DENIED = ("driver.denylist", "driver.blacklist")
@@ -26,7 +28,7 @@ class Options:
 
 def read_options(options: Mapping[str, str]) -> Options:
     """Return what *options* mean; names in both tuples are sorted."""
-    known = {_ENABLE, *_ALLOWED, *_DENIED, *_PROTECTIVE}
+    known = {_ENABLE, PROCESS_GROUP, *_ALLOWED, *_DENIED, *_PROTECTIVE}
     return Options(
         raw_exec_enabled=options.get(_ENABLE, "").lower() in {"1", "true"},
         raw_exec_allowed=is_allowed(options, RAW_EXEC),

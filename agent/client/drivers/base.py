@@ -18,6 +18,9 @@ C = TypeVar("C", bound=msgspec.Struct)
 Command = tuple[list[str], dict[str, Any]]
 """The words of a command, and the options of `subprocess.Popen` that it needs."""
 
+OWN_STOP_SIGNAL = 0
+"""Stands for the signal with which a container's image asks to be stopped."""
+
 
 class DriverError(OutriderError):
     """A task could not be started. The message is shown to the operator in the task's events.
@@ -81,6 +84,8 @@ class TaskSpec:
     """The file of the network namespace; empty for the host's."""
     log_limits: LogConfig | None = None
     """Without limits, the task writes to `stdout` and `stderr` directly."""
+    address: str = ""
+    """The allocation's address on the bridge; empty in other network modes."""
 
     @property
     def shared_dir(self) -> Path:
@@ -130,7 +135,7 @@ class Driver(Protocol):
         """Return how the task ended, as soon as it has and none of its processes is left. Raises no expected error."""
 
     def signal(self, handle: TaskHandle, number: int) -> None:
-        """Send a signal to all processes of the task; does nothing if it has ended."""
+        """Send a signal to the task's main process; does nothing if it has ended."""
 
     def find(self, handle: TaskHandle) -> TaskHandle | None:
         """Return the current handle of a task that an earlier agent started; None if it never started."""

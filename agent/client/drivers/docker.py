@@ -19,6 +19,7 @@ from urllib.parse import quote
 import aiohttp
 
 from agent.client.drivers.base import (
+    OWN_STOP_SIGNAL,
     Command,
     DriverError,
     ExitResult,
@@ -29,7 +30,7 @@ from agent.client.drivers.base import (
     status_of,
 )
 from agent.client.drivers.cgroups import Cgroup
-from agent.client.drivers.docker_config import container, flat, name_of, sandbox_of
+from agent.client.drivers.docker_config import container, flat, hostname_of, name_of, sandbox_of
 from agent.client.drivers.raw_exec import RawExec, plain_env
 from agent.config.schema import DockerSettings
 from agent.config.units import parse_duration
@@ -103,8 +104,11 @@ class Docker(RawExec):
         """Send signal *number* to the container."""
 
         async def send() -> None:
+            path, chosen = f"/containers/{name_of(handle.task_id)}", str(int(number))
             with contextlib.suppress(DriverError):
-                await self._ask("POST", f"/containers/{name_of(handle.task_id)}/kill", params={"signal": int(number)})
+                if number == OWN_STOP_SIGNAL:
+                    chosen = json.loads(await self._ask("GET", f"{path}/json"))["Config"].get("StopSignal") or "SIGTERM"
+                await self._ask("POST", f"{path}/kill", params={"signal": chosen})
 
         self._signals.add(task := asyncio.create_task(send(), name="client-docker-signal"))
         task.add_done_callback(self._signals.discard)
@@ -125,7 +129,12 @@ class Docker(RawExec):
         if not (await self._state(name)).get("Running"):
             await self._pull(DockerConfig(image))
             await self._remove(name)
-            body = {"Image": image, "OpenStdin": True, "HostConfig": {"NetworkMode": "none"}}
+            body = {
+                "Image": image,
+                "Hostname": hostname_of(alloc_id),
+                "OpenStdin": True,
+                "HostConfig": {"NetworkMode": "none"},
+            }
             await self._ask("POST", "/containers/create", params={"name": name}, json=body)
             await self._ask("POST", f"/containers/{name}/start")
         if not (pid := (await self._state(name)).get("Pid")):

@@ -1,5 +1,6 @@
 """From a task's `config` to the container that Docker's Engine API creates. Source: Nomad's reference of the docker driver."""
 
+import ipaddress
 import os
 import re
 from collections import ChainMap
@@ -32,6 +33,11 @@ def sandbox_of(alloc_id: str) -> str:
     return f"nomad_init_{alloc_id}"
 
 
+def hostname_of(alloc_id: str) -> str:
+    """Return the host name that the containers in an allocation's network share."""
+    return alloc_id[:8]
+
+
 def container(spec: TaskSpec, config: DockerConfig, settings: DockerSettings) -> dict[str, Any]:
     """Return the body that creates the container; raises DriverError for what this client does not allow."""
     alloc_id = spec.task_id.partition("/")[0]
@@ -46,7 +52,8 @@ def container(spec: TaskSpec, config: DockerConfig, settings: DockerSettings) ->
         "Memory": spec.memory_mb << 20, "MemorySwap": spec.memory_mb << 20, "CpuShares": max(2, spec.cpu_mhz),
         "CpuQuota": quota and max(1000, quota), "PidsLimit": config.pids_limit, "ShmSize": config.shm_size,
         "NetworkMode": f"container:{sandbox_of(alloc_id)}" if spec.network else config.network_mode,
-        "Dns": config.dns_servers, "DnsSearch": config.dns_search_domains, "ExtraHosts": config.extra_hosts,
+        "Dns": config.dns_servers, "DnsSearch": config.dns_search_domains,
+        "ExtraHosts": [] if spec.network else config.extra_hosts,
         "Privileged": config.privileged, "ReadonlyRootfs": config.readonly_rootfs, "Init": config.init,
         "CapDrop": ["ALL"], "CapAdd": _capabilities(config, settings), "Sysctls": flat(config.sysctl),
         "OomScoreAdj": config.oom_score_adj,
@@ -100,9 +107,29 @@ def _mounts(spec: TaskSpec, config: DockerConfig, settings: DockerSettings) -> l
         mounts.append(msgspec.structs.replace(each, source=str(_made(path))) if each.type == "bind" else each)
     # The agent writes the logs by their names, and a container may be root.
     mounts.append(Mount("/alloc/logs", "bind", str(spec.shared_dir / "logs"), readonly=True))
+    if spec.network and config.extra_hosts:
+        mounts.append(Mount("/etc/hosts", "bind", str(_hosts_file(spec, config.extra_hosts)), readonly=True))
     return [
         {"Type": each.type, "Source": each.source, "Target": each.target, "ReadOnly": each.readonly} for each in mounts
     ]
+
+
+def _hosts_file(spec: TaskSpec, extra_hosts: list[str]) -> Path:
+    """Write the container's /etc/hosts. The engine refuses ExtraHosts for a container that joins another's network."""
+    lines = ["127.0.0.1 localhost", "::1 localhost ip6-localhost ip6-loopback"]
+    if spec.address:
+        lines.append(f"{spec.address} {hostname_of(spec.task_id.partition('/')[0])}")
+    for entry in extra_hosts:
+        name, _, address = entry.partition(":")
+        try:
+            lines.append(f"{ipaddress.ip_address(address.strip('[]'))} {' '.join(name.split())}")
+        except ValueError:
+            raise _refusal(f'extra_hosts has "{entry}"; write NAME:IP_ADDRESS') from None
+    # Outside the task's directory, where the task could replace the file with a link.
+    path = spec.task_dir.with_name(f".{spec.name}.hosts")
+    path.write_text("\n".join(lines) + "\n")
+    path.chmod(0o644)
+    return path
 
 
 def _made(path: Path) -> Path:

@@ -4,7 +4,7 @@ A small shell script starts the command, and writes its pid and exit code to a f
 killed at any moment finds both after its restart, and never loses a task or starts it twice. The task's output goes
 through pipes to a process that rotates the logs (`log_pipes`).
 
-Signals go to the whole session. A process that moves to another session does not get them; Nomad uses cgroups for that.
+Signals go to the command alone. When it ends, its process group and its cgroup (`enclosure`) are killed.
 A signal in the first milliseconds, before the shell has started the command, can be lost. The task is then killed after
 its kill timeout.
 
@@ -16,6 +16,7 @@ import contextlib
 import logging
 import os
 import pwd
+import re
 import shutil
 import signal
 import subprocess
@@ -28,6 +29,7 @@ import msgspec
 import psutil
 
 from agent.acl.rights import matches
+from agent.client.drivers import enclosure
 from agent.client.drivers.base import (
     Command,
     Driver,
@@ -71,6 +73,19 @@ echo "exit $code" >&3
 exit $code
 """
 
+_JOIN = 'echo 0 2>/dev/null >"$0"; exec "$@"'
+"""Joins the cgroup $0 before the task can start another process."""
+
+_UNPACK = """_outrider=0
+while [ $_outrider -lt {count} ]; do
+  eval "export \\"\\$OUTRIDER_ENV_$_outrider\\"; unset OUTRIDER_ENV_$_outrider"
+  _outrider=$((_outrider + 1))
+done
+exec {through} "$@"
+"""
+
+_SHELL_NAME = re.compile(r"[A-Za-z_][A-Za-z0-9_]*")
+
 EXIT_POLL_SECONDS = 0.2
 """Time between checks of a task on kernels without pidfd (before 5.3)."""
 
@@ -87,8 +102,13 @@ class RawExec(Driver):
 
     name = NAME
 
-    def __init__(self, logger: logging.Logger, *, enabled: bool) -> None:
-        """With *enabled* False, no new tasks start; existing ones are still managed."""
+    def __init__(self, logger: logging.Logger, *, enabled: bool, process_group: bool = False) -> None:
+        """With *enabled* False, no new tasks start; existing ones are still managed.
+
+        With *process_group*, a task is its process group: all members get each signal, and there is no cgroup.
+        """
+        self._process_group = process_group
+        self._has_warned = False
         self._logger = logger
         self._enabled = enabled
         self._children: dict[int, subprocess.Popen[bytes]] = {}
@@ -106,8 +126,26 @@ class RawExec(Driver):
         config = config_of(RawExecConfig, spec)
         work_dir = config.work_dir or str(spec.task_dir)
         command = [_found(config.command, spec, work_dir), *map(str, config.args)]
-        outside = replace(spec, env=_allowed_env(spec), user="" if spec.network else spec.user)
-        return await self.launch(outside, command, work_dir, _into_network(spec), oom_score_adj=config.oom_score_adj)
+        try:
+            before = self._into_cgroup(spec) or _into_network(spec)
+        except KeyError as error:
+            raise DriverError(f"cannot start {command[0]!r}: {error}") from error
+        env, restore = _packed(_allowed_env(spec), hidden=bool(before and spec.user))
+        outside = replace(spec, env=env, user="" if before else spec.user)
+        return await self.launch(outside, [*restore, *command], work_dir, before, oom_score_adj=config.oom_score_adj)
+
+    def _into_cgroup(self, spec: TaskSpec) -> list[str]:
+        """Return the command that joins a new cgroup and the task's network, and becomes its user; [] without cgroups."""
+        if self._process_group:
+            return []
+        try:
+            after = _into_network(spec) or _as_user(spec.user)
+            return [SHELL, "-c", _JOIN, str(enclosure.make(spec.status_file)), *after]
+        except OSError as error:
+            if not self._has_warned:
+                self._logger.warning("raw_exec has no cgroups, so a daemon outlives its task: reason=%s", error)
+            self._has_warned = True
+            return []
 
     def command(self, handle: TaskHandle, spec: TaskSpec, words: Sequence[str], *, terminal: bool) -> Command:
         """Return how to run *words* as the task's user, in its directory and environment."""
@@ -117,10 +155,12 @@ class RawExec(Driver):
 
     def first_child(self, handle: TaskHandle) -> int:
         """Return the pid of the shell's command, or 0."""
+        if not self.is_alive(handle):
+            return 0
+        with contextlib.suppress(OSError):  # psutil reads every process, but not every kernel has this file
+            return int(next(iter(Path(f"/proc/{handle.pid}/task/{handle.pid}/children").read_text().split()), 0))
         with contextlib.suppress(psutil.Error):
-            return (
-                next((child.pid for child in psutil.Process(handle.pid).children()), 0) if self.is_alive(handle) else 0
-            )
+            return next((child.pid for child in psutil.Process(handle.pid).children()), 0)
         return 0
 
     async def launch(
@@ -142,7 +182,7 @@ class RawExec(Driver):
             # Forking a process with much memory takes milliseconds, so not on the event loop.
             child = await asyncio.to_thread(_spawn, spec, words, work_dir, self._logs)
         except (OSError, ValueError, KeyError, subprocess.SubprocessError) as error:
-            await self._finish_logs(spec.status_file)
+            await self._finish(spec.status_file)
             raise DriverError(f"cannot start {command[0]!r}: {error}") from error
         self._children[child.pid] = child
         stat = stat_of(child.pid)
@@ -155,12 +195,12 @@ class RawExec(Driver):
         )
 
     async def wait(self, handle: TaskHandle) -> ExitResult:
-        """Return how the task ended, after killing whatever is left of its session and writing its last output."""
+        """Return how the task ended, after killing its remaining processes and writing its last output."""
         if handle.pid:
             await self._ended(handle)
             self._sweep(handle)
         if handle.status_file:
-            await self._finish_logs(Path(handle.status_file))
+            await self._finish(Path(handle.status_file))
         code = self._reap(handle.pid) if handle.pid else None
         status = read_status(Path(handle.status_file)) if handle.status_file else Status()
         if status.exit_code is not None:
@@ -170,9 +210,14 @@ class RawExec(Driver):
         return ExitResult(exit_code=128 - code, signal=-code) if code < 0 else exit_result(code)
 
     def signal(self, handle: TaskHandle, number: int) -> None:
-        """Send signal *number* to the task's whole group, if the pid is still the task's."""
-        if handle.pid and self._same(handle):
+        """Send signal *number* to the task's command, if the pid is still the task's."""
+        if not handle.pid or not self._same(handle):
+            return
+        if self._process_group or number == signal.SIGKILL or not (pid := self.first_child(handle)):
             _signal_group(handle.pid, number)
+        else:
+            with contextlib.suppress(ProcessLookupError, PermissionError):
+                os.kill(pid, number)
 
     def find(self, handle: TaskHandle) -> TaskHandle | None:
         """Return the handle of an earlier run, running or ended; None if it never started.
@@ -194,7 +239,11 @@ class RawExec(Driver):
         found = usage_by_session({handle.pid for handle in handles if handle.pid and self._same(handle)})
         return {handle.task_id: found[handle.pid] for handle in handles if handle.pid in found}
 
-    async def _finish_logs(self, status_file: Path) -> None:
+    async def _finish(self, status_file: Path) -> None:
+        try:
+            await enclosure.remove(status_file)
+        except TimeoutError:
+            self._logger.warning("processes of an ended task do not stop: run=%s", status_file.name)
         try:
             await self._logs.finish(status_file)
         except TimeoutError:
@@ -285,6 +334,36 @@ def _allowed_env(spec: TaskSpec) -> dict[str, str]:
         for name, value in spec.env.items()
         if not any(matches(each, name) if "*" in each else each == name for each in denied)
     }
+
+
+def _packed(env: dict[str, str], *, hidden: bool) -> tuple[dict[str, str], list[str]]:
+    """Return the environment for the task's shell, and a command that makes *env* of it.
+
+    A shell drops names such as `a.b`, so these variables travel under other names. With *hidden* all variables do,
+    because programs that still run as root must not obey a job's LD_PRELOAD.
+    """
+    plain = {name: value for name, value in env.items() if _SHELL_NAME.fullmatch(name)}
+    kept, exported = ({}, list(plain)) if hidden else (plain, [])
+    names = [*exported, *(name for name in env if name not in plain)]
+    if not names:
+        return env, []
+    packed = {f"OUTRIDER_ENV_{number}": f"{name}={env[name]}" for number, name in enumerate(names)}
+    odd = list(packed)[len(exported) :]
+    program, nice = (shutil.which(name, path=os.defpath) or name for name in ("env", "nice"))
+    # env takes a command with = in its path for one more variable, so nice starts the command.
+    words = [program, *(f"-u {name}" for name in odd), "--", *(f'"${name}"' for name in odd), nice, "-n 0"]
+    script = _UNPACK.format(count=len(exported), through=" ".join(words) if odd else "")
+    return kept | packed, [SHELL, "-c", script, "task"]
+
+
+def _as_user(user: str) -> list[str]:
+    """Return the command that becomes *user*; raises KeyError, and OSError without the program for it."""
+    if not (who := _identity(user)):
+        return []
+    if (program := shutil.which("setpriv")) is None:
+        raise OSError("the program setpriv is missing")
+    groups = ",".join(map(str, who["extra_groups"]))
+    return [program, f"--reuid={who['user']}", f"--regid={who['group']}", f"--groups={groups}"]
 
 
 def _into_network(spec: TaskSpec) -> list[str]:

@@ -1,9 +1,10 @@
 """A task's environment and the words in its configuration."""
 
 import pytest
+from msgspec.structs import replace
 
 from agent.client.environment import TaskPaths, Words, task_env
-from agent.model.alloc import Allocation
+from agent.model.alloc import Allocation, PortMapping
 from agent.model.job import Job, Resources, Task, TaskGroup
 from agent.model.node import Node
 
@@ -55,3 +56,42 @@ def test_configurations_are_filled_in_all_their_depth():
     assert {"args": ["n1", 1, {"k": "linux"}]} == words.fill_all(
         {"args": ["${node.unique.id}", 1, {"k": "${attr.kernel.name}"}]}
     )
+
+
+def env_of(task=TASK, alloc=ALLOC, **options):
+    return task_env(alloc, task, NODE, "global", PATHS, {}, **options)
+
+
+def test_meta_is_filled_in_and_env_sees_the_result():
+    """Keys and values of meta take Nomad's variables and the node's. A name with a dot exists with and without it."""
+    meta = {"shard": "s${NOMAD_ALLOC_INDEX}-${node.datacenter}", "${meta.rack}": "key", "a.b": "dot"}
+
+    env = env_of(Task(name="t", meta=meta, env={"COPY": "${NOMAD_META_shard}", "${NOMAD_DC}": "kept"}))
+
+    names = ("NOMAD_META_shard", "COPY", "NOMAD_META_r1", "NOMAD_META_a.b", "NOMAD_META_A_B", "${NOMAD_DC}")
+    assert ["s3-dc1", "s3-dc1", "key", "dot", "dot", "kept"] == [env[name] for name in names]
+
+
+def test_optional_meta_that_a_dispatch_leaves_out_is_empty():
+    """Otherwise the task would get the text of the reference."""
+    job = replace(ALLOC.job, dispatched=True, parameterized_job={"MetaOptional": ["size", "c"]})
+
+    env = env_of(Task(name="t", env={"BOTH": "${NOMAD_META_size}/${NOMAD_META_c}"}), replace(ALLOC, job=job))
+
+    assert "/job" == env["BOTH"]
+
+
+def test_a_task_on_the_bridge_knows_its_own_address():
+    """The port is the one inside the network."""
+    alloc = replace(ALLOC, ports=(PortMapping("http", 20_001, 80, "10.0.0.1"),))
+
+    assert "172.26.64.2:80" == env_of(alloc=alloc, bridge_address="172.26.64.2")["NOMAD_ALLOC_ADDR_http"]
+
+
+def test_a_configuration_has_escapes_and_references_in_keys():
+    """Two dollar signs keep a reference for the task's shell."""
+    config = {"labels": {"${meta.rack}": "${node.attr.kernel.name}"}, "args": ["$${X} ${X} %%{ $$ 5%%"]}
+
+    filled = Words({"X": "x"}, NODE, "eu").fill_all(config, escapes=True)
+
+    assert {"labels": {"r1": "linux"}, "args": ["${X} x %{ $$ 5%%"]} == filled

@@ -12,6 +12,7 @@ import pytest
 
 from agent.client.drivers.base import DriverError, ExitResult, TaskHandle, TaskSpec
 from agent.client.drivers.raw_exec import RawExec
+from agent.client.proc import stat_of
 from agent.model.job import LogConfig
 from tests.agent.client.leader import eventually
 
@@ -43,7 +44,8 @@ def spec(tmp_path, script, **changes):
 
 def writers(tmp_path):
     """Return the log writer's shell and the writer."""
-    shells = [each for each in psutil.Process().children() if f"logs:{ALLOC}/main/0" in each.cmdline()]
+    children = [each for each in psutil.Process().children() if each.status() != psutil.STATUS_ZOMBIE]
+    shells = [each for each in children if f"logs:{ALLOC}/main/0" in each.cmdline()]
     return [each for shell in shells if shell.cwd() == str(tmp_path) for each in (shell, *shell.children())]
 
 
@@ -184,7 +186,7 @@ async def test_a_killed_writer_is_replaced(tmp_path):
 
 async def test_the_writer_ends_with_its_task(tmp_path, caplog):
     """A process that left the session and holds the pipes keeps neither the task nor the writer alive."""
-    one = driver()
+    one = RawExec(LOGGER, enabled=True, process_group=True)
     script = "setsid sh -c 'echo $$ >pid; exec sleep 30' & until [ -s pid ]; do sleep 0.02; done; printf last"
 
     await one.wait(await one.start(spec(tmp_path, script)))
@@ -220,3 +222,48 @@ def test_keys_of_the_config_reach_the_task(tmp_path, keys, output):
     asyncio.run(ran(spec(tmp_path, "", config=config, env=env, user=user)))
 
     assert (f"{output}\n", "") == ((tmp_path / "out").read_text(), (tmp_path / "err").read_text())
+
+
+_WITH_WORKER = """(trap 'echo worker' USR1; touch ready; until [ -e end ]; do sleep 0.05; done) & worker=$!
+trap 'echo main; touch end' USR1; touch set; until wait $worker; do :; done"""
+
+
+@pytest.mark.parametrize(("process_group", "signalled"), [(False, ["main"]), (True, ["main", "worker"])])
+async def test_a_signal_reaches_only_the_main_process(tmp_path, process_group, signalled):
+    """A reload leaves the workers alone, unless the operator chose process groups."""
+    one = RawExec(LOGGER, enabled=True, process_group=process_group)
+    handle = await one.start(spec(tmp_path, _WITH_WORKER))
+    await eventually(lambda: (tmp_path / "ready").exists() and (tmp_path / "set").exists())
+
+    one.signal(handle, signal.SIGUSR1)
+
+    await one.wait(handle)
+    assert signalled == sorted((tmp_path / "out").read_text().split())
+
+
+async def test_a_daemon_ends_with_its_task_also_under_a_later_agent(tmp_path, caplog):
+    """The daemon has left the session, its parent and its environment. The cgroup is removed too."""
+    script = "(setsid env -i sh -c 'echo $$ >pid; exec sleep 60' &); until [ -s pid ]; do sleep 0.02; done"
+    handle = await driver().start(spec(tmp_path, script))
+    if "no cgroups" in caplog.text:
+        await driver().wait(handle)
+        os.kill(int((tmp_path / "pid").read_text()), signal.SIGKILL)
+        pytest.skip("this user cannot make cgroups")
+    cgroup = (tmp_path / "status.cgroup").readlink()
+
+    await driver().wait(handle)
+
+    left = stat_of(int((tmp_path / "pid").read_text()))
+    assert (True, False) == (left is None or left.state == "Z", cgroup.exists())
+
+
+@pytest.mark.parametrize("user", ["", "nobody"] if os.geteuid() == 0 else [""])
+def test_every_variable_reaches_the_task_unchanged(tmp_path, user):
+    """A shell would drop names with dots or dashes."""
+    env = {"PATH": os.defpath, "a.b": "1 $x", "-c": "'\"", "PLAIN": "`id` $(id) \\"}
+    config = {"command": "env", "work_dir": "/"}
+
+    asyncio.run(ran(spec(tmp_path, "", config=config, env=env, user=user)))
+
+    found = dict(line.split("=", 1) for line in (tmp_path / "out").read_text().splitlines())
+    assert env == {name: value for name, value in found.items() if name not in {"PWD", "SHLVL", "_"}}
