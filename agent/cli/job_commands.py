@@ -13,6 +13,7 @@ from agent.cli.job_plan import plan
 from agent.cli.job_status import find_job, status
 from agent.cli.monitor import Monitor
 from agent.cli.session import World, job_path, show_json, told, uses_api
+from agent.model.base import nomad_name
 from telemetry.nomad_api import ApiFailure, NomadApi
 from telemetry.terminal import printable, say, say_lines
 
@@ -34,15 +35,19 @@ for command in (
 @job.command()
 @click.option("--detach", is_flag=True, help="Print the evaluation's id, and do not wait for it.")
 @click.option("--check-index", type=int, metavar="N", help="Only if the job's modify index is N; 0: only if new.")
+@click.option("--preserve-counts", is_flag=True, help="Keep the counts that the job's groups have now.")
+@click.option("--preserve-resources", is_flag=True, help="Keep the resources that the job's tasks have now.")
+@click.option("--eval-priority", type=int, metavar="N", help="Priority of the evaluation; default: the job's.")
 @names_job_file
 @uses_api
-def run(api: NomadApi, world: World, *, file: str, detach: bool, check_index: int | None, **reading: Any) -> None:
+def run(api: NomadApi, world: World, *, file: str, detach: bool, check_index: int | None, **options: Any) -> None:
     """Run the job in FILE, HCL or JSON (- reads standard input), and show what happens.
 
     The exit code is 2 if something could not be placed, and 1 after any other error.
     """
-    spec = read_job(file, **reading)
-    body: dict[str, Any] = {"Job": spec}
+    asked = {nomad_name(name): options.pop(name) for name in ("preserve_counts", "preserve_resources", "eval_priority")}
+    spec = read_job(file, **options)
+    body: dict[str, Any] = {"Job": spec, **{name: value for name, value in asked.items() if value}}
     if check_index is not None:
         body |= {"EnforceIndex": True, "JobModifyIndex": check_index}
     namespace = str(spec.get("Namespace") or api.settings.namespace or "default")

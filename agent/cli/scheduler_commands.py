@@ -48,13 +48,21 @@ def get_config(api: NomadApi, _world: World, *, as_json: bool) -> None:
 )
 @click.option("--reject-job-registration", type=bool, help="Take new work only from management tokens: true or false.")
 @click.option("--pause-eval-broker", type=bool, help="Schedule nothing: true or false.")
+@click.option("--preempt-system-scheduler", type=bool, help="System jobs may evict allocations: true or false.")
+@click.option("--preempt-sysbatch-scheduler", type=bool, help="Sysbatch jobs may evict allocations: true or false.")
 @click.option("--check-index", type=int, metavar="N", help="Only if the settings' modify index is N.")
 @uses_api
 def set_config(api: NomadApi, _world: World, *, check_index: int | None, **options: Any) -> None:
     """Change some settings. The others stay unchanged."""
+    preempts = {
+        f"{name}SchedulerEnabled": value
+        for name in ("System", "SysBatch")
+        if (value := options.pop(f"preempt_{name.lower()}_scheduler")) is not None
+    }
     wanted = {nomad_name(name): value for name, value in options.items() if value is not None}
     with told("Error setting scheduler configuration"):
         found = api.get(_PATH).value["SchedulerConfig"]
+        found["PreemptionConfig"] |= preempts
         index = found["ModifyIndex"] if check_index is None else check_index
         if not api.put(_PATH, found | wanted, {"cas": index}).value["Updated"]:
             fail("Scheduler configuration could not be atomically updated, please try again")

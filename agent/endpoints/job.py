@@ -10,14 +10,15 @@ from agent.endpoints.names import misplaced
 from agent.endpoints.scheduler import require_registration
 from agent.endpoints.turns import Turns
 from agent.errors import NotFound, RequestRefused
-from agent.model import blocks, bounds, limits
+from agent.model import block_problems, blocks, bounds, limits
 from agent.model.alloc import Allocation, AllocStub, ClientStatus
-from agent.model.canonical import canonicalize, refusal, several
+from agent.model.canonical import PRIORITY_MAX, PRIORITY_MIN, canonicalize, refusal, several
 from agent.model.command import DeregisterJob, RegisterJob
 from agent.model.evaluation import Evaluation, Trigger
 from agent.model.ids import derived_id
 from agent.model.job import Job
 from agent.rpc import methods as m
+from agent.scheduler.versions import is_constraint
 from agent.state.fsm import NOT_UPGRADED
 from agent.state.store import State, Table
 
@@ -52,18 +53,29 @@ class JobEndpoint:
         require_registration(self._context, request)
         job = await self.checked(request.job)
         context = self._context
+        index = request.job_modify_index if request.enforce_index else None
+        if (request.preserve_counts or request.preserve_resources) and (old := context.state.job(*job.key)) is not None:
+            job = _preserved(job, old, counts=request.preserve_counts, resources=request.preserve_resources)
+            if problem := bounds.excess(job, context.config.server.job_max_count, context.state.nodes):
+                raise RequestRefused(several([problem]))
+            # A scaling that is committed meanwhile must not be undone.
+            index = old.job_modify_index if index is None else index
         now_ns = context.now_ns()
         job = msgspec.structs.replace(job, submit_time=now_ns)
         request_id = request.request_id or context.new_id()
-        evaluation = None if job.is_template else self._evaluation_of(request_id, job, Trigger.JOB_REGISTER, now_ns)
+        evaluation = (
+            None
+            if job.is_template
+            else self._evaluation_of(request_id, job, Trigger.JOB_REGISTER, now_ns, request.eval_priority)
+        )
         result = await context.propose(
             RegisterJob(
                 request_id=request_id,
                 at=now_ns,
                 job=job,
                 eval=evaluation,
-                enforce_index=request.enforce_index,
-                job_modify_index=request.job_modify_index,
+                enforce_index=index is not None,
+                job_modify_index=index or 0,
             )
         )
         stored = context.state.job(job.namespace, job.id)
@@ -91,7 +103,7 @@ class JobEndpoint:
         job = context.state.job(request.namespace, request.job_id)
         subject = job or Job(id=request.job_id, namespace=request.namespace)
         request_id = request.request_id or context.new_id()
-        evaluation = self._evaluation_of(request_id, subject, Trigger.JOB_DEREGISTER, now_ns)
+        evaluation = self._evaluation_of(request_id, subject, Trigger.JOB_DEREGISTER, now_ns, request.eval_priority)
         result = await context.propose(
             DeregisterJob(
                 request_id=request_id,
@@ -191,13 +203,27 @@ class JobEndpoint:
         )
         return self._context.fresh(response, index)
 
-    def _evaluation_of(self, request_id: str, job: Job, trigger: Trigger, now_ns: int) -> Evaluation:
+    def _evaluation_of(self, request_id: str, job: Job, trigger: Trigger, now_ns: int, priority: int) -> Evaluation:
         """Return the evaluation for a request. It has the same id if the request is repeated."""
-        return self.new_evaluation(job, trigger, now_ns, derived_id(request_id))
+        if priority and not PRIORITY_MIN <= priority <= PRIORITY_MAX:
+            raise RequestRefused(f"Eval priority must be between {PRIORITY_MIN} and {PRIORITY_MAX} inclusively", 400)
+        evaluation = self.new_evaluation(job, trigger, now_ns, derived_id(request_id))
+        return msgspec.structs.replace(evaluation, priority=priority) if priority else evaluation
 
     def new_evaluation(self, job: Job, trigger: Trigger, now_ns: int, eval_id: str = "") -> Evaluation:
         """Return a pending evaluation of *job*, with a new id unless one is given."""
         return Evaluation.of(job, trigger, eval_id or self._context.new_id(), now_ns)
+
+
+def _preserved(job: Job, old: Job, *, counts: bool, resources: bool) -> Job:
+    """Return *job* with the *counts* and *resources* that its groups and tasks have in the version *old*."""
+    before, groups = {group.name: group for group in old.task_groups}, []
+    for group in job.task_groups:
+        former = before.get(group.name, group)
+        kept = {task.name: task.resources for task in former.tasks if resources}
+        tasks = [msgspec.structs.replace(task, resources=kept.get(task.name, task.resources)) for task in group.tasks]
+        groups.append(msgspec.structs.replace(group, count=former.count if counts else group.count, tasks=tasks))
+    return msgspec.structs.replace(job, task_groups=groups)
 
 
 def _scale(job: Job | None, allocs: Iterable[Allocation]) -> m.JobScaleStatusResponse:
@@ -238,6 +264,11 @@ def checked(job: Job, state: State, count_max: int = JOB_COUNT_DEFAULT) -> Job:
         raise RequestRefused(several([problem]))
     if problem := refusal(job) or limits.refusal(job) or (misplaced(state, job) if state.upgraded else _too_new(job)):
         raise RequestRefused(problem)
+    for each in block_problems.conditions_of(job):
+        if each.operand in {"version", "semver"} and "${" not in each.r_target and not is_constraint(each.r_target):
+            raise RequestRefused(
+                several([f'The {each.operand} "{each.r_target}" is invalid; write one such as ">= 1.2"'])
+            )
     return job
 
 

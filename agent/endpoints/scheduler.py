@@ -30,8 +30,11 @@ async def _set(context: Context, request: r.Put[SchedulerConfig]) -> r.Found[Sch
     config = request.record
     if config.scheduler_algorithm not in {"binpack", "spread"}:
         raise RequestRefused(f'SchedulerAlgorithm is "{config.scheduler_algorithm[:60]}"; use binpack or spread', 400)
-    if config.memory_oversubscription_enabled or any(config.preemption_config.values()):
-        raise RequestRefused("preemption and memory oversubscription are not supported; leave them false", 501)
+    lacking = (config.preemption_config.get(f"{name}SchedulerEnabled") for name in ("Service", "Batch"))
+    if config.memory_oversubscription_enabled or any(lacking):
+        raise RequestRefused(
+            "memory oversubscription and preemption by service and batch jobs are not supported; leave them false", 501
+        )
     try:
         written = await context.put(config, request.check_index)
     except RequestRefused as error:

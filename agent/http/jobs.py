@@ -22,7 +22,7 @@ from agent.http.bodies import (
     validate_body,
 )
 from agent.http.decode import decode_body, read_as, read_body, read_json
-from agent.http.query import CALL_TIMEOUT_SECONDS, Query, R, ask, boolean, read_query
+from agent.http.query import CALL_TIMEOUT_SECONDS, Query, R, ask, boolean, number, read_query
 from agent.http.reply import (
     Reply,
     Route,
@@ -69,6 +69,9 @@ class RegisterBody(Model, frozen=True):
     enforce_index: bool = False
     job_modify_index: int = 0
     submission: Submission = Submission()
+    preserve_counts: bool = False
+    preserve_resources: bool = False
+    eval_priority: int = 0
 
 
 class PostedJob(Model, frozen=True):
@@ -121,6 +124,9 @@ async def register(api: AgentApi, request: web.Request) -> Reply:
         enforce_index=posted.enforce_index,
         job_modify_index=posted.job_modify_index,
         source_bytes=posted.submission.size_bytes,
+        preserve_counts=posted.preserve_counts,
+        preserve_resources=posted.preserve_resources,
+        eval_priority=posted.eval_priority,
     )
     response = await api.caller.call(m.JOB_REGISTER, asked, CALL_TIMEOUT_SECONDS)
     return write_reply(response, register_body(response))
@@ -168,6 +174,7 @@ async def deregister(api: AgentApi, request: web.Request) -> Reply:
         namespace=one_namespace(query.namespace),
         job_id=JobID(request.match_info["job_id"]),
         purge=boolean(request.query, "purge"),
+        eval_priority=number(request.query, "eval_priority") or 0,
     )
     response = await api.caller.call(m.JOB_DEREGISTER, asked, CALL_TIMEOUT_SECONDS)
     return write_reply(response, deregister_body(response))

@@ -108,7 +108,7 @@ def parse_query(params: Mapping[str, str], region: str, jitter: float, *, filter
         max_query_time_seconds=_wait_seconds(params, jitter) if index else 0.0,
         allow_stale=boolean(params, "stale", bare=True),
         prefix=params.get("prefix", ""),
-        per_page=_per_page(params),
+        per_page=min(number(params, "per_page") or 0, PER_PAGE_MAX),
         next_token=params.get("next_token", ""),
         reverse=boolean(params, "reverse"),
         filter=params.get("filter", ""),
@@ -152,10 +152,9 @@ def _wait_seconds(params: Mapping[str, str], jitter: float) -> float:
     return min(seconds, WAIT_MAX_SECONDS) * (1 + jitter * WAIT_JITTER)
 
 
-def _per_page(params: Mapping[str, str]) -> int:
-    text = params.get("per_page", "")
-    if not text:
-        return 0
-    if not (text.isascii() and text.isdigit() and len(text) <= 9):
-        raise RequestRefused(f"Expect a number for `per_page` query string parameter, got {text}", 400)
-    return min(int(text), PER_PAGE_MAX)
+def number(params: Mapping[str, str], name: str) -> int | None:
+    """Return the option *name* as a whole number, None without a value; raises RequestRefused."""
+    text = params.get(name, "")
+    if text and not (text.isascii() and text.isdigit() and len(text) <= 9):
+        raise RequestRefused(f"Expect a number for `{name}` query string parameter, got {text}", 400)
+    return int(text) if text else None

@@ -18,6 +18,11 @@ _USUAL_VALUE = "x" * 64
 """Stands for an attribute of a node when the work of a pattern is estimated."""
 _SERVICE_NAME = re.compile(r"[a-zA-Z0-9]([a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?")
 _REFERENCE = re.compile(r"\$\{[^}$]*\}")
+_ON_UPDATE = ("require_healthy", "ignore_warnings", "ignore")
+_OPERATORS = (
+    "=", "==", "is", "!=", "not", "<", "<=", ">", ">=", "regexp", "version", "semver", "set_contains",
+    "set_contains_all", "set_contains_any", "is_set", "is_not_set", "distinct_hosts", "distinct_property",
+)  # fmt: skip
 
 
 def crons(periodic: blocks.Periodic) -> list[Cron]:
@@ -39,10 +44,19 @@ def of_job(job: Job) -> Iterator[str]:
         payload = read(blocks.Parameterized, job.parameterized_job).payload
         yield from _one_of("parameterized.payload", payload, "optional", "required", "forbidden")
     yield from _preferences(job.affinities, job.spreads)
+    found = conditions_of(job)
+    for operator in sorted({each.operand or "=" for each in found}):
+        yield from _one_of("The operator of a constraint or affinity", operator, *_OPERATORS)
+    for each in found:
+        if each.operand == "distinct_property" and not re.fullmatch(r"(0*[1-9][0-9]{0,17})?", each.r_target):
+            yield f'The value of distinct_property is "{each.r_target}"; it must be a whole number above 0'
+    yield from of_patterns(found)
+
+
+def conditions_of(job: Job) -> list[Constraint]:
+    """Return the constraints and affinities of *job*, its groups and its tasks."""
     parts: list[Job | TaskGroup | Task] = [job, *job.task_groups, *(t for each in job.task_groups for t in each.tasks)]
-    yield from of_patterns(
-        each for part in parts for each in (*(part.constraints or ()), *read_all(blocks.Affinity, part.affinities))
-    )
+    return [each for part in parts for each in (*(part.constraints or ()), *read_all(blocks.Affinity, part.affinities))]
 
 
 def of_patterns(conditions: Iterable[Constraint]) -> Iterator[str]:
@@ -64,12 +78,20 @@ def of_group(group: TaskGroup) -> Iterator[str]:
     """Yield the problems of the group's own blocks, and of all its ports and services."""
     if group.update:
         yield from _update(read(blocks.Update, group.update))
+    if group.migrate:
+        yield from _one_of(
+            "migrate.health_check", read(blocks.Update, group.migrate).health_check or "checks", "checks", "task_states"
+        )
+    if (policy := group.reschedule_policy) is not None and (policy.unlimited or policy.attempts > 0):
+        yield from _one_of("reschedule.delay_function", policy.delay_function, "constant", "exponential", "fibonacci")
+    if group.scaling:
+        yield from _scaling(group.scaling, group.count)
     yield from _preferences(group.affinities, group.spreads)
     ports = blocks.network_of(group).ports
     yield from _ports(ports)
     labels = {port.label for port in ports}
     for _, service in blocks.registered_services(group):
-        yield from (f'Service "{service.name}": {text}' for text in _service(service, labels))
+        yield from (f'Service "{service.name}": {text}' for text in _service(service, labels, group))
     for name, volume in blocks.volumes_of(group).items():
         if not volume.source:
             yield f'Volume "{name}" has no source'
@@ -82,6 +104,12 @@ def of_task(task: Task, group: TaskGroup) -> Iterator[str]:
     if task.lifecycle:
         hook = read(blocks.Lifecycle, task.lifecycle).hook
         yield from _one_of("lifecycle.hook", hook, "prestart", "poststart", "poststop")
+    if task.name == "alloc":
+        yield 'A task cannot be named "alloc", which is the name of the shared directory'
+    if task.kill_signal and f"SIG{task.kill_signal.upper().removeprefix('SIG')}" not in signal.Signals.__members__:
+        yield f'kill_signal is "{task.kill_signal}"; name a signal such as "SIGTERM"'
+    if task.restart_policy is not None:
+        yield from _one_of("restart.mode", task.restart_policy.mode, "fail", "delay")
     yield from _preferences(task.affinities, None)
     for template in read_all(blocks.Template, task.templates):
         yield from (f'Template "{template.dest_path}": {text}' for text in _template(template))
@@ -112,6 +140,14 @@ def _update(update: blocks.Update) -> Iterator[str]:
         yield "update.healthy_deadline must be less than progress_deadline"
 
 
+def _scaling(policy: Any, count: int) -> Iterator[str]:
+    lowest, highest = (policy.get("Min", count), policy.get("Max")) if isinstance(policy, dict) else (0, None)
+    if not (isinstance(lowest, int) and isinstance(highest, int) and 0 <= lowest <= highest):
+        yield f"scaling has min = {lowest} and max = {highest}; it needs a max, and a min from 0 to max"
+    elif not lowest <= count <= highest:
+        yield f"count is {count}; the scaling block allows {lowest} to {highest}"
+
+
 def _ports(ports: list[blocks.Port]) -> Iterator[str]:
     if not ports:
         return
@@ -126,7 +162,7 @@ def _ports(ports: list[blocks.Port]) -> Iterator[str]:
             yield f'Port "{port.label}" has static = {port.value} and to = {port.to}; ports go up to {PORT_MAX}'
 
 
-def _service(service: blocks.Service, labels: set[str]) -> Iterator[str]:
+def _service(service: blocks.Service, labels: set[str], group: TaskGroup) -> Iterator[str]:
     if not _SERVICE_NAME.fullmatch(_REFERENCE.sub("x", service.name)):
         yield "a name has at most 63 letters, digits and dashes"
     checks = service.checks or []
@@ -135,7 +171,11 @@ def _service(service: blocks.Service, labels: set[str]) -> Iterator[str]:
             yield f'port "{label}" is not in the network block of the group'
     yield from _one_of("provider", service.provider, blocks.NOMAD_PROVIDER, "consul")
     types = ("tcp", "http") if service.provider == blocks.NOMAD_PROVIDER else ("tcp", "http", "grpc", "script")
+    for value in sorted({service.on_update, *(check.on_update for check in checks)} - {""}):
+        yield from _one_of("on_update", value, *_ON_UPDATE)
     for check in checks:
+        if check.task_name and all(task.name != check.task_name for task in group.tasks):
+            yield f'a check names the task "{check.task_name}", which the group does not have'
         if check.type not in types:
             yield f'invalid check type ("{check.type}"), must be one of {", ".join(types)}'
         elif check.type == "script":

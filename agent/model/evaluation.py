@@ -36,6 +36,7 @@ class Trigger(StrEnum):
     QUEUED_ALLOCS = "queued-allocs"
     DEPLOYMENT_WATCHER = "deployment-watcher"
     PERIODIC_JOB = "periodic-job"
+    PREEMPTION = "preemption"
     SCHEDULED = "scheduled"
     MAX_PLANS = "max-plan-attempts"
     FAILED_FOLLOW_UP = "failed-follow-up"

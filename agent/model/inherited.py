@@ -44,8 +44,12 @@ def with_shared_blocks(job: Job, posted: Body) -> Job:
 def _group(group: TaskGroup, body: Body, job_type: str, posted: Body) -> TaskGroup:
     restart = _policy(RestartPolicy, canonical.restart_policy(job_type), _block(body, "RestartPolicy"))
     tasks = zip(group.tasks, body.get("Tasks") or (), strict=True)
+    scaling = _block(body, "Scaling")
+    count = scaling["Min"] if "Count" not in body and isinstance(scaling.get("Min"), int) else group.count
     return msgspec.structs.replace(
         group,
+        count=count,
+        scaling={"Enabled": True, "Min": count, **scaling} if scaling else group.scaling,
         update=_merged(canonical.group_update(job_type), _shared(posted, "Update"), _block(body, "Update")),
         migrate=_merged(canonical.group_migrate(job_type), _shared(posted, "Migrate"), _block(body, "Migrate")),
         reschedule_policy=_policy(

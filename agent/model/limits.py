@@ -6,7 +6,7 @@ the job runs, and a warning says that they have no effect.
 
 from collections.abc import Iterator
 
-from agent.model import blocks, driver_configs
+from agent.model import blocks, driver_configs, leniency
 from agent.model.job import (
     RESCHEDULE_ATTEMPTS_MAX,
     RESCHEDULE_DELAY_MIN,
@@ -68,6 +68,7 @@ def warnings(job: Job, *more: str) -> str:
     """Return what of *job* has no effect here, and *more*, as Nomad lists warnings; an empty text for none."""
     found = [f'group "{group.name}": {text}' for group in job.task_groups for text in _of_group(job, group)]
     found += driver_configs.warnings(job)
+    found += leniency.warnings(job)
     if job.multiregion:
         found.append("multiregion has no effect: the job runs in this region alone")
     if job.all_at_once:

@@ -283,7 +283,7 @@ class Single(Record, frozen=True, kw_only=True):
 
 
 class SchedulerConfig(Single, frozen=True):
-    """How the schedulers work. Preemption and oversubscription are always off."""
+    """How the schedulers work. Only system and sysbatch jobs can preempt, and oversubscription is always off."""
 
     table: ClassVar[str] = "scheduler_config"
     scheduler_algorithm: str = "binpack"
@@ -292,6 +292,11 @@ class SchedulerConfig(Single, frozen=True):
     memory_oversubscription_enabled: bool = False
     preemption_config: dict[str, bool] = msgspec.field(
         default_factory=lambda: {
-            f"{name}SchedulerEnabled": False for name in ("System", "Service", "Batch", "SysBatch")
+            f"{name}SchedulerEnabled": name == "System" for name in ("System", "Service", "Batch", "SysBatch")
         }
     )
+
+    def preempts(self, job_type: str) -> bool:
+        """Return whether jobs of *job_type* may evict allocations of lower priority."""
+        name = {"system": "System", "sysbatch": "SysBatch"}.get(job_type)
+        return name is not None and self.preemption_config.get(f"{name}SchedulerEnabled", False)

@@ -177,6 +177,10 @@ class JobRegisterRequest(Request, frozen=True, kw_only=True):
     job_modify_index: int = 0
     source_bytes: int = 0
     """The size of the job file and the variables that were posted with it."""
+    preserve_counts: bool = False
+    preserve_resources: bool = False
+    eval_priority: int = 0
+    """0 for the job's priority."""
 
 
 class JobRegisterResponse(Response, frozen=True, kw_only=True):
@@ -193,6 +197,7 @@ class JobDeregisterRequest(Request, frozen=True, kw_only=True):
 
     job_id: JobID
     purge: bool = False
+    eval_priority: int = 0
 
 
 class JobSpecificRequest(Request, frozen=True, kw_only=True):

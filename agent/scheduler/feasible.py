@@ -13,6 +13,7 @@ from agent.model.node import Node
 from agent.model.records import HostVolume, VolumeState
 from agent.patterns import Matcher, PatternError, wildcard_matches
 from agent.scheduler.ports import address_of
+from agent.scheduler.targets import resolve as resolve  # noqa: PLC0414 - a released name
 from agent.scheduler.versions import satisfies
 from agent.state.store import State
 
@@ -138,28 +139,6 @@ def meets(constraint: Constraint, node: Node) -> bool:
         return left is None
     test = _TESTS.get(operand)
     return test is not None and left is not None and right is not None and test(left, right)
-
-
-def resolve(target: str, node: Node) -> str | None:
-    """Return the value of one side of a constraint for *node*: literal text, or None if the reference has no value."""
-    if not (target.startswith("${") and target.endswith("}")):
-        return target
-    name = target[2:-1]
-    if name.startswith("attr."):
-        return node.attributes.get(name[len("attr.") :])
-    if name.startswith("meta."):
-        return node.meta.get(name[len("meta.") :])
-    read = _NODE_VALUES.get(name)
-    return read(node) if read is not None else None
-
-
-_NODE_VALUES: dict[str, Callable[[Node], str]] = {
-    "node.unique.id": lambda node: node.id,
-    "node.unique.name": lambda node: node.name,
-    "node.datacenter": lambda node: node.datacenter,
-    "node.class": lambda node: node.node_class,
-    "node.pool": lambda node: node.node_pool,
-}
 
 
 def _set_of(text: str) -> set[str]:

@@ -15,7 +15,7 @@ from typing import Any
 import msgspec
 
 from agent.model.job import Job, Task
-from agent.scheduler.updates import LIVE_FIELDS
+from agent.scheduler.updates import fixed_part
 
 Body = dict[str, Any]
 
@@ -49,8 +49,6 @@ _BY_KEY = frozenset({"Meta", "Env"})
 
 _PATH_MAX = 200
 """Each field repeats its path. Below a longer one, the whole value is one field."""
-
-_LIVE = frozenset(field.encode_name for field in msgspec.structs.fields(Task) if field.name in LIVE_FIELDS)
 
 
 def job_diff(old: Job | None, new: Job, updates: Mapping[str, Mapping[str, int]]) -> Body:
@@ -100,12 +98,16 @@ def _task(old: Body, new: Body, group: Change) -> Body:
     if group in {Change.ADDED, Change.DELETED}:
         annotation = FORCES_CREATE if group is Change.ADDED else FORCES_DESTROY
     elif kind is not Change.NONE:
-        live = kind is Change.EDITED and all(old.get(key) == new.get(key) or key in _LIVE for key in {*old, *new})
+        live = kind is Change.EDITED and _fixed(old) == _fixed(new)
         annotation = FORCES_IN_PLACE if live else FORCES_REPLACEMENT
     return {
         "Type": kind, "Name": (new or old)["Name"], "Fields": fields or None, "Objects": objects or None,
         "Annotations": [annotation] if annotation else None,
     }  # fmt: skip
+
+
+def _fixed(task: Body) -> object:
+    return fixed_part(msgspec.convert(task, Task)), task.get("Meta") or None
 
 
 def _kind(old: object, new: object) -> Change:

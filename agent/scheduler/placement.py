@@ -33,6 +33,9 @@ SERVICE_CHOICES_MIN = 2
 SKIPPED_MAX = 3
 """How many bad nodes (score 0 or below) are skipped in the hope of a better one."""
 
+PREEMPTION_GAP = 10
+"""A job evicts only allocations whose priority is lower by this much or more, as in Nomad."""
+
 SCORES_KEPT = 5
 """How many ranked nodes are shown with an allocation, as in Nomad."""
 
@@ -136,6 +139,7 @@ class Placer:
         self._hopeless: dict[Hashable, Found] = {}
         """Failed searches by shape, until the plan frees something. Each has read every node."""
         self._ports_ran_out = False
+        self._evicted: set[str] = set()
         self._obstacles: dict[tuple[str, int], str] = {}
         self._group = ""
         """The group of the last search. Groups are placed one after the other, and the caches hold only one."""
@@ -151,17 +155,13 @@ class Placer:
     def free(self, alloc: Allocation) -> None:
         """Count an allocation that the plan stops as free capacity."""
         self._hopeless.clear()
-        self._usage[alloc.node_id] = self._used(alloc.node_id).minus(alloc_usage(alloc))
+        self._hold(alloc, held=False)
         self._count(alloc.node_id, alloc.task_group, -1)
-        if alloc.ports:
-            self._taken(alloc.node_id).difference_update(ports.held_by(alloc.ports))
 
     def restore(self, alloc: Allocation) -> None:
         """Undo `free`."""
-        self._usage[alloc.node_id] = self._used(alloc.node_id).plus(alloc_usage(alloc))
+        self._hold(alloc, held=True)
         self._count(alloc.node_id, alloc.task_group, 1)
-        if alloc.ports:
-            self._taken(alloc.node_id).update(ports.held_by(alloc.ports))
 
     def take(self, node: Node, ask: GroupAsk) -> tuple[PortMapping, ...]:
         """Count an allocation that the plan places on a node that was found, and return its ports."""
@@ -194,6 +194,36 @@ class Placer:
         search = _Search(ask, 1, frozenset(), bool(ask.needs.ports))
         self._obstacles = {}
         return self._chosen(search, self._some([node], search))
+
+    def evict_for(self, node: Node, ask: GroupAsk) -> list[Allocation]:
+        """Free as few allocations of low priority as make room for *ask* on *node*, and return them; or none."""
+        evictable = [
+            (alloc.job.priority, alloc)
+            for alloc in self._state.allocs_by_node(node.id)
+            if not alloc.terminal and alloc.id not in self._evicted and (alloc.namespace, alloc.job_id) != self._job.key
+            if alloc.job is not None and alloc.job.priority <= self._job.priority - PREEMPTION_GAP
+        ]
+        # Evict all, then spare each one that is not in the way: the most important first, and of those the smallest.
+        evictable.sort(key=lambda each: (-each[0], alloc_usage(each[1]).memory_mb, each[1].create_index, each[1].id))
+        for _, alloc in evictable:
+            self._hold(alloc, held=False)
+        fits, evicted = self.find_on(node, ask).node is not None, []
+        for _, alloc in evictable:
+            self._hold(alloc, held=True)
+            if fits and self.find_on(node, ask).node is None:
+                self._hold(alloc, held=False)
+                evicted.append(alloc)
+        self._evicted.update(alloc.id for alloc in evicted)
+        return evicted
+
+    def _hold(self, alloc: Allocation, *, held: bool) -> None:
+        """Count the resources and ports of *alloc* as used, or as free."""
+        used, usage = self._used(alloc.node_id), alloc_usage(alloc)
+        self._usage[alloc.node_id] = used.plus(usage) if held else used.minus(usage)
+        self._verdicts.pop(alloc.node_id, None)
+        if alloc.ports:
+            taken = self._taken(alloc.node_id)
+            (taken.update if held else taken.difference_update)(ports.held_by(alloc.ports))
 
     def _search(self, search: _Search) -> Found:
         if search.ask.group.name != self._group:

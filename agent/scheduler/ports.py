@@ -8,6 +8,7 @@ from itertools import chain
 from agent.model.alloc import Allocation, PortMapping
 from agent.model.blocks import DEFAULT_NETWORK, Port
 from agent.model.node import Node
+from agent.scheduler.targets import resolve
 
 Taken = set[tuple[str, int]]
 """Addresses with their ports."""
@@ -25,6 +26,7 @@ def taken_by(allocs: Iterable[Allocation]) -> Taken:
 
 def address_of(node: Node, network: str) -> str:
     """Return the node's address in a host network, or ""."""
+    network = _named(node, network)
     if node.host_networks and network in node.host_networks:
         return str(node.host_networks[network].get("Address", ""))
     networks = node.node_resources.networks
@@ -38,7 +40,7 @@ def assign(node: Node, ports: Sequence[Port], taken: Taken, rng: random.Random) 
     low, high = node.node_resources.min_dynamic_port, node.node_resources.max_dynamic_port
     for port in ports:
         address = address_of(node, port.host_network)
-        of_network = (node.host_networks or {}).get(port.host_network, {}).get("ReservedPorts", "")
+        of_network = (node.host_networks or {}).get(_named(node, port.host_network), {}).get("ReservedPorts", "")
         kept = _listed(f"{node.reserved_resources.networks.reserved_host_ports},{of_network}")
         first = port.value or rng.randint(low, high)
         for value in (first,) if port.value else chain(range(first, high + 1), range(low, first)):
@@ -62,6 +64,11 @@ def has_plenty(node: Node, needed: int) -> bool:
     return (
         not node.host_networks and size - len(_listed(node.reserved_resources.networks.reserved_host_ports)) >= needed
     )
+
+
+def _named(node: Node, network: str) -> str:
+    """Return the name of a host network that a job may give as `${meta.KEY}`."""
+    return resolve(network, node) or network
 
 
 @lru_cache(maxsize=64)

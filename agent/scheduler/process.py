@@ -13,6 +13,7 @@ Service and batch jobs use `reconcile`, system and sysbatch jobs use `system`.
 Source: Nomad, scheduler/generic_sched.go.
 """
 
+import itertools
 import random
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
@@ -31,6 +32,7 @@ from agent.model.alloc import (
 )
 from agent.model.base import AllocID, EvalID, NodeID
 from agent.model.evaluation import EvalStatus, Evaluation, Trigger
+from agent.model.ids import derived_id
 from agent.model.job import SECOND_NS, JobType
 from agent.model.node import Node
 from agent.model.plan import Plan
@@ -117,7 +119,7 @@ class _Draft:
         """Add an allocation as it shall be."""
         if not self._dry_run:
             self._bytes += len(_ENCODER.encode(alloc))
-            by_node = self.stopped if alloc.desired_status == DesiredStatus.STOP else self.placed
+            by_node = self.placed if alloc.desired_status == DesiredStatus.RUN else self.stopped
             by_node.setdefault(alloc.node_id, []).append(alloc)
 
 
@@ -145,6 +147,7 @@ class _Scheduling:
         self._queued: dict[str, int] = dict.fromkeys(self._asks, 0)
         self._annotations: dict[str, dict[str, int]] = {}
         self._follow_ups: list[Evaluation] = []
+        self._evicted: list[Allocation] = []
 
     def outcome(self, *, last_attempt: bool) -> Outcome:
         """Apply the result of the reconciliation and return the outcome."""
@@ -239,8 +242,13 @@ class _Scheduling:
         frees = place.stop is not None and not place.stop.alloc.terminal
         if place.stop is not None and frees:
             self._placer.free(place.stop.alloc)
+        evicted: list[Allocation] = []
         if place.node is not None:
             found = self._placer.find_on(place.node, ask)
+            preempts = self._state.upgraded and self._state.scheduler_config.preempts(self._evaluation.type)
+            if found.metric.nodes_exhausted and preempts:
+                evicted = self._placer.evict_for(place.node, ask)
+                found = self._placer.find_on(place.node, ask)
         else:
             penalty = reschedule.failed_nodes(previous) if previous is not None and place.attempt else frozenset[str]()
             found = self._placer.find(ask, place.group.count, penalty)
@@ -251,8 +259,35 @@ class _Scheduling:
             return False
         if place.stop is not None:
             self._draft.add(self._stopped(place.stop))
-        self._draft.add(self._allocation(place, ask, found.node, found.metric))
+        alloc = self._allocation(place, ask, found.node, found.metric)
+        self._draft.add(self._evicting(alloc, evicted) if evicted else alloc)
         return True
+
+    def _evicting(self, alloc: Allocation, evicted: list[Allocation]) -> Allocation:
+        """Add the evictions that make room for *alloc*, and return *alloc* with their ids."""
+        for each in evicted:
+            stopped = self._stopped(Stop(each, f"Preempted by alloc ID {alloc.id}"))
+            self._draft.add(
+                msgspec.structs.replace(stopped, desired_status=DesiredStatus.EVICT, preempted_by_allocation=alloc.id)
+            )
+        self._evicted += evicted
+        self._annotations[alloc.task_group]["Preemptions"] += len(evicted)
+        return msgspec.structs.replace(alloc, preempted_allocations=[each.id for each in evicted])
+
+    def _for_evicted(self, planned: Iterable[Allocation]) -> list[Evaluation]:
+        """Return the missing evaluations that replace evicted allocations: *planned* ones, and those of earlier plans.
+
+        An earlier plan may have been committed without its evaluations, so each id follows from the evicting allocation.
+        """
+        if self._evaluation.type not in _ONE_A_NODE:
+            return []
+        found = {}
+        for alloc in (*self._state.allocs_by_job(*self._evaluation.job_key), *planned):
+            for evicted in filter(None, map(self._state.alloc, map(AllocID, alloc.preempted_allocations or ()))):
+                eval_id = derived_id(f"{alloc.id}/{evicted.namespace}/{evicted.job_id}")
+                if evicted.job is not None and self._state.eval(EvalID(eval_id)) is None:
+                    found[eval_id] = Evaluation.of(evicted.job, Trigger.PREEMPTION, eval_id, self._now_ns)
+        return list(found.values())
 
     def _not_placed(self, name: str, metric: AllocMetric) -> None:
         self._queue(name, 1)
@@ -339,6 +374,10 @@ class _Scheduling:
     def _finished(self, *, last_attempt: bool) -> Outcome:
         known = self._state.eval(self._evaluation.id)
         was_blocked = known is not None and known.status == EvalStatus.BLOCKED
+        preempted = [
+            {"ID": each.id, "JobID": each.job_id, "Namespace": each.namespace, "TaskGroup": each.task_group}
+            for each in self._evicted
+        ]
         done = msgspec.structs.replace(
             _ended(self._evaluation, self._state, self._now_ns, EvalStatus.COMPLETE, ""),
             failed_tg_allocs=self._failed or None,
@@ -347,9 +386,9 @@ class _Scheduling:
             else self._evaluation.deployment_id,
             queued_allocations=self._queued,
             next_eval=self._follow_ups[0].id if self._follow_ups else "",
-            plan_annotations={"DesiredTGUpdates": self._annotations, "PreemptedAllocs": None},
+            plan_annotations={"DesiredTGUpdates": self._annotations, "PreemptedAllocs": preempted or None},
         )
-        created = list(self._follow_ups)
+        created = [*self._follow_ups, *self._for_evicted(itertools.chain.from_iterable(self._draft.placed.values()))]
         if self._failed and was_blocked:
             # The evaluation stays blocked under its own id.
             done = msgspec.structs.replace(done, status=EvalStatus.BLOCKED, status_description=BLOCKED_DESCRIPTION)

@@ -244,7 +244,7 @@ class _Group:
             return None  # A new version of a batch job runs from the beginning.
         if alloc.desired_status != DesiredStatus.RUN:
             # A batch allocation that had finished before it was stopped has done its work.
-            moved = alloc.desired_transition.migrate
+            moved = alloc.desired_transition.migrate or alloc.desired_status == DesiredStatus.EVICT
             if self._batch and alloc.client_status == ClientStatus.COMPLETE and not moved:
                 standing.append(alloc)
             return None

@@ -86,9 +86,11 @@ def _holds_its_node(alloc: Allocation, evaluation: Evaluation, job: Job) -> bool
 
     An ended sysbatch allocation has done its work for this version. A failed system allocation is not replaced because
     of the failure, or a broken task would be placed again and again; a new version or a change of nodes tries again.
-    One that a drain stopped was killed, so its work is not done.
+    One that was drained or evicted was killed, so its work is not done.
     """
-    if alloc.desired_status != DesiredStatus.RUN and alloc.desired_transition.migrate:
+    if alloc.desired_status == DesiredStatus.EVICT or (
+        alloc.desired_status != DesiredStatus.RUN and alloc.desired_transition.migrate
+    ):
         return False
     same_version = alloc.job is not None and alloc.job.job_modify_index == job.job_modify_index
     if alloc.client_status not in {ClientStatus.COMPLETE, ClientStatus.FAILED} or not same_version:

@@ -3,6 +3,7 @@
 Source: Nomad, scheduler/util.go, tasksUpdated.
 """
 
+from collections import Counter
 from enum import Enum
 from functools import cached_property
 from typing import Any
@@ -10,8 +11,9 @@ from typing import Any
 import msgspec
 
 from agent.model.alloc import Allocation
-from agent.model.job import Job, Task, TaskGroup
+from agent.model.job import Constraint, Job, Task, TaskGroup
 from agent.scheduler.feasible import GroupNeeds, covers
+from agent.scheduler.targets import resolve
 from agent.state.store import State
 
 
@@ -31,6 +33,13 @@ LIVE_FIELDS: dict[str, Any] = {
     "kill_timeout": 0,
     "shutdown_delay": 0,
     "scaling_policies": None,
+    "kill_signal": "",
+    "log_config": None,
+    "affinities": None,
+    "actions": None,
+    "schedule": None,
+    "kind": "",
+    "dispatch_payload": None,
 }
 """The fields of a task that may change while it runs, each with a neutral value."""
 
@@ -73,7 +82,34 @@ class Comparison:
             return found
         if node.id not in self._suitable:
             self._suitable[node.id] = covers(self._job, node) and not self._needs.obstacle(node, self._state)
-        return found if self._suitable[node.id] else Update.DESTRUCTIVE
+        is_crowded = alloc.job is not None and self._has_new_distinct(alloc.job) and alloc.id in self._crowded
+        return found if self._suitable[node.id] and not is_crowded else Update.DESTRUCTIVE
+
+    def _has_new_distinct(self, old_job: Job) -> bool:
+        needs = self._needs
+        if not (needs.distinct_job or needs.distinct_group or needs.distinct_properties):
+            return False
+        old = old_job.group(self._group.name) or self._group
+        return (old_job.constraints, old.constraints) != (self._job.constraints, self._group.constraints)
+
+    @cached_property
+    def _crowded(self) -> set[str]:
+        """The live allocations that exceed a `distinct_` constraint. Of too many, the oldest stay."""
+        needs, host = self._needs, Constraint("${node.unique.id}", "1")
+        rules = [*needs.distinct_properties, *[("", host)] * needs.distinct_job]
+        rules += [(needs.group, host)] * needs.distinct_group
+        crowded: set[str] = set()
+        for group, rule in rules:
+            counts: Counter[str | None] = Counter()
+            for alloc in sorted(
+                self._state.allocs_by_job(*self._job.key), key=lambda each: (each.create_index, each.name)
+            ):
+                node = self._state.node(alloc.node_id)
+                if node is not None and not alloc.terminal and group in {"", alloc.task_group}:
+                    counts[value := resolve(rule.l_target, node)] += 1
+                    if value is None or counts[value] > (int(rule.r_target) if rule.r_target.isdecimal() else 1):
+                        crowded.add(alloc.id)
+        return crowded
 
     @cached_property
     def _needs(self) -> GroupNeeds:
@@ -91,13 +127,13 @@ def is_current(alloc: Allocation, job: Job) -> bool:
 
 def _run_alike(old_job: Job, old: TaskGroup, job: Job, group: TaskGroup) -> bool:
     """Return whether the parts that cannot change under a running task are equal; counts, policies and constraints can."""
-    if _fixed(old_job, old) != _fixed(job, group):
+    if _fixed(old) != _fixed(group):
         return False
     # Merging copies the job's meta for each task, so it is only done where a part differs.
     is_shared_alike = (old_job.meta, old.meta) == (job.meta, group.meta)
     return all(
         (is_shared_alike and before.meta == after.meta) or _meta(old_job, old, before) == _meta(job, group, after)
-        for before, after in zip(old.tasks, group.tasks, strict=True)
+        for before, after in zip(_by_name(old), _by_name(group), strict=True)
     )
 
 
@@ -105,10 +141,18 @@ def _meta(job: Job, group: TaskGroup, task: Task) -> dict[str, str]:
     return {**(job.meta or {}), **(group.meta or {}), **(task.meta or {})}
 
 
-def _fixed(job: Job, group: TaskGroup) -> Any:
-    tasks = [msgspec.structs.replace(task, meta=None, **LIVE_FIELDS) for task in group.tasks]
-    distinct = [
-        each for each in (*(job.constraints or ()), *(group.constraints or ())) if each.operand.startswith("distinct_")
-    ]
-    placement = (distinct, job.affinities, group.affinities, job.spreads, group.spreads)
-    return (tasks, placement, group.ephemeral_disk, group.networks, group.volumes, group.consul)
+def _by_name(group: TaskGroup) -> list[Task]:
+    return sorted(group.tasks, key=lambda task: task.name)
+
+
+def _fixed(group: TaskGroup) -> Any:
+    tasks = [fixed_part(task) for task in _by_name(group)]
+    return (tasks, group.ephemeral_disk, group.networks, group.volumes, group.consul)
+
+
+def fixed_part(task: Task) -> Any:
+    """Return what cannot change while *task* runs, except its meta. An empty block counts as none."""
+    kept = msgspec.structs.astuple(msgspec.structs.replace(task, meta=None, **LIVE_FIELDS))
+    is_quiet = task.log_config is not None and task.log_config.disabled
+    renders = task.restart_policy is not None and task.restart_policy.render_templates
+    return [value or None for value in kept], is_quiet, renders

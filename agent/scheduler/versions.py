@@ -62,6 +62,11 @@ def satisfies(text: str, constraint: str, *, strict: bool = False) -> bool:
     return all(_meets(version, operator, wanted, strict=strict) for operator, wanted in conditions)
 
 
+def is_constraint(text: str) -> bool:
+    """Return whether *text* is a list of conditions that can be read."""
+    return _conditions(text) is not None
+
+
 @lru_cache(maxsize=1024)
 def _conditions(constraint: str) -> tuple[tuple[str, Version], ...] | None:
     conditions = []

@@ -6,6 +6,7 @@ import msgspec
 import pytest
 
 from agent.errors import RequestRefused
+from agent.model.job import Resources
 from agent.rpc import job_changes as changes
 from agent.rpc import methods as m
 from agent.state.store import Table
@@ -139,3 +140,23 @@ async def test_what_has_no_effect_is_told(start_server):
         found = [answer.warnings for answer in answers]
 
     assert [True] * 3 == ["services are not registered" in text for text in found]
+
+
+@pytest.mark.parametrize(
+    ("options", "kept"), [({}, (1, 77)), ({"preserve_counts": True}, (2, 77)), ({"preserve_resources": True}, (1, 55))]
+)
+async def test_a_registration_can_preserve_counts_and_resources(start_server, options, kept):
+    """The evaluation gets the priority that was asked for."""
+
+    def sized(count, cpu):
+        group = job(count=count).task_groups[0]
+        tasks = [msgspec.structs.replace(group.tasks[0], resources=Resources(cpu=cpu))]
+        return msgspec.structs.replace(job(), task_groups=[msgspec.structs.replace(group, tasks=tasks)])
+
+    async with start_server() as server:
+        await call(server, m.JOB_REGISTER, m.JobRegisterRequest(job=sized(2, 55), **options))
+        answer = await call(server, m.JOB_REGISTER, m.JobRegisterRequest(job=sized(1, 77), eval_priority=9, **options))
+        state = server.replicated.state
+
+    group = state.job("default", "web").task_groups[0]
+    assert (*kept, 9) == (group.count, group.tasks[0].resources.cpu, state.eval(answer.eval_id).priority)
