@@ -21,7 +21,7 @@ export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help venv tools up up-docker up-local down ps test test-slow programs unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus acl-matrix install-deploy install-existing regions-sim production bench rules-test rules-gaps runbooks runbooks-samples replay catalogue main-job drill drill-nomad drill-random nomad churn dashboards-live dashboards-shots dashboards-scene dashboards-grafana rule-check build generated lock
+.PHONY: help venv tools up up-docker up-local down ps test test-slow programs unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus acl-matrix install-deploy install-existing regions-sim production bench rules-test rules-gaps runbooks runbooks-samples replay catalogue main-job drill drill-nomad drill-random drill-stacks nomad churn dashboards-live dashboards-shots dashboards-scene dashboards-grafana rule-check build generated lock
 
 help: ## List the commands.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -176,6 +176,13 @@ drill-nomad: tools ## Make every fault on clusters of real Nomad agents: make dr
 drill-random: MINUTES := 30
 drill-random: tools ## Draw jobs, operations and faults on real Nomad agents, and judge the pages: make drill-random SEED=7 MINUTES=10
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/outrider drill --random $(SEED) --minutes $(MINUTES) --nomad "$$program" $(ARGS)
+
+drill-stacks: ONLY := kill-majority kill-all kill-leader kill-follower kill-client job-down write-gap write-gap-long
+drill-stacks: $(RUNS) ## Make eight faults on real Nomad agents that VictoriaMetrics and three other stacks watch, then a random drill.
+	@$(BIN)/python -m compose.drill.stacks.programs .outrider/stacks
+	@program=$$(compose/fetch-nomad $(VERSION)) && set -- --nomad "$$program" --tools .outrider/stacks --stack victoriametrics && \
+		$(BIN)/outrider drill $(ONLY) "$$@" --stack agents --stack slow --stack delayed --servers 3 --clients 3 --repeat 3 --lanes 3 $(ARGS) && \
+		$(BIN)/outrider drill --random $(SEED) "$$@"
 
 churn: tools ## Change a healthy cluster for an hour, in which nothing may arrive. Shorter: make churn MINUTES=10
 	@$(BIN)/outrider drill --churn $(MINUTES) $(ARGS)

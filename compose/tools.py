@@ -9,6 +9,7 @@ import re
 import shutil
 import subprocess
 import tempfile
+from collections.abc import Sequence
 from enum import Enum
 from pathlib import Path
 
@@ -26,6 +27,7 @@ OPTIONAL_PACKAGES = ("promtool", "amtool")
 """Newer Debians ship the checkers on their own; older ones inside the two packages above."""
 
 APT_TIMEOUT_SECONDS = 240.0
+_DEBIAN_KEYS = "/usr/share/keyrings/debian-archive-keyring.gpg"
 _VERSION = re.compile(r"version (\d+)\.(\d+)")
 _WEB_SCRIPTS = re.compile(r"\b(?:libjs|fonts)-[a-z0-9.+-]+")
 _SHARED = b"/usr/share/prometheus/alertmanager"
@@ -79,7 +81,7 @@ def find_tool(tool: Tool, folder: Path = TOOLS_FOLDER) -> Path:
 
 def has_start_delay(alertmanager: Path) -> bool:
     """Say whether this Alertmanager knows `--dispatch.start-delay`."""
-    return (_version(alertmanager) or (0, 0)) >= (0, 30)
+    return (version_of(alertmanager) or (0, 0)) >= (0, 30)
 
 
 def web_assets(prometheus: Path) -> Path | None:
@@ -129,6 +131,19 @@ def fetch_package(name: str, folder: Path) -> None:
             _unpack(package, folder)
 
 
+def fetch_release(release: str, names: Sequence[str], folder: Path) -> None:
+    """Unpack packages of another Debian *release* into *folder*, from the machine's mirror; raises ToolError."""
+    if shutil.which("apt-get") is None:
+        raise ToolError(f"apt-get is not on this machine: put the programs of {', '.join(names)} on PATH instead")
+    folder.mkdir(parents=True, exist_ok=True)
+    with tempfile.TemporaryDirectory(dir=folder, prefix="download-") as scratch:
+        apt = _Apt(Path(scratch))
+        apt.use_release(release)
+        for package in apt.download(*names):
+            _unpack(package, folder)
+    relocate((folder / "usr" / "bin" / Tool.ALERTMANAGER.package).resolve(), folder)
+
+
 def _found(folder: Path) -> list[Path]:
     """Return the four programs, fit to run from where they are; raises ToolError when one is missing or too old."""
     programs = {tool: find_tool(tool, folder) for tool in Tool}
@@ -142,7 +157,8 @@ def _found(folder: Path) -> list[Path]:
     return list(programs.values())
 
 
-def _version(program: Path) -> tuple[int, int] | None:
+def version_of(program: Path) -> tuple[int, int] | None:
+    """Return the major and minor version of Prometheus or Alertmanager; None if the program does not say."""
     try:
         said = subprocess.run([program, "--version"], capture_output=True, text=True, timeout=20, check=False)
     except (OSError, subprocess.TimeoutExpired):
@@ -153,7 +169,7 @@ def _version(program: Path) -> tuple[int, int] | None:
 
 def _too_old(tool: Tool, program: Path) -> str:
     """Return what is wrong with the version of *program*; empty where it is new enough, or does not say."""
-    found = _version(program)
+    found = version_of(program)
     if found is None or found >= tool.oldest:
         return ""
     return f"{program} is {found[0]}.{found[1]}, and what we write needs {tool.oldest[0]}.{tool.oldest[1]} or later"
@@ -179,6 +195,17 @@ class _Apt:
             last = " / ".join((result.stdout + result.stderr).strip().splitlines()[-3:])
             raise ToolError(f"apt-get cannot download {', '.join(names)}: {last}")
         return sorted(target.glob("*.deb"))
+
+    def use_release(self, release: str) -> None:
+        """Download from *release* of the machine's Debian mirror from now on; raises ToolError if it has none."""
+        sources = self._run(self._scratch, "indextargets", "--no-release-info", "--format", "$(REPO_URI)").stdout
+        mirror = next((uri for uri in sources.split() if uri.rstrip("/").endswith("/debian")), None)
+        if mirror is None:
+            raise ToolError(f"apt has no Debian mirror to download {release} from: put the programs on PATH instead")
+        file = (self._scratch / "sources.list").resolve()
+        write_files([File(file, f"deb [signed-by={_DEBIAN_KEYS}] {mirror} {release} main\n")])
+        self._options += ["-o", f"Dir::Etc::SourceList={file}", "-o", "Dir::Etc::SourceParts=-"]
+        self._fetch_own_lists()
 
     def _fetch_own_lists(self) -> None:
         """Fetch package lists beside the machine's own, which only root may renew."""

@@ -6,6 +6,7 @@ import signal
 import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
+from dataclasses import replace
 from itertools import count
 from pathlib import Path
 from types import FrameType
@@ -38,6 +39,7 @@ from compose.drill.randomized.run import RandomDrill
 from compose.drill.randomized.stage import StageSettings as RandomStageSettings
 from compose.drill.runner import FaultRunner, Unquiet, times_of
 from compose.drill.scoreboard import Run, Scoreboard, from_json, joined, to_json, waiting
+from compose.drill.stacks.table import STACKS
 from compose.local.cluster import LocalError
 from compose.settings.yaml_reader import SettingsError
 from compose.tools import ToolError
@@ -58,7 +60,7 @@ CLIENTS = 6
 """A third of them is more than one."""
 CLIENTS_MAX = 8
 RANDOM_MINUTES = 30.0
-_OF_RANDOM = frozenset({"random_seed", "minutes", "nomad", "out", "port_base", "tools"})
+_OF_RANDOM = frozenset({"random_seed", "minutes", "nomad", "out", "port_base", "tools", "stacks"})
 """The options that go with --random."""
 _FAST_RESEND_SECONDS = 1.0
 _INTERRUPTED = 130
@@ -148,6 +150,14 @@ _INTERRUPTED = 130
     type=click.Path(path_type=Path, dir_okay=False, exists=True, resolve_path=True),
     help="An older Nomad program, for the fault rolling-upgrade.",
 )
+@click.option(
+    "--stack",
+    "stacks",
+    type=click.Choice(list(STACKS)),
+    multiple=True,
+    callback=lambda _context, _option, names: tuple(STACKS[name] for name in dict.fromkeys(names)),
+    help="Watch the clusters with this monitoring stack. Repeat it: each stack gets its own results.",
+)
 @click.option("--keep", is_flag=True, help="Keep the clusters' directories with logs and notifications.")
 @click.option("--port-base", default=PORT_BASE, show_default=True, help="First port to use.")
 @tools_folder
@@ -176,6 +186,8 @@ def drill_command(
     if "minutes" in _given():
         raise click.UsageError("--minutes needs --random SEED; for changes without faults, use --churn MINUTES")
     faults = _faults(names, via=options["via"])
+    if options["stacks"]:
+        faults = _on_stacks(faults, options, churn=churn)
     options["seed"] = seed = (
         options["seed"] if options["seed"] is not None else random.SystemRandom().randrange(1_000_000)
     )
@@ -211,7 +223,7 @@ def drill_command(
     if failure is not None:
         with _explained():
             raise failure
-    sys.exit(exit_code(board, len(jobs)))
+    sys.exit(exit_code(board, len(jobs) * max(len(options["stacks"]), 1)))
 
 
 def exit_code(board: Scoreboard, wanted: int) -> int:
@@ -258,6 +270,15 @@ def _faults(names: Sequence[str], *, via: str) -> tuple[Fault, ...]:
     return chosen or known
 
 
+def _on_stacks(faults: Sequence[Fault], options: dict[str, Any], *, churn: float | None) -> tuple[Fault, ...]:
+    """Return *faults* for clusters that stacks watch. Those always have an exporter, so more faults share one."""
+    others = {"--churn": churn is not None, "--fast": options["fast"], "--via compose": options["via"] == COMPOSE}
+    for option, is_given in others.items():
+        if is_given:
+            raise click.UsageError(f"{option} does not go with --stack: leave one of them out")
+    return tuple(replace(fault, setup=Setup.EXPORTER) if fault.setup is Setup.PLAIN else fault for fault in faults)
+
+
 def _version(nomad: Path | None, *, via: str) -> str:
     """Return the version of the real Nomad that is drilled, nothing for our own agent."""
     if nomad is None:
@@ -294,9 +315,12 @@ def _run(
         seed=options["seed"],
         lanes=options["lanes"],
         nomad=options["version"],
+        stacks=tuple(stack.name for stack in options["stacks"]),
     )
 
     def finished(run: Run) -> None:
+        if run.stack:
+            say(f"stack {run.stack}:")
         for line in text.run_lines(run):
             say(line)
 
@@ -358,9 +382,12 @@ def _random(options: dict[str, Any]) -> int:
         f"{options['minutes']:g} minutes, seed {seed}; the record, logs and Prometheus' data will be in {folder}"
     )
     with _interruptible(pause, click.echo), _explained():
+        ports = PortBlocks(options["port_base"])
         settings = RandomStageSettings(
             directory=folder / "cluster",
-            ports=PortBlocks(options["port_base"]).take(),
+            ports=ports.take(),
+            stacks=options["stacks"],
+            stack_ports=ports.take() if options["stacks"] else 0,
             tools=options["tools"],
             nomad=options["nomad"],
         )
@@ -369,7 +396,7 @@ def _random(options: dict[str, Any]) -> int:
             record = drill.run(folder / "record.json", click.echo)
         except Stopped:
             return _INTERRUPTED
-    code = _judged(record)
+    code = max(_judged(each) for each in drill.by_stack(record))
     if record.failure:
         return code
     return code if record.seconds >= seconds else _INTERRUPTED
@@ -443,10 +470,17 @@ class _Stages:
     def make(self, servers: int, setup: Setup) -> LocalStage:
         """Return a stage that is not open yet; raises NoPorts."""
         options = self._options
-        first = self._ports.take()
+        blocks = [self._ports.take() for _ in range(2 if options["stacks"] else 1)]
+
+        def give_back() -> None:
+            for first in blocks:
+                self._ports.give_back(first)
+
         settings = StageSettings(
             directory=self._folder / str(next(self._numbers)),
-            ports=first,
+            ports=blocks[0],
+            stacks=options["stacks"],
+            stack_ports=blocks[-1],
             servers=servers,
             clients=options["clients"],
             times=self.times,
@@ -456,7 +490,7 @@ class _Stages:
             nomad=options["nomad"],
             older_nomad=options["older_nomad"],
             keep=options["keep"],
-            ended=lambda: self._ports.give_back(first),
+            ended=give_back,
         )
         return LocalStage(settings, random.Random(options["seed"]), self._pause, SystemClock())
 

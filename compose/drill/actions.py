@@ -479,6 +479,19 @@ class CutScrapes(Action):
         stage.mend()
 
 
+class StopWrites(Action):
+    """No sample reaches the storage, while the cluster is healthy."""
+
+    def inject(self, stage: Stage) -> None:
+        """Refuse remote writes, and pause a Prometheus that scrapes for itself."""
+        local(stage).stop_writes()
+
+    def heal(self, stage: Stage) -> None:
+        """Let samples through again."""
+        stage.mend()
+        stage.resume()
+
+
 @dataclass(frozen=True, slots=True)
 class ShortCertificate(Action):
     """Servers are given certificates that end in *seconds*, by SIGHUP; nothing that is connected is closed."""

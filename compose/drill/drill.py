@@ -59,6 +59,8 @@ class DrillSettings:
     lanes: int
     nomad: str = ""
     """The version of the real Nomad that runs as every agent; empty for the agent of this suite."""
+    stacks: tuple[str, ...] = ()
+    """The names of the stacks that watch every stage."""
 
 
 def jobs_of(faults: Sequence[Fault], sizes: Sequence[int], repeat: int) -> tuple[Job, ...]:
@@ -103,7 +105,7 @@ class Drill:
         self._pause = pause
         self._lock = threading.Lock()
         self._opening = threading.BoundedSemaphore(OPENING_MAX)
-        self._runs: dict[tuple[str, int, int], Run] = {}
+        self._runs: dict[tuple[str, tuple[str, int, int]], Run] = {}
         self._versions: Versions | None = None
         self.failure: BaseException | None = None
         """What ended the drill before its time."""
@@ -131,7 +133,7 @@ class Drill:
         """Take the run of *job*."""
         run = msgspec.structs.replace(run, nomad=self.settings.nomad)
         with self._lock:
-            self._runs[job.key] = run
+            self._runs[run.stack, job.key] = run
             self._finished(run)
 
     def open(self, stage: Watched) -> None:
@@ -147,7 +149,8 @@ class Drill:
 
     def _board(self, jobs: Sequence[Job], waiting: Sequence[Waiting], began: float) -> Scoreboard:
         times = self.settings.times
-        runs = tuple(self._runs[job.key] for job in jobs if job.key in self._runs)
+        keys = ((stack, job.key) for stack in self.settings.stacks or ("",) for job in jobs)
+        runs = tuple(self._runs[key] for key in keys if key in self._runs)
         return Scoreboard(
             format=FORMAT,
             began=began,
@@ -191,22 +194,24 @@ class _Lane:
         drill = self._drill
         rng = random.Random(f"{drill.settings.seed}/{job.fault.name}/{job.servers}/{job.number}")
         try:
-            run = self._run_somewhere(job, rng)
+            runs = self._run_somewhere(job, rng)
         except Unable as error:
             run = skipped(job, drill.settings.clients, drill.clock.wall(), str(error))
-        drill.keep(job, run)
-        if run.quiet_at is None or job.fault.uses_up:
+            runs = [msgspec.structs.replace(run, stack=stack) for stack in drill.settings.stacks or ("",)]
+        for run in runs:
+            drill.keep(job, run)
+        if any(run.quiet_at is None for run in runs) or job.fault.uses_up:
             self._close()
 
-    def _run_somewhere(self, job: Job, rng: random.Random) -> Run:
+    def _run_somewhere(self, job: Job, rng: random.Random) -> list[Run]:
         """Run *job* on what there is or on a new stage; on another one when that was of no use."""
         check_can(self._drill.settings.nomad, job.fault.nomad_since, job.fault.lacks)
         try:
-            return self._fit(job).run(job.fault, job.number, rng)
+            return self._fit(job).runs(job.fault, job.number, rng)
         except (LocalError, Unquiet):
             # A busy machine, or an echo of what was done before; if it comes again it is neither.
             self._close()
-            return self._fit(job).run(job.fault, job.number, rng)
+            return self._fit(job).runs(job.fault, job.number, rng)
 
     def _suits(self, job: Job) -> bool:
         stage = self._stage
@@ -218,7 +223,7 @@ class _Lane:
             self._close()
             self._stage = self._drill.settings.make(job)
             self._drill.open(self._stage)
-            self._runner = FaultRunner(self._stage, self._drill.clock)
+            self._runner = FaultRunner(self._stage, self._drill.clock, self._stage.stacks)
         return self._runner
 
     def _close(self) -> None:

@@ -22,6 +22,7 @@ from compose.drill.actions import (
     Reload,
     RemoveTargets,
     SpoilConfiguration,
+    StopWrites,
     Terminate,
 )
 from compose.drill.exporter_actions import MisdirectExporter, RemoveExporterTarget
@@ -40,6 +41,7 @@ _SHARE_OF_DESCRIPTORS = 0.95
 _WAITING_JOBS = 150
 _ALERTMANAGER_SECONDS = 50.0
 """How long Alertmanager is away: a little less than what has an alert of its own."""
+_LONG_GAP_SECONDS = 100.0
 _TEN_MINUTES_SECONDS = 600.0
 _HOUR_SECONDS = 3_600.0
 
@@ -183,6 +185,20 @@ WATCHING_FAULTS = (
         name="prometheus-away",
         what="Prometheus is killed and back after a minute.",
         action=For(Process(PROMETHEUS), _MINUTE_SECONDS),
+        arrives=on(_SMALL),
+        lasts_seconds=_SILENCE_SECONDS,
+    ),
+    Fault(
+        name="write-gap",
+        what="No sample reaches the storage for 60 s.",
+        action=For(StopWrites(), _MINUTE_SECONDS),
+        arrives=on(_SMALL),
+        lasts_seconds=_SILENCE_SECONDS,
+    ),
+    Fault(
+        name="write-gap-long",
+        what="No sample reaches the storage for 100 s.",
+        action=For(StopWrites(), _LONG_GAP_SECONDS),
         arrives=on(_SMALL),
         lasts_seconds=_SILENCE_SECONDS,
     ),

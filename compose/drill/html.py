@@ -10,7 +10,7 @@ from datetime import UTC, datetime
 from html import escape
 
 from compose.drill.judge import Line, Trace, Verdict
-from compose.drill.scoreboard import Run, Scoreboard, spreads
+from compose.drill.scoreboard import Run, Scoreboard, agents_of, spreads
 from compose.drill.text import NO_SUCH_ALERT, seconds
 from telemetry.scrape.duration import format_duration
 
@@ -118,9 +118,9 @@ def _summary(run: Run) -> str:
     return "<br>".join(told) or ("-" if run.verdict is Verdict.SKIPPED else "nothing")
 
 
-def _on(nomad: str) -> str:
-    """Return the words that tell a run on a real Nomad from one on our agent."""
-    return f' <span class="dim">Nomad {escape(nomad)}</span>' if nomad else ""
+def _on(nomad: str, stack: str) -> str:
+    """Return the words that tell a run on a real Nomad, or on a stack, from a plain one on our agent."""
+    return f' <span class="dim">{escape(agents_of(nomad, stack))}</span>' if nomad or stack else ""
 
 
 def _name(alert: str) -> str:
@@ -134,7 +134,7 @@ def _repeated(board: Scoreboard) -> list[str]:
         return []
     names = ("fault", "servers", "alert", "runs", "received", "minimum", "median", "p95", "maximum", "promised")
     rows = [
-        f'<tr><td>{escape(each.fault)}{_on(each.nomad)}</td><td class="n">{each.servers}</td>'
+        f'<tr><td>{escape(each.fault)}{_on(each.nomad, each.stack)}</td><td class="n">{each.servers}</td>'
         f"<td>{escape(each.alert)}</td>"
         f'<td class="n">{each.runs}</td><td class="n">{each.received}</td>'
         + "".join(
@@ -155,7 +155,7 @@ def _run(number: int, run: Run) -> str:
     ends += [line.within_seconds or 0.0 for line in run.judgement.lines]
     whole = max(*ends, 1.0)
     number_text = f", the {run.number}. time" if run.number > 1 else ""
-    number_text += f", {escape(run.agents)}" if run.nomad else ""
+    number_text += f", {escape(run.agents)}" if run.nomad or run.stack else ""
     parts = [
         (
             f'<section class="run" id="run-{number}"><div class="head"><h3>{escape(run.fault)} '

@@ -7,7 +7,7 @@ import resource
 import shutil
 import signal
 import uuid
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -25,6 +25,9 @@ from compose.drill.nodes import Nodes
 from compose.drill.observe import Observer, RecordTail
 from compose.drill.pause import Pause
 from compose.drill.runner import Watched
+from compose.drill.stacks.layout import ALERTMANAGER, STORAGE
+from compose.drill.stacks.running import RunningStack, layouts, wait_watching, watched_by
+from compose.drill.stacks.table import Stack
 from compose.drill.watching import Watching
 from compose.local.cluster import LocalCluster, LocalError
 from compose.local.links import Cut
@@ -72,6 +75,10 @@ class StageSettings:
     """The program of a real Nomad, which then runs as every agent."""
     older_nomad: Path | None = None
     """An older version, from which agents are upgraded to *nomad*."""
+    stacks: tuple[Stack, ...] = ()
+    """If there are any, they watch the cluster instead of its own Prometheus, and `outrider serve` always runs."""
+    stack_ports: int = 0
+    """The first of `ports.BLOCK` free ports for the stacks."""
     keep: bool = False
     ended: Callable[[], None] = lambda: None
     """Called once its ports are free."""
@@ -99,13 +106,16 @@ class LocalStage(Watched):
         self.network = Network(plain, agents_end, self._pids)
         routes = self.network.routes
         complete = replace(plain, rpc_routes=routes.rpc, scrape_routes=routes.scrapes, launchers=self._launchers(plain))
-        self.cluster = LocalCluster(complete, clock, pause)
+        self.cluster = LocalCluster(watched_by(settings.stacks, complete), clock, pause)
+        self.stacks = [
+            RunningStack(each, pause, clock) for each in layouts(settings.stacks, complete, settings.stack_ports)
+        ]
         self.fleet = Fleet(
             _FLEET if settings.setup is Setup.FLEET else 0,
             [f"{LOOPBACK}:{port}" for port in routes.rpc.values()],
             range(self.network.ports_end, self.network.ports_end + PROCESSES),
         )
-        self.watching = Watching(self.cluster)
+        self._watching = Watching(self.cluster)
         apis = [api_of(self.cluster.settings, server, TIMEOUT_SECONDS) for server in complete.server_agents]
         self.jobs = Jobs(apis)
         self.nodes = Nodes(apis)
@@ -131,6 +141,8 @@ class LocalStage(Watched):
         try:
             self.network.start()
             self.cluster.start()
+            for stack in self.stacks:
+                stack.start()
             if self.settings.setup is Setup.LIMITS:
                 self.small_disk.mount()
             self.cluster.wait_ready(READY_SECONDS)
@@ -139,7 +151,10 @@ class LocalStage(Watched):
                 self.fleet.start()
                 self.wait_for_fleet()
                 self.watching.with_clients(self.fleet.ports)
-            self.observer.start()
+            if self.stacks:
+                wait_watching(self.stacks)
+            else:
+                self.observer.start()
         except BaseException:
             self.close()
             raise
@@ -164,11 +179,13 @@ class LocalStage(Watched):
     def close(self) -> None:
         """End everything; idempotent."""
         self.observer.stop()
+        for stack in self.stacks:
+            stack.stop()
         self.fleet.kill()
         with suppress(LocalError):
             self.cluster.stop()
         self.network.stop()
-        self.watching.close()
+        self._watching.close()
         if not self.settings.keep:
             shutil.rmtree(self.directory, ignore_errors=True)
         self.settings.ended()
@@ -216,13 +233,24 @@ class LocalStage(Watched):
     # --- whom there is --------------------------------------------------------------------------------------------
 
     @property
+    def watching(self) -> Watching:
+        """The configuration of its own Prometheus; raises Unable if stacks watch it."""
+        if self.stacks:
+            raise Unable("this fault changes the configuration of one Prometheus: try it without --stack")
+        return self._watching
+
+    @property
     def prometheus_url(self) -> str:
-        """Where Prometheus answers."""
+        """Where Prometheus answers; with stacks, that of the last one."""
+        if self.stacks:
+            return self.stacks[-1].layout.url(STORAGE)
         return f"http://{LOOPBACK}:{self.cluster.settings.prometheus_port}"
 
     @property
     def alertmanager_url(self) -> str:
-        """Where Alertmanager answers."""
+        """Where Alertmanager answers; with stacks, that of the last one."""
+        if self.stacks:
+            return self.stacks[-1].layout.url(ALERTMANAGER)
         return f"http://{LOOPBACK}:{self.cluster.settings.alertmanager_port}"
 
     @property
@@ -264,8 +292,7 @@ class LocalStage(Watched):
 
     def kill(self, *names: str) -> None:
         """Send SIGKILL to all at one time."""
-        for name in names:
-            self.cluster.kill(name, signal.SIGKILL)
+        self._send(names, signal.SIGKILL)
 
     def terminate(self, *names: str) -> None:
         """Send SIGTERM, and return once they have ended."""
@@ -280,17 +307,27 @@ class LocalStage(Watched):
         for name in self.cluster.settings.ports:
             if self.cluster.pid(name) is None:
                 self.cluster.restart(name)
+        for stack in self.stacks:
+            stack.revive()
 
     def pause(self, *names: str) -> None:
         """Send SIGSTOP."""
-        for name in names:
-            self.cluster.pause(name)
+        self._send(names, signal.SIGSTOP)
 
     def resume(self) -> None:
         """Send SIGCONT to whatever lives; what was not paused does not notice."""
         for name in self.cluster.settings.ports:
             if self.cluster.pid(name) is not None:
                 self.cluster.resume(name)
+        for stack in self.stacks:
+            stack.resume()
+
+    def stop_writes(self) -> None:
+        """Let no sample reach the storage, until `mend` and `resume`."""
+        for stack in self.stacks:
+            stack.stop_writes()
+        if not self.stacks:
+            self.pause(LocalRole.PROMETHEUS.value)
 
     def isolate(self, *names: str) -> None:
         """Cut each of *names* from every other server and from all clients: a cable pulled out."""
@@ -300,6 +337,8 @@ class LocalStage(Watched):
         """Cut *names* from everybody, Prometheus included."""
         self.isolate(*names)
         self.cut_scrapes(*names)
+        for stack in self.stacks:
+            stack.cut_hosts(names)
 
     def cut_one_way(self, senders: Iterable[str], receivers: Iterable[str]) -> None:
         """Let nothing that *senders* send over connections of their own reach *receivers*."""
@@ -316,6 +355,8 @@ class LocalStage(Watched):
     def mend(self) -> None:
         """Make every connection possible again."""
         self.network.mend()
+        for stack in self.stacks:
+            stack.mend()
 
     def slow_disk(self, name: str, milliseconds: int) -> None:
         """Let each sync of *name* take longer, until `mend_disks`."""
@@ -395,10 +436,18 @@ class LocalStage(Watched):
 
     # --- helpers --------------------------------------------------------------------------------------------------
 
+    def _send(self, names: Sequence[str], number: signal.Signals) -> None:
+        """Send a signal to processes. The scraper on an agent's host gets it too."""
+        if any(name not in self.cluster.settings.ports for name in names):
+            raise Unable("this fault stops one Prometheus or Alertmanager: try it without --stack")
+        for name in names:
+            self.cluster.kill(name, number)
+            for stack in self.stacks:
+                stack.send(name, number)
+
     def _end(self, names: Iterable[str], number: signal.Signals) -> None:
         ending = tuple(names)
-        for name in ending:
-            self.cluster.kill(name, number)
+        self._send(ending, number)
         if not self._pause.until(lambda: all(self.cluster.pid(name) is None for name in ending), _END_SECONDS):
             raise LocalError(f"{', '.join(ending)} did not end within {_END_SECONDS:.0f} s after {number.name}")
 
@@ -457,7 +506,9 @@ def _plain_settings(settings: StageSettings) -> LocalSettings:
         prometheus_port=settings.ports + 4,
         alertmanager_port=settings.ports + 5,
         receiver_port=settings.ports + 6,
-        exporter_port=settings.ports + 7 if settings.setup in {Setup.EXPORTER, Setup.LIMITS} else None,
+        exporter_port=settings.ports + 7
+        if settings.stacks or settings.setup in {Setup.EXPORTER, Setup.LIMITS}
+        else None,
         chroot_files=chroot_files() if settings.setup in {Setup.EXEC, Setup.LIMITS} else {},
         scrape_interval_seconds=times.scrape_interval_seconds,
         evaluation_interval_seconds=times.evaluation_interval_seconds,

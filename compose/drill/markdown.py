@@ -5,7 +5,7 @@ from collections.abc import Sequence
 
 from compose.drill.beside import beside
 from compose.drill.judge import Line, Verdict
-from compose.drill.scoreboard import Run, Scoreboard, spreads
+from compose.drill.scoreboard import Run, Scoreboard, agents_of, spreads
 from compose.drill.text import expected_text, received_text, seconds
 from telemetry.scrape.duration import format_duration
 
@@ -105,7 +105,7 @@ def _repeated(board: Scoreboard) -> list[str]:
     for each in found:
         numbers = (each.minimum, each.median, each.p95, each.maximum, each.within_seconds)
         cells = [
-            f"Nomad {each.nomad}" if each.nomad else "Outrider",
+            agents_of(each.nomad, each.stack),
             each.fault,
             each.servers,
             each.alert,

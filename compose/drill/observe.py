@@ -175,7 +175,10 @@ def counts(labels: dict[str, str]) -> bool:
 class Observer:
     """Asks and reads in a thread of its own, from `start` to `stop`."""
 
-    def __init__(self, prometheus: str, records: Callable[[], list[Record]], clock: Clock) -> None:
+    def __init__(
+        self, prometheus: str, records: Callable[[], list[Record]], clock: Clock, poll_seconds: float = POLL_SECONDS
+    ) -> None:
+        self._poll_seconds = poll_seconds
         self._url = prometheus
         self._records = records
         self._clock = clock
@@ -229,7 +232,7 @@ class Observer:
         return self._clock.wall() - self._pending_at
 
     def _run(self) -> None:
-        while not self._stopping.wait(POLL_SECONDS):
+        while not self._stopping.wait(self._poll_seconds):
             self._look()
         self._look()
 

@@ -2,16 +2,19 @@
 
 import math
 import random
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Protocol
 
+from alert_rules import budget
 from alert_rules.rule_set import rule_set
 from alert_rules.settings import RuleSettings, Times
 from compose.drill.fault import Fault, Setup, Stage, Unable
 from compose.drill.judge import Expected, Judgement, Observed, Verdict, judge, promised
 from compose.drill.observe import Observer
 from compose.drill.scoreboard import Run
+from compose.drill.stacks.running import RunningStack
 from compose.local.cluster import LocalError
 from telemetry.clock import Clock
 from telemetry.nomad_api import ApiFailure
@@ -21,6 +24,10 @@ _OVERTIME_SECONDS = 20.0
 """A notification that is late is waited for beyond its promise, so that it is late and not missing."""
 _DECIDE_SECONDS_MAX = 120.0
 """How long, once everything has arrived, alerts that are pending get to fire."""
+_CALM_SECONDS = 15.0
+"""Added to an evaluation interval: how long a slow stack must show no change until its state counts as lasting."""
+_PHASE_SECONDS_MAX = 60.0
+"""A whole interval of the slowest stack."""
 _FORGOTTEN_SECONDS = 75.0
 """After which no server tells of what a fault set off: a counter lives for 60 s, and gossip takes a few to agree again."""
 _QUIET_SECONDS_MAX = 105.0
@@ -35,6 +42,8 @@ class Watched(Stage, Protocol):
     observer: Observer
     setup: Setup
     directory: Path
+    stacks: Sequence[RunningStack] = ()
+    """If there are any, they watch the stage instead of its own Prometheus."""
 
     @property
     def prometheus_url(self) -> str:
@@ -70,88 +79,136 @@ class Unquiet(Exception):
     """Alerts fire although nothing was done to the cluster; the message names the place to look."""
 
 
-class FaultRunner:
-    """Runs faults on *stage*, one after the other."""
+class _View:
+    """What one stack promises and shows. *name* is empty for the stage's own Prometheus."""
 
-    def __init__(self, stage: Watched, clock: Clock) -> None:
+    def __init__(self, name: str, settings: RuleSettings, observer: Observer) -> None:
+        self.name = name
+        self.observer = observer
+        self.times = times = settings.times
+        self._region = settings.regions[0].name
+        self._rules = rule_set(settings)
+        self.settled_seconds = budget.promised_seconds(budget.SCRAPE, 0.0, times)
+        """How long a scrape, an evaluation and a notification take at most, when nothing is held."""
+        self._calm_seconds = min(self.settled_seconds, times.evaluation_interval_seconds + _CALM_SECONDS)
+
+    def expected(self, fault: Fault, servers: int) -> tuple[Expected, ...]:
+        return tuple(promised(arrival, self._rules, self.times, self._region) for arrival in fault.arrives[servers])
+
+    def has_received(self, expected: tuple[Expected, ...]) -> bool:
+        told = {trace.alert for trace in self.observer.traces() if trace.received_at}
+        return all(told.intersection(one.alerts) for one in expected if one.alerts)
+
+    def is_decided(self) -> bool:
+        """Tell whether what was pending has fired or gone, and Alertmanager would have told of it."""
+        return self.observer.decided_seconds() >= self._calm_seconds
+
+    def is_quiet(self) -> bool:
+        """Tell whether nothing is pending or firing, and every end was told."""
+        return self.observer.quiet_seconds() >= self._calm_seconds and not self.observer.unresolved()
+
+
+class FaultRunner:
+    """Runs faults on *stage*, one after the other. If *stacks* watch the stage, each of them gets a verdict."""
+
+    def __init__(self, stage: Watched, clock: Clock, stacks: Sequence[RunningStack] = ()) -> None:
         self._stage = stage
         self._clock = clock
-        self._settings = stage.rule_settings()
-        self._times = self._settings.times
-        self._rules = rule_set(self._settings)
+        self._has_stacks = bool(stacks)
+        self._views = [_View(stack.name, stack.rules, stack.observer) for stack in stacks] or [
+            _View("", stage.rule_settings(), stage.observer)
+        ]
         self._restored_at = -math.inf
 
     def expected(self, fault: Fault) -> tuple[Expected, ...]:
-        """Return what this build promises of *fault* on this stage."""
-        first_region = self._settings.regions[0].name
-        arrivals = fault.arrives[len(self._stage.servers)]
-        return tuple(promised(arrival, self._rules, self._times, first_region) for arrival in arrivals)
+        """Return what this build promises of *fault* on this stage; with stacks, on the first one."""
+        return self._views[0].expected(fault, len(self._stage.servers))
 
     def run(self, fault: Fault, number: int, rng: random.Random) -> Run:
-        """Run *fault* at a random phase of the scrapes, the choices drawn by *rng*, and return how it came out.
+        """Return the first of `runs`, which is the only one on a stage without stacks."""
+        return self.runs(fault, number, rng)[0]
 
-        The stage is as it was when the run is quiet in the end. Raises what `prepare` raises.
+    def runs(self, fault: Fault, number: int, rng: random.Random) -> list[Run]:
+        """Run *fault* at a random phase of the scrapes, the choices drawn by *rng*; return a result for each stack.
+
+        The stage is as it was when the runs are quiet in the end. Raises what `prepare` raises.
         """
-        stage, observer = self._stage, self._stage.observer
+        stage = self._stage
         stage.rng = rng
-        expected = self.expected(fault)
+        expected = {view: view.expected(fault, len(stage.servers)) for view in self._views}
         self.prepare()
-        stage.wait(
-            stage.rng.uniform(0.0, self._times.scrape_interval_seconds + self._times.evaluation_interval_seconds)
-        )
-        began = self._clock.wall()
-        observer.begin(began)
+        rounds = (view.times.scrape_interval_seconds + view.times.evaluation_interval_seconds for view in self._views)
+        phase = rng.uniform(0.0, min(max(rounds), _PHASE_SECONDS_MAX))
+        began = self._clock.wall() + phase
+        # Observing starts before the wait, so that no notification between two faults goes unjudged.
+        for view in self._views:
+            view.observer.begin(began)
+        stage.wait(phase)
         try:
             fault.action.inject(stage)
             self._wait_arrived(expected, began)
             stage.wait(fault.lasts_seconds)
-            self._wait_decided()
+            stage.until(lambda: all(view.is_decided() for view in self._views), _DECIDE_SECONDS_MAX)
             healed = self._clock.wall()
             fault.action.heal(stage)
         except Unable as error:
             stage.restore()
-            return self._run(fault, number, began, Observed.nothing(), _SKIPPED, str(error))
+            nothing = Observed.nothing()
+            return [self._run(view, fault, number, began, nothing, _SKIPPED, str(error)) for view in self._views]
         except (LocalError, ApiFailure) as error:
             # What was seen so far is judged all the same; the stage is not quiet, and so is used no more.
-            now = self._clock.wall() - began
-            observed = Observed(traces=observer.traces(), healed_at=round(now, 3), quiet_at=None)
-            return self._run(fault, number, began, observed, judge(expected, observed), str(error))
-        note, quiet = self._end(fault)
-        observed = Observed(
-            traces=observer.traces(),
-            healed_at=round(healed - began, 3),
-            quiet_at=None if quiet is None else round(max(quiet, healed) - began, 3),
-        )
-        return self._run(fault, number, began, observed, judge(expected, observed), note)
+            healed, note, is_well = self._clock.wall(), str(error), False
+        else:
+            note, is_well = self._end(fault)
+        runs = []
+        for view in self._views:
+            quiet = self._clock.wall() - view.observer.quiet_seconds()
+            observed = Observed(
+                traces=view.observer.traces(),
+                healed_at=round(healed - began, 3),
+                quiet_at=round(max(quiet, healed) - began, 3) if is_well and view.is_quiet() else None,
+            )
+            runs.append(self._run(view, fault, number, began, observed, judge(expected[view], observed), note))
+        return runs
 
     def prepare(self) -> None:
         """Bring about a healthy cluster whose Prometheus and Alertmanager know nothing of what was before.
 
         Rules remember events for ten minutes, and a group that was notified within a quarter of an hour makes the next
         notification wait for its interval. The servers have forgotten it, too: to a new Prometheus what they count would
-        have happened now. Raises Unquiet when alerts fire although nothing was done, and LocalError
-        when the cluster is not well.
+        have happened now. Stacks keep their data, because a slow one takes minutes to start. Raises Unquiet when
+        alerts fire although nothing was done, and LocalError when the cluster is not well.
         """
-        self._stage.wait(max(0.0, self._restored_at + _FORGOTTEN_SECONDS - self._clock.monotonic()))
-        for _ in range(_PREPARATIONS_MAX):
-            self._stage.renew_watchers()
-            self._stage.wait_well()
-            if self._is_quiet():
+        if self._has_stacks:
+            if self._wait_quiet(_QUIET_SECONDS_MAX * _PREPARATIONS_MAX):
                 return
-        alerts = sorted({trace.alert for trace in self._stage.observer.traces() if trace.resolved_at is None})
+        else:
+            self._stage.wait(max(0.0, self._restored_at + _FORGOTTEN_SECONDS - self._clock.monotonic()))
+            for _ in range(_PREPARATIONS_MAX):
+                self._stage.renew_watchers()
+                self._stage.wait_well()
+                if self._is_quiet():
+                    return
+        traces = (trace for view in self._views for trace in view.observer.traces())
+        alerts = sorted({trace.alert for trace in traces if trace.resolved_at is None})
         raise Unquiet(f"{', '.join(alerts)} although nothing was done: see {self._stage.directory}")
 
-    def _end(self, fault: Fault) -> tuple[str, float | None]:
-        """Bring the stage back to health; return a note, and since when it is quiet or None."""
+    def _end(self, fault: Fault) -> tuple[str, bool]:
+        """Bring the stage back to health and wait for quiet; return a note, and whether the stage is healthy."""
         try:
             self._stage.restore()
             self._restored_at = self._clock.monotonic()
             self._stage.wait_well()
         except LocalError as error:
-            return str(error), None
-        return fault.note, self._wait_quiet(fault.quiet_seconds)
+            return str(error), False
+        # A fault that brought nothing may still bring something by its end.
+        self._stage.wait(max(view.settled_seconds for view in self._views))
+        self._wait_quiet(fault.quiet_seconds)
+        return fault.note, True
 
-    def _run(self, fault: Fault, number: int, began: float, observed: Observed, judgement: Judgement, note: str) -> Run:
+    def _run(
+        self, view: _View, fault: Fault, number: int, began: float, observed: Observed, judgement: Judgement, note: str
+    ) -> Run:
         return Run(
             fault=fault.name,
             what=fault.what,
@@ -163,50 +220,26 @@ class FaultRunner:
             quiet_at=observed.quiet_at,
             judgement=judgement,
             note=note,
+            stack=view.name,
         )
 
     def _is_quiet(self) -> bool:
         """Wait until the windows of the rules are full of health, which five scrapes are, and tell whether they came to be."""
-        times = self._times
+        times = self._views[0].times
         full = 5 * times.scrape_interval_seconds + 2 * times.evaluation_interval_seconds
         # Before its first scrape a new Prometheus is quiet, too.
         self._stage.wait(full)
         return self._stage.until(lambda: self._stage.observer.quiet_seconds() >= full, _QUIET_SECONDS_MAX)
 
-    def _wait_arrived(self, expected: tuple[Expected, ...], began: float) -> None:
-        """Wait until everything has arrived, or the longest promise and more is over."""
-        promise = max((one.within_seconds for one in expected if one.alerts), default=0.0)
-        if promise:
+    def _wait_arrived(self, expected: dict[_View, tuple[Expected, ...]], began: float) -> None:
+        """Wait until each stack has received everything, or its longest promise and more is over."""
+        for view, its in expected.items():
+            promise = max((one.within_seconds for one in its if one.alerts), default=0.0)
             left = began + promise * _OVERTIME + _OVERTIME_SECONDS - self._clock.wall()
-            self._stage.until(lambda: self._has_arrived(expected), left)
+            self._stage.until(partial(view.has_received, its), left)
 
-    def _has_arrived(self, expected: tuple[Expected, ...]) -> bool:
-        told = {trace.alert for trace in self._stage.observer.traces() if trace.received_at}
-        return all(told.intersection(one.alerts) for one in expected if one.alerts)
-
-    def _wait_decided(self) -> None:
-        """Wait until what is pending has fired or gone, and Alertmanager would have told of it."""
-        settled = self._settled_seconds
-        self._stage.until(lambda: self._stage.observer.decided_seconds() >= settled, _DECIDE_SECONDS_MAX)
-
-    def _wait_quiet(self, seconds: float) -> float | None:
-        """Wait until nothing is pending or firing and every end was told; return since when, None after *seconds*."""
-        observer, settled = self._stage.observer, self._settled_seconds
-        # A fault that brought nothing may still bring something by its end.
-        self._stage.wait(settled)
-
-        def is_quiet() -> bool:
-            return observer.quiet_seconds() >= settled and not observer.unresolved()
-
-        if self._stage.until(is_quiet, seconds):
-            return self._clock.wall() - observer.quiet_seconds()
-        return None
-
-    @property
-    def _settled_seconds(self) -> float:
-        """How long a scrape, an evaluation and a notification take at most, when nothing is held."""
-        times = self._times
-        return times.scrape_interval_seconds + times.evaluation_interval_seconds + times.group_wait_seconds
+    def _wait_quiet(self, seconds: float) -> bool:
+        return self._stage.until(lambda: all(view.is_quiet() for view in self._views), seconds)
 
 
 def times_of(*, fast: bool) -> Times:

@@ -49,6 +49,8 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     note: str = ""
     nomad: str = ""
     """The version of the real Nomad that ran as every agent; empty for the agent of this suite."""
+    stack: str = ""
+    """The stack that is judged; empty for the cluster's own Prometheus."""
 
     @property
     def verdict(self) -> Verdict:
@@ -57,8 +59,8 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def agents(self) -> str:
-        """What ran as every agent."""
-        return f"Nomad {self.nomad}" if self.nomad else "Outrider"
+        """What ran as every agent, and the stack that watched."""
+        return agents_of(self.nomad, self.stack)
 
     @property
     def received_after(self) -> float | None:
@@ -107,6 +109,12 @@ class Spread(msgspec.Struct, frozen=True, kw_only=True):
     p95: float
     maximum: float
     within_seconds: float
+    stack: str = ""
+
+
+def agents_of(nomad: str, stack: str) -> str:
+    """Return the words for a version of Nomad, or for Outrider's agent, and for a stack."""
+    return (f"Nomad {nomad}" if nomad else "Outrider") + (f", stack {stack}" if stack else "")
 
 
 def waiting(later: Iterable[Later]) -> tuple[Waiting, ...]:
@@ -123,10 +131,10 @@ def joined(earlier: Scoreboard, later: Scoreboard, *, adds: bool = False) -> Sco
     for field in ("via", "versions", "intervals"):
         if getattr(earlier, field) != getattr(later, field):
             raise ValueError(f"{field} of both differ: {getattr(earlier, field)} and {getattr(later, field)}")
-    runs: dict[tuple[str, str, int], list[Run]] = {}
+    runs: dict[tuple[str, str, str, int], list[Run]] = {}
     for run in earlier.runs:
         runs.setdefault(_kind(run), []).append(run)
-    again: dict[tuple[str, str, int], list[Run]] = {}
+    again: dict[tuple[str, str, str, int], list[Run]] = {}
     for run in later.runs:
         again.setdefault(_kind(run), []).append(run)
     for kind, made in again.items():
@@ -144,9 +152,9 @@ def joined(earlier: Scoreboard, later: Scoreboard, *, adds: bool = False) -> Sco
     )
 
 
-def _kind(run: Run) -> tuple[str, str, int]:
+def _kind(run: Run) -> tuple[str, str, str, int]:
     """Return what repetitions of a run have in common."""
-    return run.nomad, run.fault, run.servers
+    return run.nomad, run.stack, run.fault, run.servers
 
 
 def overall(runs: Iterable[Run]) -> Verdict:
@@ -156,7 +164,7 @@ def overall(runs: Iterable[Run]) -> Verdict:
 
 def spreads(runs: Sequence[Run]) -> tuple[Spread, ...]:
     """Return the spread of each expectation that was run more than once, in the order of the first runs."""
-    found: dict[tuple[str, str, int, int], list[tuple[str, float | None, float]]] = {}
+    found: dict[tuple[str, str, str, int, int], list[tuple[str, float | None, float]]] = {}
     for run in runs:
         for place, line in enumerate(run.judgement.lines):
             if not line.expected or line.within_seconds is None:
@@ -167,12 +175,13 @@ def spreads(runs: Sequence[Run]) -> tuple[Spread, ...]:
     return tuple(_spread(key, tries) for key, tries in found.items() if len(tries) > 1)
 
 
-def _spread(key: tuple[str, str, int, int], tries: list[tuple[str, float | None, float]]) -> Spread:
+def _spread(key: tuple[str, str, str, int, int], tries: list[tuple[str, float | None, float]]) -> Spread:
     seconds = sorted(second for _, second, _ in tries if second is not None) or [math.nan]
     return Spread(
         nomad=key[0],
-        fault=key[1],
-        servers=key[2],
+        stack=key[1],
+        fault=key[2],
+        servers=key[3],
         alert=" or ".join(sorted({alert for alert, _, _ in tries})),
         runs=len(tries),
         received=sum(second is not None for _, second, _ in tries),

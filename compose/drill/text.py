@@ -5,6 +5,7 @@ Pure. Seconds count from the fault.
 
 from collections import Counter
 from collections.abc import Sequence
+from itertools import groupby
 
 from compose.drill.judge import Line, Trace, Verdict
 from compose.drill.scoreboard import Run, Scoreboard, Spread, spreads
@@ -44,11 +45,15 @@ def spread_lines(found: Sequence[Spread]) -> list[str]:
     if not found:
         return []
     head = f"{'FAULT':<26}{'N':<3}{'ALERT':<32}{'RUNS':>5}{'GOT':>5}{'MIN':>8}{'MEDIAN':>8}{'P95':>8}{'MAX':>8}{'PROMISE':>9}"
-    return ["", head] + [
-        f"{each.fault:<26}{each.servers:<3}{_cut(each.alert, 31):<32}{each.runs:>5}{each.received:>5}"
-        f"{each.minimum:>8.1f}{each.median:>8.1f}{each.p95:>8.1f}{each.maximum:>8.1f}{each.within_seconds:>9.1f}"
-        for each in found
-    ]
+    rows = ["", head]
+    for stack, its in groupby(found, lambda each: each.stack):
+        rows += [f"stack {stack}:"] if stack else []
+        rows += [
+            f"{each.fault:<26}{each.servers:<3}{_cut(each.alert, 31):<32}{each.runs:>5}{each.received:>5}"
+            f"{each.minimum:>8.1f}{each.median:>8.1f}{each.p95:>8.1f}{each.maximum:>8.1f}{each.within_seconds:>9.1f}"
+            for each in its
+        ]
+    return rows
 
 
 def board_text(board: Scoreboard) -> str:
@@ -56,7 +61,7 @@ def board_text(board: Scoreboard) -> str:
     rows = [header()]
     agents = ""
     for run in board.runs:
-        if run.nomad and run.agents != agents:
+        if (run.nomad or run.stack) and run.agents != agents:
             rows += ["", f"{run.agents}:"]
         agents = run.agents
         rows += run_lines(run)

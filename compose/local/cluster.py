@@ -34,6 +34,9 @@ _TASK_VARIABLE = "NOMAD_ALLOC_DIR"
 _MARK = "OUTRIDER_CLUSTER"
 """The variable that names the cluster's folder to its processes; all that they start inherits it."""
 
+_Step = tuple[str, Callable[[], bool]]
+"""A complaint, and the condition that ends it."""
+
 
 class LocalError(Exception):
     """The cluster cannot be started or found; the message is complete and names the remedy."""
@@ -202,10 +205,12 @@ class LocalCluster:
         Raises LocalError that names the process and quotes its log when one ended, or says what was still missing.
         """
         clients = {agent.name for agent in self.settings.client_agents}
-        steps: list[tuple[str, Callable[[], bool]]] = [
+        answering: list[_Step] = [
             ("the receiver does not answer", lambda: self.probes.is_alive(LocalRole.RECEIVER)),
             ("Alertmanager does not answer", lambda: self.probes.is_alive(LocalRole.ALERTMANAGER)),
             ("Prometheus does not answer", lambda: self.probes.is_alive(LocalRole.PROMETHEUS)),
+        ]
+        working: list[_Step] = [
             ("the servers have no leader", lambda: self.leader() is not None),
             (
                 "the second region has no leader",
@@ -213,11 +218,13 @@ class LocalCluster:
             ),
             ("not every server knows the ACL token", self.probes.has_token),
             ("not every client is ready", lambda: clients <= self.probes.ready_clients()),
+        ]
+        watching: list[_Step] = [
             ("Prometheus has not scraped every agent", lambda: not self.probes.missing_targets()),
             ("Prometheus has not discovered Alertmanager", self.probes.has_alertmanager),
         ]
         deadline = self._clock.monotonic() + timeout_seconds
-        for complaint, is_done in steps:
+        for complaint, is_done in [*answering, *working, *watching] if self.settings.has_watchers else working:
             while not is_done():
                 self._check_alive()
                 if self._clock.monotonic() >= deadline:
@@ -269,7 +276,7 @@ class LocalCluster:
             *([] if pages is None else [f"--web.local-assets={pages}"]),
             *([] if resend is None else [f"--rules.alert.resend-delay={round(resend * 1000)}ms"]),
         )
-        return commands
+        return {name: command for name, command in commands.items() if name in settings.ports}
 
     def _check_same_cluster(self) -> None:
         """Raise LocalError when the running cluster was started with other options."""

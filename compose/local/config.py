@@ -28,6 +28,8 @@ _NOT_REMEMBERED = {
     "acl_token",
     "exporter_token_file",
     "receivers",
+    "more_settings",
+    "has_watchers",
     "client_collection_seconds",
     "agent_command",
     "nomad",
@@ -106,6 +108,7 @@ def outrider_yaml(settings: LocalSettings) -> str:
             {"name": "screen", "webhook": {"url": f"http://{LOOPBACK}:{settings.receiver_port}/"}, "watchdog": True},
             *(dict(receiver) for receiver in settings.receivers),
         ],
+        **settings.more_settings,
     }
     head = "# Written by `outrider up`; changes are lost at its next start.\n"
     return head + yaml.safe_dump(document, sort_keys=False)

@@ -147,6 +147,10 @@ class LocalSettings:
     exporter_token_file: Path | None = None
     receivers: tuple[Mapping[str, object], ...] = ()
     """Entries for `receivers` in outrider.yaml, beside the local receiver."""
+    more_settings: Mapping[str, object] = field(default_factory=dict)
+    """More keys for outrider.yaml. They replace those that follow from the other fields."""
+    has_watchers: bool = True
+    """Whether Prometheus, Alertmanager and the receiver are processes of the cluster."""
     client_collection_seconds: float = 1.0
     """The `collection_interval` of clients."""
     scrape_interval_seconds: float = 5.0
@@ -242,11 +246,14 @@ class LocalSettings:
     @property
     def ports(self) -> dict[str, tuple[int, ...]]:
         """Every port on loopback that the cluster needs, by the name of the process that listens on it."""
-        return {
-            **{agent.name: tuple(agent.ports.values()) for agent in self.agents},
+        watchers = {
             LocalRole.PROMETHEUS.value: (self.prometheus_port,),
             LocalRole.ALERTMANAGER.value: (self.alertmanager_port,),
             LocalRole.RECEIVER.value: (self.receiver_port,),
+        }
+        return {
+            **{agent.name: tuple(agent.ports.values()) for agent in self.agents},
+            **(watchers if self.has_watchers else {}),
             **({} if self.exporter_port is None else {LocalRole.EXPORTER.value: (self.exporter_port,)}),
         }
 

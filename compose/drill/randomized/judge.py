@@ -84,7 +84,7 @@ def judge(record: Record) -> Judgement:
     truths = {job.key: [GroupTruth(record, job, group, sight) for group in job.groups] for job in record.jobs}
 
     def may_page(job: Job, time: float) -> list[str]:
-        return [truth.group.name for truth in truths[job.key] if _true_pages(truth, 0.0).has(time)]
+        return [truth.group.name for truth in truths[job.key] if _true_pages(truth, record.slower).has(time)]
 
     readers = {name: Reader(record.jobs, may_page) for name in (OPERATORS, OWNERS)}
     for message in sorted(record.messages, key=lambda message: message.at):
@@ -100,7 +100,7 @@ def judge(record: Record) -> Judgement:
     for truth in chain.from_iterable(truths.values()):
         for receiver in (OPERATORS, OWNERS) if truth.job.team == TEAM else (OPERATORS,):
             its = [page for page in got[receiver] if (page.job, page.group) == (truth.job.key, truth.group.name)]
-            case = _Case(record.seconds, sight, truth, receiver, its, truths[truth.job.key])
+            case = _Case(record.seconds, sight, truth, receiver, its, truths[truth.job.key], record.slower)
             violations += case.violations()
             if receiver == OPERATORS:
                 fates += case.fates()
@@ -116,14 +116,17 @@ def judge(record: Record) -> Judgement:
     )
 
 
-def _deadline(truth: GroupTruth, outage: Outage) -> float | None:
-    """Return when the page about a certain outage must have arrived; None if the outage does not last that long."""
+def _deadline(truth: GroupTruth, outage: Outage, slower: float) -> float | None:
+    """Return when the page about a certain outage must have arrived; None if the outage does not last that long.
+
+    A stack that is *slower* must page for the same outages, only later.
+    """
     seen = (outage.down - truth.blind).within(truth.blind.after(outage.start, MUST_PAGE - _SEEN_DOWN), outage.end)
     due = next((start + _SEEN_DOWN for start, end in seen if end - start >= _SEEN_DOWN), None)
     if due is None:
         return None
     deadline = truth.blind.after(due, PAGED_WITHIN - MUST_PAGE)
-    return deadline if deadline <= outage.end else None
+    return truth.blind.after(deadline, slower) if deadline <= outage.end else None
 
 
 def _may_page(outage: Outage) -> float | None:
@@ -152,13 +155,14 @@ class _Case:
     pages: Sequence[Page]
     of_job: Sequence[GroupTruth]
     """A list names the job while any of its groups is down."""
+    slower: float
 
     def violations(self) -> Iterator[Violation]:
         yield from self._missed()
         for page in self.pages:
             yield from self._false(page)
             yield from self._falsely_resolved(page)
-            if not page.is_listed and (lacks := "; ".join(_lacks(page, self.truth))):
+            if not page.is_listed and (lacks := "; ".join(_lacks(page, self.truth, self.slower))):
                 yield self._violation(Promise.NAMES_WHAT_BROKE, page.opened - PAGED_WITHIN, page.opened, lacks)
 
     def fates(self) -> Iterator[Fate]:
@@ -180,13 +184,13 @@ class _Case:
         for outage, deadline in self._musts():
             opened = next((page.opened for page in self.pages if page.closed > deadline), 0.0)
             # A page may have been open, or due, for an earlier outage.
-            if outage.start + DUE - MARGIN < opened <= outage.end and self._is_strict(outage, deadline):
+            if outage.start + DUE - MARGIN < opened <= outage.end + self.slower and self._is_strict(outage, deadline):
                 yield opened - outage.start
 
     def _musts(self) -> list[tuple[Outage, float]]:
         """Return the outages that had to page, each with its deadline."""
-        deadlines = ((outage, _deadline(self.truth, outage)) for outage in self.truth.certain)
-        return [(outage, deadline) for outage, deadline in deadlines if deadline is not None]
+        deadlines = ((outage, _deadline(self.truth, outage, self.slower)) for outage in self.truth.certain)
+        return [(outage, deadline) for outage, deadline in deadlines if deadline is not None and deadline <= self.end]
 
     def _is_strict(self, outage: Outage, deadline: float) -> bool:
         return outage.start == outage.stopped and not self.truth.blind.within(outage.start, deadline)
@@ -206,7 +210,7 @@ class _Case:
 
     def _false(self, page: Page) -> Iterator[Violation]:
         """A page needs an outage that lasted long enough, and must end after it."""
-        if not _true_pages(self.truth, _DELIVERY).has(page.opened):
+        if not _true_pages(self.truth, _DELIVERY + self.slower).has(page.opened):
             what = f"a page came without an outage of {DUE - MARGIN:.0f} s"
             yield self._violation(Promise.NO_FALSE_PAGE, page.opened - PAGED_WITHIN, page.opened, what)
             return
@@ -214,7 +218,7 @@ class _Case:
             _DELIVERY + _GROUP_INTERVAL + _EXPIRY * bool(self.sight.prometheus_away.within(page.opened, page.closed))
         )
         outages = (each for truth in (self.of_job if page.is_listed else [self.truth]) for each in truth.possible)
-        explained = Spans((each.start, self.truth.blind.after(each.end, lingers)) for each in outages)
+        explained = Spans((each.start, self.truth.blind.after(each.end, lingers + self.slower)) for each in outages)
         for start, _ in list(Spans([(page.opened, min(page.closed, self.end))]) - explained)[:1]:
             what = f"the page of {page.opened:.0f} s is still open long after the outage"
             yield self._violation(Promise.NO_FALSE_PAGE, page.opened, start, what)
@@ -222,7 +226,7 @@ class _Case:
     def _falsely_resolved(self, page: Page) -> Iterator[Violation]:
         for outage in self.truth.unresolvable:
             # Alertmanager may report the end of an earlier outage when the next has begun.
-            deadline = _deadline(self.truth, outage)
+            deadline = _deadline(self.truth, outage, self.slower)
             is_due = deadline is not None and deadline < page.closed
             is_its_page = outage.start + DUE - MARGIN <= page.opened and not page.is_listed
             if outage.start < page.closed < outage.end and (is_due or is_its_page):
@@ -230,7 +234,7 @@ class _Case:
                 yield self._violation(Promise.NO_FALSE_RESOLVED, outage.stopped, page.closed, what)
 
 
-def _lacks(page: Page, truth: GroupTruth) -> Iterator[str]:
+def _lacks(page: Page, truth: GroupTruth, slower: float) -> Iterator[str]:
     """Return what the notification about one job does not say."""
     job, text = truth.job, words(page.first.text)
     if not names(words(page.first.title), job.key):
@@ -240,15 +244,15 @@ def _lacks(page: Page, truth: GroupTruth) -> Iterator[str]:
     labels = silenced_labels(page.first)
     if (labels.get("namespace"), labels.get("exported_job")) != (job.namespace, job.name):
         yield "the silence link is not for this job alone"
-    cause = _only_cause(truth, page.opened)
+    cause = _only_cause(truth, page.opened, slower)
     if cause and not names(text, cause):
         yield f"the text does not name the cause, {cause}"
 
 
-def _only_cause(truth: GroupTruth, time: float) -> str:
+def _only_cause(truth: GroupTruth, time: float, slower: float) -> str:
     """Return the task or service that broke, if nothing else happened to the group in the outage until *time*."""
     outage = next((outage for outage in truth.possible if outage.start <= time <= outage.end), None)
-    if outage is None or truth.was_away(outage.stopped, time) or truth.blind.within(time - _DELIVERY, time):
+    if outage is None or truth.was_away(outage.stopped, time) or truth.blind.within(time - _DELIVERY - slower, time):
         return ""
     if truth.has_mass_crash(outage.stopped - PAGED_WITHIN, time):
         return ""
@@ -270,7 +274,7 @@ def _wrong_grouping(record: Record, sight: Sight, readers: dict[str, Reader]) ->
     for message in chain.from_iterable(reader.nameless for reader in readers.values()):
         yield Violation(Promise.NAMES_WHAT_BROKE, message.at, message.at, f"{message.receiver}: no job is named")
     for act in record.acts:
-        until = act.began + PAGED_WITHIN
+        until = act.began + PAGED_WITHIN + record.slower
         singles = {page.job for page in got[OPERATORS] if not page.is_listed and act.began + DUE < page.opened < until}
         if act.kind is Kind.MASS_CRASH and len(singles - {""}) > TOGETHER and not sight.blind.within(act.began, until):
             what = f"{OPERATORS}: got a notification for each of more than {TOGETHER} jobs, not one list"
@@ -282,7 +286,9 @@ def _silent_blindness(record: Record, sight: Sight, got: Sequence[Page]) -> Iter
     for start, end in unseen.within(0.0, record.seconds) - sight.mute:
         for seconds, alerts in ((WARNED_WITHIN, _ABOUT_SIGHT), (BLIND_PAGE + WARNED_WITHIN, {"OutriderBlind"})):
             deadline = start + seconds
-            if deadline <= end and not any(p.alert in alerts and p.opened <= deadline < p.closed for p in got):
+            latest = deadline + record.slower
+            is_told = any(p.alert in alerts and p.opened <= latest and deadline < p.closed for p in got)
+            if deadline <= end and latest <= record.seconds and not is_told:
                 what = f"Outrider is blind from {start:.0f} s, and nothing says so after {seconds:.0f} s"
                 yield Violation(Promise.NEVER_BLIND, start, deadline, what)
 
@@ -296,7 +302,7 @@ def _false_cluster_pages(record: Record, sight: Sight, got: Sequence[Page]) -> I
         if page.alert not in reasons:
             continue
         lingers = _EXPIRY if sight.prometheus_away.within(page.opened, page.closed) else 0.0
-        true = Spans((start, sight.mute.after(end, PAGED_WITHIN)) for start, end in reasons[page.alert])
+        true = Spans((start, sight.mute.after(end, PAGED_WITHIN + record.slower)) for start, end in reasons[page.alert])
         unexplained = Spans([(page.opened, min(page.closed, record.seconds))]) - true.moved(
             0, _GROUP_INTERVAL + lingers
         )

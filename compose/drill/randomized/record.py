@@ -167,3 +167,7 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     notes: tuple[str, ...] = ()
     failure: str = ""
     """The error that broke the drill off, if any."""
+    stack: str = ""
+    """The stack that sent the messages; empty for the cluster's own Prometheus."""
+    slower: float = 0.0
+    """By how many seconds the stack's promise for a page is longer than that of the default settings."""

@@ -70,6 +70,8 @@ def _lasting(record: Record, job: str) -> Iterator[tuple[float, float, str, str]
 
 def _summary(record: Record, judgement: Judgement) -> Iterator[str]:
     agents = f"Nomad {record.nomad}" if record.nomad else "Outrider's agent"
+    if record.stack:
+        yield f"stack {record.stack}: notifications may take {record.slower:.0f} s longer than on the default settings"
     yield f"seed {record.seed}, {record.seconds / 60:.1f} minutes on {agents}: {len(record.jobs)} jobs, {len(record.acts)} steps"
     missing = [kind.value for kind in Kind if kind not in {act.kind for act in record.acts}]
     if missing:

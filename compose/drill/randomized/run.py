@@ -9,12 +9,15 @@ from typing import Any
 
 import msgspec
 
+from alert_rules.rule_set import rule_set
+from alert_rules.settings import RuleSettings
 from compose.drill.pause import Pause, Stopped
 from compose.drill.randomized import jobspec
+from compose.drill.randomized.pages import JOB_DOWN
 from compose.drill.randomized.plan import Abilities, draw
 from compose.drill.randomized.prober import Prober
-from compose.drill.randomized.record import Job, Kind, Record, Step
-from compose.drill.randomized.stage import Stage, StageSettings
+from compose.drill.randomized.record import OPERATORS, OWNERS, Job, Kind, Record, Step
+from compose.drill.randomized.stage import Stage, StageSettings, mailbox
 from compose.drill.randomized.steps import Steps
 from compose.drill.randomized.witness import Witness
 from compose.tools import Tool, find_tool, has_start_delay
@@ -146,7 +149,27 @@ class RandomDrill:
             notes=tuple(self._notes),
             failure=self._failure,
         )
-        scratch = file.with_suffix(".tmp")
-        scratch.write_bytes(msgspec.json.encode(record))
-        scratch.replace(file)
+        for each in self.by_stack(record):
+            own = file.with_stem(f"{file.stem}-{each.stack}") if each.stack else file
+            scratch = own.with_suffix(".tmp")
+            scratch.write_bytes(msgspec.json.encode(each))
+            scratch.replace(own)
         return record
+
+    def by_stack(self, record: Record) -> list[Record]:
+        """Return a record for each stack, with its messages alone. Without stacks, that is *record* itself."""
+        return [of_stack(record, stack.name, stack.rules) for stack in self._stage.stacks] or [record]
+
+
+def of_stack(record: Record, stack: str, settings: RuleSettings) -> Record:
+    """Return the record of one stack, whose rules are built from *settings*."""
+    receivers = {mailbox(stack, name): name for name in (OPERATORS, OWNERS)}
+    own = (message for message in record.messages if message.receiver in receivers)
+    messages = tuple(msgspec.structs.replace(each, receiver=receivers[each.receiver]) for each in own)
+    default = RuleSettings(cluster=settings.cluster, regions=settings.regions)
+    slower = _page_seconds(settings) - _page_seconds(default)
+    return msgspec.structs.replace(record, stack=stack, messages=messages, slower=max(slower, 0.0))
+
+
+def _page_seconds(settings: RuleSettings) -> float:
+    return rule_set(settings).alert(JOB_DOWN).promised_seconds(settings.times)

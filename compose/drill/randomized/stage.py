@@ -5,7 +5,7 @@ import threading
 import uuid
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
 
@@ -15,12 +15,15 @@ from compose.drill.pause import Pause
 from compose.drill.randomized.jobspec import Ports
 from compose.drill.randomized.plan import CLIENTS, NAMESPACES
 from compose.drill.randomized.record import OPERATORS, OWNERS, TEAM
+from compose.drill.stacks.running import RunningStack, layouts, wait_watching, watched_by
+from compose.drill.stacks.table import Stack
 from compose.local.cluster import LocalCluster, LocalError, tasks_below
 from compose.local.settings import LOOPBACK, LocalRole, LocalSettings
 from telemetry.clock import Clock
 from telemetry.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 
 EXPORTER = LocalRole.EXPORTER.value
+_WATCHERS = (LocalRole.PROMETHEUS.value, LocalRole.ALERTMANAGER.value)
 _POLICY = Path(__file__).parents[2] / "exporter" / "policy.hcl"
 _POLICY_NAME = "outrider-exporter"
 _READY_SECONDS = 180.0
@@ -53,6 +56,9 @@ class StageSettings:
     ports: int
     tools: Path
     nomad: Path | None = None
+    stacks: tuple[Stack, ...] = ()
+    """If there are any, they watch the cluster instead of its own Prometheus."""
+    stack_ports: int = 0
 
     @property
     def witness_ports(self) -> Ports:
@@ -72,7 +78,14 @@ class Stage:
         self._accessor = ""
         # The cluster's own lock refuses a second caller instead of waiting.
         self._lock = threading.Lock()
-        self._cluster = LocalCluster(self._local_settings(), clock, pause)
+        local = self._local_settings()
+        self._cluster = LocalCluster(watched_by(settings.stacks, local), clock, pause)
+        self.stacks = [
+            RunningStack(
+                replace(each, cluster=replace(local, receivers=self._receivers(each.stack.name))), pause, clock
+            )
+            for each in layouts(settings.stacks, local, settings.stack_ports)
+        ]
         self.servers = {
             server.name: ApiSettings(
                 address=f"http://{LOOPBACK}:{server.http}", token=self._token, timeout_seconds=_ANSWER_SECONDS
@@ -94,10 +107,7 @@ class Stage:
             receiver_port=settings.ports + 6,
             exporter_port=settings.ports + 7,
             exporter_token_file=self._secrets / "token",
-            receivers=(
-                {"name": OPERATORS, "slack": {"api_url_file": str(self._secrets / OPERATORS)}},
-                {"name": OWNERS, "slack": {"api_url_file": str(self._secrets / OWNERS)}, "teams": [TEAM]},
-            ),
+            receivers=self._receivers(""),
             # Each executor reads all processes of the machine once in this interval. Outrider's agent allows 10 s.
             client_collection_seconds=10.0 if settings.nomad is None else 30.0,
             # Several drills share a machine, and a leader must not lose its lease to them.
@@ -105,10 +115,18 @@ class Stage:
             nomad=settings.nomad,
         )
 
+    def _receivers(self, stack: str) -> tuple[dict[str, object], ...]:
+        files = {name: {"api_url_file": str(self._secrets / mailbox(stack, name))} for name in (OPERATORS, OWNERS)}
+        return (
+            {"name": OPERATORS, "slack": files[OPERATORS]},
+            {"name": OWNERS, "slack": files[OWNERS], "teams": [TEAM]},
+        )
+
     def open(self) -> None:
         """Start everything, and return once the exporter has its token. Raises LocalError, ApiFailure or Stopped."""
         self._secrets.mkdir(parents=True, exist_ok=True, mode=0o700)
-        for name in (OPERATORS, OWNERS):
+        stacks = [stack.name for stack in self.stacks] or [""]
+        for name in (mailbox(stack, receiver) for stack in stacks for receiver in (OPERATORS, OWNERS)):
             (self._secrets / name).write_text(f"http://{LOOPBACK}:{self._settings.witness_ports.http}/{name}", "utf-8")
         (self._secrets / "token").write_text(self._token, "utf-8")
         self._cluster.start()
@@ -119,10 +137,15 @@ class Stage:
         self.set_policy(reads_jobs=True)
         self.issue_token()
         self.restart(EXPORTER)
+        for stack in self.stacks:
+            stack.start()
+        wait_watching(self.stacks)
 
     def close(self) -> None:
         """Stop every process and task. Logs and Prometheus' data stay."""
         with self._lock:
+            for stack in self.stacks:
+                stack.stop()
             self._cluster.stop()
 
     def ask(self, request: Ask, seconds: float = _RETRY_SECONDS) -> Any:
@@ -172,7 +195,11 @@ class Stage:
 
     def send(self, name: str, number: signal.Signals) -> None:
         """Send a signal to a process; raises LocalError if it does not run."""
-        self._cluster.kill(name, number)
+        is_of_stacks = self.stacks and name in _WATCHERS
+        if not is_of_stacks:
+            self._cluster.kill(name, number)
+        for stack in self.stacks:
+            stack.send(name, number)
 
     def kill_with_tasks(self, client: str) -> None:
         """Kill a client, its executors and its tasks, as a power cut does."""
@@ -182,15 +209,29 @@ class Stage:
         for process in (*agent.children(recursive=True), *tasks, agent):
             with suppress(psutil.NoSuchProcess):
                 process.kill()
+        for stack in self.stacks:
+            stack.send(client, signal.SIGKILL)
 
     def restart(self, name: str) -> None:
         """Start a process again on its data. For a part of the monitoring, return once it answers."""
+        is_of_stacks = self.stacks and name in _WATCHERS
         with self._lock:
-            self._cluster.restart(name)
-        if name in {EXPORTER, LocalRole.PROMETHEUS.value, LocalRole.ALERTMANAGER.value} and not self._pause.until(
+            if not is_of_stacks:
+                self._cluster.restart(name)
+            for stack in self.stacks:
+                stack.restart(name)
+        if is_of_stacks:
+            for stack in self.stacks:
+                stack.wait_answers(name)
+        elif name in {EXPORTER, *_WATCHERS} and not self._pause.until(
             lambda: self._cluster.probes.is_alive(LocalRole(name)), _READY_SECONDS
         ):
             raise LocalError(f"{name} does not answer after its restart: see {self._cluster.log(name)}")
+
+
+def mailbox(stack: str, receiver: str) -> str:
+    """Return the path at which the drill takes the messages of a stack for a receiver."""
+    return f"{stack}.{receiver}" if stack else receiver
 
 
 def _passes(error: ApiFailure) -> bool:
