@@ -5,10 +5,12 @@ from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
 
-from compose.settings.file import Settings
+from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.nomad_api import ApiSettings
+from telemetry.prometheus_api import Credentials
 from telemetry.scrape.access import Access
+from telemetry.scrape.address import watcher
 from telemetry.scrape.description import ClusterDescription
 from telemetry.scrape.lookup import DnsLookup
 from telemetry.tokens import (
@@ -65,6 +67,28 @@ def with_serve_token(given: ApiSettings, settings: Settings, note: Callable[[str
     if not settings.description.access.token_file:
         note(f"serve.token_file is not used ({problem}); set NOMAD_TOKEN instead")
     return given
+
+
+def is_named(url: str, settings: Settings) -> bool:
+    """Tell whether *settings* name *url* as their Prometheus."""
+    try:
+        return watcher(url) in map(watcher, settings.description.prometheus_servers)
+    except ValueError:
+        return False
+
+
+def credentials_for(url: str, settings: Settings | None) -> Credentials:
+    """Return the login of *settings* if they name *url* as their Prometheus. No other address gets it."""
+    return settings.login.credentials() if settings is not None and is_named(url, settings) else Credentials()
+
+
+def credentials_in(file: Path, url: str, note: Callable[[str], object]) -> Credentials:
+    """Return the same from *file*, if it exists. For commands that work without settings, so an error goes to *note*."""
+    try:
+        return credentials_for(url, load_settings(file) if file.exists() else None)
+    except SettingsError as error:
+        note(f"the login for Prometheus in the settings is not used: {error}")
+        return Credentials()
 
 
 def token_remedy(api: ApiSettings, needed: str) -> str:

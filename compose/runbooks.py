@@ -10,8 +10,9 @@ from urllib.parse import urlencode, urlsplit
 from alert_rules.dialect import CLUSTER, INSTANCE, REGION, Dialect
 from alert_rules.runbooks import Subject, runbook_page
 from alert_rules.runbooks.pages import own_labels, runbook_names
+from compose.api_access import credentials_for
 from compose.settings.file import Settings
-from telemetry.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.prometheus_api import Credentials, Prometheus, PrometheusFailure
 from telemetry.scrape.address import watcher
 
 ASK_SECONDS = 3.0
@@ -68,16 +69,19 @@ def filled_page(settings: Settings, alert: str, labels: Mapping[str, str], prome
     subject = subject_of(settings, {name: labels[name] for name in own_labels(alert) & labels.keys()})
     subject = replace(subject, prometheus=prometheus or subject.prometheus)
     if subject.labels.get(INSTANCE) and not subject.address:
-        subject = replace(subject, address=target_url(subject, settings.rules.dialect))
+        subject = replace(
+            subject, address=target_url(subject, settings.rules.dialect, credentials_for(subject.prometheus, settings))
+        )
     return runbook_page(alert, settings.rules, subject)
 
 
-def target_url(subject: Subject, dialect: Dialect) -> str:
+def target_url(subject: Subject, dialect: Dialect, credentials: Credentials | None = None) -> str:
     """Return the URL at which Prometheus scrapes the instance of *subject*, or "" unless there is exactly one."""
     place = {dialect.label(name): subject.labels[name] for name in (CLUSTER, REGION) if name in subject.labels}
     # Without an answer, the page tells the reader to look the address up.
     with suppress(PrometheusFailure, KeyError, TypeError, AttributeError, ValueError):
-        targets = Prometheus(subject.prometheus, timeout_seconds=ASK_SECONDS).read("targets", {"state": "active"})
+        client = Prometheus(subject.prometheus, timeout_seconds=ASK_SECONDS, credentials=credentials)
+        targets = client.read("targets", {"state": "active"})
         [url] = {
             "{}://{}".format(*urlsplit(target["scrapeUrl"])[:2])
             for target in targets["activeTargets"]
@@ -88,10 +92,12 @@ def target_url(subject: Subject, dialect: Dialect) -> str:
     return ""
 
 
-def firing(prometheus: str, alert: str, dialect: Dialect, now: float) -> Iterator[dict[str, str]]:
+def firing(
+    prometheus: str, alert: str, dialect: Dialect, now: float, credentials: Credentials | None = None
+) -> Iterator[dict[str, str]]:
     """Yield the labels of each firing *alert*, under our names. Raises PrometheusFailure."""
     query = f'ALERTS{{alertname="{alert}", alertstate="firing"}}'
-    for found in Prometheus(prometheus, timeout_seconds=ASK_SECONDS).query(query, now):
+    for found in Prometheus(prometheus, timeout_seconds=ASK_SECONDS, credentials=credentials).query(query, now):
         theirs = {name: found.labels.get(dialect.label(name)) for name in sorted(own_labels(alert))}
         yield {name: value for name, value in theirs.items() if value}
 

@@ -4,15 +4,16 @@ Proxies, .netrc and redirects are not followed. Source: Prometheus, HTTP API, "E
 metadata"; errors come as JSON with `errorType` and `error`, whatever the status.
 
     PrometheusFailure
-    ├── PrometheusUnreachable    no answer in time, or none of a Prometheus
+    ├── PrometheusUnreachable    no answer in time, none of a Prometheus, or a refused login
     ├── ResultTooLarge           more than this client reads
     └── QueryRefused             Prometheus says why it will not; the message is its own
 """
 
 import json
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
+from http import HTTPStatus
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -57,15 +58,31 @@ class Result:
         return self.points[-1][1]
 
 
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Credentials:
+    """How requests identify themselves, and which CA they trust. An empty text means: not set.
+
+    *headers* is called for each request, so that a renewed secret is used. It may raise PrometheusFailure.
+    """
+
+    headers: Callable[[], Mapping[str, str]] = dict
+    ca_file: str = ""
+    cert_file: str = ""
+    key_file: str = ""
+
+
 class Prometheus:
     """A Prometheus at an http or https URL; may be shared between threads. Raises ValueError for what is no URL."""
 
-    def __init__(self, url: str, *, timeout_seconds: float = TIMEOUT_SECONDS) -> None:
+    def __init__(
+        self, url: str, *, timeout_seconds: float = TIMEOUT_SECONDS, credentials: Credentials | None = None
+    ) -> None:
         parts = urlsplit(url)
         if parts.scheme not in {"http", "https"} or not parts.hostname:
             raise ValueError(f"{url!r} is no URL of a Prometheus; write one such as http://127.0.0.1:9090")
         self._url = url.rstrip("/")
         self._timeout_seconds = timeout_seconds
+        self._credentials = credentials or Credentials()
         self._sessions = threading.local()
         self.shown = self._url.replace(f"{parts.netloc.rpartition('@')[0]}@", "")
         """The address without the password that it may hold."""
@@ -104,6 +121,7 @@ class Prometheus:
                 method,
                 f"{self._url}/api/v1/{path}",
                 timeout=answer_time.within(self._timeout_seconds),
+                headers=self._credentials.headers(),
                 stream=True,
                 allow_redirects=False,
                 **sent,  # type: ignore[arg-type]
@@ -121,6 +139,11 @@ class Prometheus:
             raise PrometheusUnreachable(
                 f"no Prometheus at {self.shown}: {answer_time.cause_of(error)}; is it running there?"
             ) from error
+        if status in {HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN}:
+            raise PrometheusUnreachable(
+                f"{self.shown} refused the request with status {status}; check the tenant and the login, which "
+                "belong under `backend` in outrider.yaml"
+            )
         try:
             body = json.loads(text)
             if body["status"] == "success":
@@ -138,6 +161,9 @@ class Prometheus:
         if session is None:
             session = self._sessions.session = requests.Session()
             session.trust_env = False
+            session.verify = self._credentials.ca_file or True
+            if self._credentials.cert_file:
+                session.cert = self._credentials.cert_file, self._credentials.key_file
             answer_time.use_in(session)
             session.headers["User-Agent"] = "outrider"
         return session

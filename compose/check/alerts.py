@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 
+from alert_rules.backend import Kind
 from alert_rules.dialect import CLIENT_ROLE, EXPORTER_ROLE, ONLY_CLIENT_ROLE
 from alert_rules.reach import Reach
 from alert_rules.rule_set import rule_set
@@ -52,7 +53,7 @@ def verdicts(facts: Facts, settings: RuleSettings) -> Iterator[Verdict]:
     strict = [Reach(rules, each.reason_or_limit) for each in lacks if each.has_gaps]
     for rule in rules.alerts:
         reasons: dict[str, None] = {}
-        for prometheus in asked:
+        for prometheus in asked if facts.backend.kind is not Kind.GRAFANA else ():
             reasons |= dict.fromkeys(_of_rule(rule.alert, prometheus))
         for reach in reaches:
             can_fire, lacking = reach.can_fire(rule)

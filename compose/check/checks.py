@@ -51,7 +51,13 @@ With ACLs, the token needs `agent:read`, `node:read` and `operator:read`. The co
 under `scrape`. `--token`, `--ca-cert`, `--client-cert`, `--client-key` and Nomad's environment variables
 override them.
 
-The command reads the targets, rules and configuration from Prometheus, and queries the required series. The number of
+The command works with Prometheus, remote write, VictoriaMetrics and Mimir. It takes the targets from the series `up`, and
+adds their URLs and errors where the back end lists them. Without that list, it finds an agent by the label `instance`,
+which must be the agent's name or address. The tenant and the login under `backend` go only to the addresses in
+outrider.yaml. For the rules in vmalert, start VictoriaMetrics with `-vmalert.proxyURL`, or set `backend.ruler` to the
+address of vmalert. Rules in Grafana-managed alerting are not checked.
+
+The command also reads the rules and the configuration, and queries the required series. The number of
 queries does not depend on the number of agents. Two kinds of missing series are not findings: series that appear only
 after an event, such as a missed heartbeat, and series that your version of Nomad does not export. `--alerts` lists the
 alerts that cannot fire without them. It marks an alert `limited` if the exporter sees only part of the cluster, such as

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
-from urllib.parse import urlsplit
 
 from alert_rules.dialect import CLUSTER, INSTANCE, REGION, ROLE, Dialect
 from compose.check.facts import Configured, Expected, PrometheusFacts, ScrapeTarget
@@ -70,8 +69,7 @@ def _found(
         for target in agents_among(prometheus, description.clusters, dialect):
             role = _WORDS.get(target.labels.get(ROLE, "")) or roles_of(target, dialect)
             cluster, region = (_said(target, name, dialect) for name in (CLUSTER, REGION))
-            if role and cluster:
-                address = urlsplit(target.url).netloc
+            if role and cluster and (address := target.address):
                 yield Configured(
                     name=target.labels.get(dialect.label(INSTANCE), address),
                     address=address,

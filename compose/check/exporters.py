@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from alert_rules.dialect import CLUSTER, EXPORTER_ROLE, INSTANCE, REGION
 from compose.check.check import Check, Seen, some
 from compose.check.facts import Facts, PrometheusFacts, ScrapeTarget
-from compose.check.targets import answering, of_clusters, takes
+from compose.check.targets import answering, from_build, of_clusters, takes
 from telemetry.catalogue import exporter, outrider, workload
 from telemetry.catalogue.catalogue import metrics_of
 from telemetry.catalogue.metric import Metric
@@ -120,7 +120,7 @@ def exporters_of(prometheus: PrometheusFacts, facts: Facts, region: str = "") ->
     identity = facts.dialect.grouping((CLUSTER, REGION, INSTANCE))
     return [
         Watched(
-            f"exporter {target.labels.get(facts.dialect.label(INSTANCE), '')} ({target.url})",
+            f"exporter {target.labels.get(facts.dialect.label(INSTANCE), '')} ({target.url or target.pool})",
             target,
             tuple(
                 each
@@ -225,7 +225,7 @@ def _runs(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
                 Weight.ERROR,
                 prometheus.url,
                 f'outrider.yaml lists an exporter for {region}, but no target in that region has role="{EXPORTER_ROLE}"',
-                remedy="add the exporter's scrape job with `outrider build --apply --merge-prometheus YOURS.yml`",
+                remedy=f"add the exporter's scrape job {from_build(facts)}",
             )
     for each in exporters_of(prometheus, facts):
         if each.target.health == "down":

@@ -10,6 +10,7 @@ from functools import cached_property
 from typing import Any
 from urllib.parse import urlsplit
 
+from alert_rules.backend import Backend, Kind
 from alert_rules.dialect import SELECTORS_WITH_BOTH, SHIPPED_SELECTORS, Dialect
 from alert_rules.promql import canonical
 from alert_rules.settings import RuleSettings
@@ -17,6 +18,7 @@ from compose.alertmanager.notified import Routing
 from telemetry.catalogue.comparison import AgentState
 from telemetry.catalogue.metric import Role
 from telemetry.prometheus_api import Result
+from telemetry.scrape.address import is_host_port
 from telemetry.scrape.duration import parse_duration
 from telemetry.scraped import Scrape
 
@@ -169,7 +171,7 @@ class RegionFacts:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class ScrapeTarget:
-    """One target that Prometheus scrapes."""
+    """One target whose series Prometheus has. *url* is empty if another program scrapes it."""
 
     url: str
     pool: str
@@ -177,6 +179,24 @@ class ScrapeTarget:
     health: str
     error: str
     interval_seconds: float
+    has_nomad_series: bool = False
+    """Whether its scrape job brings the series of Nomad agents; only looked up for a target without URL."""
+
+    @property
+    def is_agent(self) -> bool:
+        """Whether it is a Nomad agent, of any cluster."""
+        return self.has_nomad_series or urlsplit(self.url).path == "/v1/metrics"
+
+    @property
+    def address(self) -> str:
+        """Its host:port; empty if neither its URL nor its label `instance` has one."""
+        instance = self.labels.get("instance", "")
+        return urlsplit(self.url).netloc or (instance if is_host_port(instance) else "")
+
+    @property
+    def shown(self) -> str:
+        """How findings name it."""
+        return self.url or f"{self.labels.get('instance', '')} of job {self.pool}"
 
     @classmethod
     def from_body(cls, body: Mapping[str, Any]) -> "ScrapeTarget":
@@ -234,8 +254,13 @@ class PrometheusFacts:
 
     url: str
     error: str = ""
+    kind: Kind | None = None
+    """The program that answers; None if it does not say."""
     targets: tuple[ScrapeTarget, ...] = ()
+    lists_targets: bool = True
+    """Whether it answers /api/v1/targets."""
     rules: tuple[LoadedRule, ...] = ()
+    rules_error: str = ""
     received: Mapping[str, int] | None = None
     """From how many targets the rules receive each series; None when it was not asked."""
     strays: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
@@ -259,9 +284,8 @@ class PrometheusFacts:
         """The targets that are agents of any cluster, by their address; two jobs may scrape one agent."""
         found: dict[str, list[ScrapeTarget]] = {}
         for target in self.targets:
-            place = urlsplit(target.url)
-            if place.path == "/v1/metrics":
-                found.setdefault(place.netloc, []).append(target)
+            if target.is_agent:
+                found.setdefault(target.address, []).append(target)
         return found
 
 
@@ -329,6 +353,11 @@ class Facts:
     def clusters(self) -> frozenset[str]:
         """The clusters that the settings name; targets that say another one are somebody else's."""
         return frozenset(self.settings.clusters if self.settings is not None else ())
+
+    @property
+    def backend(self) -> Backend:
+        """The back end that the rules were built for."""
+        return self.settings.backend if self.settings is not None else Backend()
 
     @property
     def dialect(self) -> Dialect:

@@ -7,9 +7,11 @@ from dataclasses import dataclass, replace
 from http import HTTPStatus
 from typing import Any
 
+from alert_rules.backend import Kind
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from compose.alertmanager.notified import read_routing
 from compose.api_access import named, token_remedy
+from compose.check.arriving import alertmanagers_of, kind_of, listed_targets, targets_of
 from compose.check.exporters import VIEW_QUERY
 from compose.check.facts import AgentFacts, AlertmanagerFacts, LoadedRule, PrometheusFacts, RegionFacts, ScrapeTarget
 from compose.check.needed import SeriesQueries
@@ -18,7 +20,7 @@ from telemetry.catalogue.metric import Role
 from telemetry.catalogue.workload import SETTING_REFUSED
 from telemetry.clock import Clock, SystemClock
 from telemetry.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi, with_overrides
-from telemetry.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.prometheus_api import Credentials, Prometheus, PrometheusFailure
 from telemetry.scraped import NotAnExposition, read_exposition
 
 _AT_ONCE_MAX = 16
@@ -120,41 +122,74 @@ def _members_of_region(body: Mapping[str, Any]) -> tuple[Mapping[str, Any], ...]
     return tuple(member for member in members if (member.get("Tags") or {}).get("region", region) == region)
 
 
-def ask_prometheus(url: str, clock: Clock | None = None, series: SeriesQueries | None = None) -> PrometheusFacts:
+def ask_prometheus(
+    url: str,
+    clock: Clock | None = None,
+    series: SeriesQueries | None = None,
+    credentials: Credentials | None = None,
+    ruler: str = "",
+) -> PrometheusFacts:
     """Return what the Prometheus at *url* says; an error is said in the facts, never raised.
 
-    *series* ask for what the rules receive.
+    *series* ask for what the rules receive. *ruler* is the URL that lists the rules, if *url* does not.
     """
     try:
-        client = Prometheus(url)
+        client = Prometheus(url, credentials=credentials)
     except ValueError as error:
         return PrometheusFacts(url=url, error=str(error))
+    clock = clock or SystemClock()
     try:
-        clock = clock or SystemClock()
-        facts = _prometheus(client.shown, client.read, clock)
-        now = clock.wall() + (facts.clock_seconds or 0.0)
-        return replace(facts, **_exporter_views(client, now), **(_series(client, series, now) if series else {}))
+        clock_seconds = _clock_seconds(client, clock)
+        now = clock.wall() + clock_seconds
+        listed = listed_targets(client)
+        return PrometheusFacts(
+            url=client.shown,
+            kind=kind_of(client),
+            targets=targets_of(client, [ScrapeTarget.from_body(body) for body in listed or ()], now),
+            lists_targets=listed is not None,
+            head_series=_head_series(client),
+            clock_seconds=clock_seconds,
+            **_rules(Prometheus(ruler, credentials=credentials) if ruler else client),
+            **_relabelling(client.read),
+            **_exporter_views(client, now),
+            **(_series(client, series, now) if series else {}),
+        )
     except PrometheusFailure as error:
         return PrometheusFacts(url=client.shown, error=str(error))
-    except (ValueError, KeyError, TypeError) as error:
+    except (ValueError, LookupError, TypeError, AttributeError) as error:
         return PrometheusFacts(url=client.shown, error=f"the response is not from the Prometheus API: {error!r}")
 
 
-def _prometheus(url: str, ask: Callable[..., Any], clock: Clock) -> PrometheusFacts:
-    targets = ask("targets", {"state": "active"})["activeTargets"]
-    groups = ask("rules")["groups"]
+def _clock_seconds(client: Prometheus, clock: Clock) -> float:
+    """Return how far the clock of *client* is ahead of ours."""
     before = clock.wall()
-    moment = float(ask("query", {"query": "time()"})["result"][1])
-    clock_seconds = moment - (before + clock.wall()) / 2
-    return PrometheusFacts(
-        url=url,
-        targets=tuple(ScrapeTarget.from_body(body) for body in targets),
-        rules=tuple(LoadedRule.from_body(rule, group) for group in groups for rule in group["rules"]),
-        head_series=int(ask("status/tsdb")["headStats"]["numSeries"]),
-        clock_seconds=clock_seconds,
-        alertmanagers=_alertmanagers(ask),
-        **_relabelling(ask),
-    )
+    data = client.read("query", {"query": "time()"})
+    # VictoriaMetrics answers with a vector. Its value is 30 s old, and its timestamp is cut to a second.
+    moment = float(data["result"][0]["value"][0]) + 0.5 if data["resultType"] == "vector" else float(data["result"][1])
+    return moment - (before + clock.wall()) / 2
+
+
+def _head_series(client: Prometheus) -> int | None:
+    """Return how many series Prometheus holds in memory; None for other back ends."""
+    try:
+        return int(client.read("status/tsdb")["headStats"]["numSeries"])
+    except (PrometheusFailure, KeyError):
+        return None
+
+
+def _rules(ruler: Prometheus) -> dict[str, Any]:
+    """Return the loaded rules and the number of Alertmanagers, or why the rules are unknown."""
+    try:
+        groups = ruler.read("rules")["groups"] or ()
+    except PrometheusFailure as error:
+        return {"rules_error": str(error)}
+    urls = alertmanagers_of(ruler)
+    # Without vmalert behind it, VictoriaMetrics lists neither rules nor notifiers.
+    is_unasked = not groups and kind_of(ruler) is Kind.VICTORIAMETRICS
+    return {
+        "rules": tuple(LoadedRule.from_body(rule, group) for group in groups for rule in group["rules"]),
+        "alertmanagers": None if urls is None or is_unasked else len(urls),
+    }
 
 
 def _series(client: Prometheus, queries: SeriesQueries, now: float) -> dict[str, Any]:
@@ -193,14 +228,6 @@ def _relabelling(ask: Callable[..., Any]) -> dict[str, Any]:
         return {"relabelling_error": f"the configuration cannot be read: {error}"}
     except (PrometheusFailure, KeyError, TypeError):
         return {}
-
-
-def _alertmanagers(ask: Callable[..., Any]) -> int | None:
-    """Return to how many Alertmanagers it sends; None where something in front of it does not let the question through."""
-    try:
-        return len(ask("alertmanagers")["activeAlertmanagers"])
-    except PrometheusFailure:
-        return None
 
 
 def ask_alertmanager(url: str) -> AlertmanagerFacts:

@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator, Sequence
 
+from alert_rules.backend import Kind
 from compose.check.check import Check, Seen
 from compose.check.facts import AlertmanagerFacts, Facts
 from telemetry.finding import Weight
@@ -33,8 +34,14 @@ def _senders(facts: Facts) -> Sequence[str]:
 
 
 def _sends(url: str, facts: Facts) -> Iterator[Seen]:
-    if any(prometheus.url == url and prometheus.alertmanagers == 0 for prometheus in facts.prometheus):
-        yield Seen(Weight.ERROR, url, "no Alertmanager is configured in this Prometheus")
+    for prometheus in facts.prometheus:
+        if prometheus.url != url or prometheus.alertmanagers != 0 or facts.backend.kind is Kind.GRAFANA:
+            continue
+        if prometheus.kind is Kind.VICTORIAMETRICS:
+            remedy = "Start vmalert with `-notifier.url`, set to the URL of your Alertmanager."
+            yield Seen(Weight.ERROR, url, "no Alertmanager is configured in vmalert", remedy=remedy)
+        else:
+            yield Seen(Weight.ERROR, url, "no Alertmanager is configured in this Prometheus")
 
 
 NOTIFICATION_CHECKS = (

@@ -2,12 +2,13 @@
 
 from collections.abc import Iterator, Sequence
 
+from alert_rules.backend import Kind
 from alert_rules.budget import WINDOW_SCRAPES
 from alert_rules.settings import RuleSettings
 from compose.check.check import Check, Seen
 from compose.check.facts import AgentFacts, Facts, PrometheusFacts
 from compose.check.needed import written_rules
-from compose.check.targets import agents_among, answering
+from compose.check.targets import agents_among, answering, with_settings
 from telemetry.finding import Weight
 from telemetry.scrape.duration import format_duration
 from telemetry.stanza import PROMETHEUS_EXPIRY_SECONDS
@@ -18,9 +19,21 @@ AGENT_SAMPLES_MAX = 25_000
 """Samples of one agent, about 2.5 MB a scrape; a real Nomad's leader takes 0.1 s for it, and 8 MB made `up` flap."""
 HEAD_SERIES_MAX = 2_000_000
 """Series that a Prometheus with some 8 GB of memory holds; about 4 kB each."""
+_LOAD = "Then run `outrider build` and load the new rules."
 _CLOCK_SECONDS_MAX = 1.0
 _SIGNS_OF_RULES = ("outrider:servers_expected", "Watchdog")
 """What every build of the rules has."""
+_RULERS: dict[Kind | None, tuple[str, str]] = {
+    Kind.VICTORIAMETRICS: (
+        "vmalert",
+        (
+            "Start vmalert with `-rule=generated/rules/nomad.yml`. If vmalert has these rules already, set `backend.ruler` "
+            "in outrider.yaml to the address of vmalert, or start VictoriaMetrics with `-vmalert.proxyURL`."
+        ),
+    ),
+    Kind.MIMIR: ("Mimir's ruler", "Run `mimirtool rules load generated/rules/nomad.yml` for this tenant."),
+}
+"""The name of the program that evaluates the rules, and how to load them."""
 
 
 def _asked(facts: Facts) -> Sequence[PrometheusFacts]:
@@ -30,6 +43,24 @@ def _asked(facts: Facts) -> Sequence[PrometheusFacts]:
 def _answers(prometheus: PrometheusFacts, _: Facts) -> Iterator[Seen]:
     if prometheus.error:
         yield Seen(Weight.ERROR, prometheus.url, prometheus.error)
+
+
+def _backend(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
+    built, found = facts.backend, prometheus.kind
+    # Grafana-managed alerting queries any of the others.
+    if found is not None and found is not Kind.PROMETHEUS and built.kind not in {found, Kind.GRAFANA}:
+        seen = f"this is {found.title}, but the rules were built for {built.kind.title}"
+        yield Seen(Weight.ERROR, prometheus.url, seen, remedy=f"Set `backend: {found.value}` in outrider.yaml. {_LOAD}")
+    elif prometheus.lists_targets and not built.remote_write:
+        agents = agents_among(prometheus, facts.clusters, facts.dialect)
+        if agents and not any(target.url for target in agents):
+            yield Seen(
+                Weight.WARNING,
+                prometheus.url,
+                "another program scrapes the agents, but the rules were built for a Prometheus that scrapes them itself",
+                why="If a host dies together with its scraper, the alert comes late or not at all.",
+                remedy=f"Set `backend: {{remote_write: true}}` in outrider.yaml. {_LOAD}",
+            )
 
 
 def _token_file(path: str, facts: Facts) -> Iterator[Seen]:
@@ -47,7 +78,8 @@ def _intervals(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
 def _interval(seconds: float, place: str, facts: Facts) -> Iterator[Seen]:
     expected = facts.longest_scrape_interval_seconds
     said = format_duration(seconds)
-    if seconds >= PROMETHEUS_EXPIRY_SECONDS / SCRAPES_OF_AN_EVENT:
+    has_verdicts = facts.settings is not None and facts.settings.needs_verdicts
+    if seconds >= PROMETHEUS_EXPIRY_SECONDS / SCRAPES_OF_AN_EVENT and not has_verdicts:
         seen = (
             f"the interval is {said}, but Nomad exports a counter for only {PROMETHEUS_EXPIRY_SECONDS:g} s after the "
             "event that it counts"
@@ -74,12 +106,22 @@ def _interval(seconds: float, place: str, facts: Facts) -> Iterator[Seen]:
 
 
 def _rules(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
+    if facts.backend.kind is Kind.GRAFANA:
+        return
+    if prometheus.rules_error:
+        seen = f"the list of rules cannot be read: {prometheus.rules_error}"
+        remedy = (
+            "Allow requests to /api/v1/rules. If the ruler has its own address, set `backend.ruler` in outrider.yaml."
+        )
+        yield Seen(Weight.ERROR, prometheus.url, seen, why="The rules were not checked.", remedy=remedy)
+        return
     # Without the settings nobody knows which alerts are switched off.
     wanted = facts.rules if facts.settings is not None else frozenset(_SIGNS_OF_RULES)
     lacking = sorted(wanted - {rule.name for rule in prometheus.rules})
     if lacking:
-        seen = f"Prometheus has not loaded {len(lacking)} of {len(wanted)} rules, such as {lacking[0]}"
-        yield Seen(Weight.ERROR, prometheus.url, seen)
+        ruler, remedy = _RULERS.get(prometheus.kind, ("Prometheus", ""))
+        seen = f"{ruler} has not loaded {len(lacking)} of {len(wanted)} rules, such as {lacking[0]}"
+        yield Seen(Weight.ERROR, prometheus.url, seen, remedy=remedy)
     if facts.settings is not None:
         yield from _as_built(prometheus, facts.settings, lacking)
     for rule in prometheus.rules:
@@ -160,6 +202,14 @@ PROMETHEUS_CHECKS = (
         look=_answers,
     ),
     Check(
+        name="backend",
+        what="The rules were built for the back end that runs them.",
+        why="Rules for another back end can page when nothing is wrong, and can miss an outage.",
+        remedy=f"Correct `backend` in outrider.yaml. {_LOAD}",
+        subjects=with_settings,
+        look=_backend,
+    ),
+    Check(
         name="token-files",
         what="Each token file for Prometheus contains only the token. A file is skipped if it cannot be read on this machine.",
         why="Prometheus sends the whole file as the token. Any extra content makes scrapes or service discovery fail.",
@@ -169,7 +219,7 @@ PROMETHEUS_CHECKS = (
     ),
     Check(
         name="scrape-intervals",
-        what="The scrape interval is below 30 s, and the rules were built for that interval.",
+        what="The rules were built for the interval at which the agents are scraped.",
         why="With too few samples in a range, rates are wrong or missing.",
         remedy="Use the same `scrape_interval` in Prometheus and in outrider.yaml. If you change outrider.yaml, run `outrider build`.",
         subjects=answering,

@@ -41,6 +41,13 @@ def with_settings(facts: Facts) -> Sequence[PrometheusFacts]:
     return answering(facts) if facts.settings is not None else []
 
 
+def from_build(facts: Facts) -> str:
+    """Return the words that say how to add a generated scrape job."""
+    if facts.backend.is_plain_prometheus:
+        return "with `outrider build --apply --merge-prometheus YOURS.yml`"
+    return "from generated/prometheus.yml to your scraper"
+
+
 def selector_of(role: str, dialect: Dialect) -> str:
     """Return the matchers by which the rules pick the targets of *role*."""
     return dialect.selectors.get(role, f'role="{role}"')
@@ -87,9 +94,9 @@ def of_clusters(targets: Iterable[ScrapeTarget], clusters: Collection[str], dial
 def _agents(prometheus: PrometheusFacts, facts: Facts) -> list[ScrapeTarget]:
     """Return the targets that are our agents: by the label of the cluster, or because they were asked there."""
     ours = agents_among(prometheus, facts.clusters, facts.dialect)
-    urls = {target.url for target in ours}
+    names = {target.shown for target in ours}
     asked = (target_of(agent, prometheus, facts) for agent in facts.agents)
-    return ours + [target for target in asked if target is not None and target.url not in urls]
+    return ours + [target for target in asked if target is not None and target.shown not in names]
 
 
 def target_of(agent: AgentFacts, prometheus: PrometheusFacts, facts: Facts) -> ScrapeTarget | None:
@@ -146,8 +153,7 @@ def unscraped_watchers(facts: Facts) -> Iterator[str]:
             if not is_scraped and selector_of(role, facts.dialect) == shipped:
                 yield (
                     f"{prometheus.url} does not scrape {role.capitalize()} ({shipped}), so alerts about "
-                    f"{role.capitalize()} cannot fire; add the scrape job with `outrider build --apply "
-                    "--merge-prometheus YOURS.yml`"
+                    f"{role.capitalize()} cannot fire; add the scrape job {from_build(facts)}"
                 )
 
 
@@ -181,7 +187,7 @@ def _matches_nothing(roles: Sequence[str], silent: str, prometheus: PrometheusFa
 def _remedy(role: str, of_agents: Sequence[ScrapeTarget], facts: Facts) -> str:
     """Return what to write: the one job that there is, for both roles where it is one for all agents."""
     if role in _ROLES and not of_agents:
-        return "Add the scrape jobs with `outrider build --apply --merge-prometheus YOURS.yml`."
+        return f"Add the scrape jobs {from_build(facts)}."
     if role == CLIENT_ROLE and facts.has_http_discovery:
         return (
             "Start the service that Prometheus uses to discover the clients. This is `outrider serve`, or the "
@@ -299,7 +305,7 @@ def _unscraped(
 ) -> list[str]:
     """Return the names of those of *live* that no target has as its name or address."""
     known = {target.labels.get(dialect.label(INSTANCE), "").partition(":")[0] for target in targets}
-    known |= {urlsplit(target.url).hostname or "" for target in targets}
+    known |= {urlsplit(f"//{target.address}").hostname or "" for target in targets}
     # A member is called by its region, too: s1.global.
     return [
         str(each["Name"])
@@ -311,7 +317,7 @@ def _unscraped(
 def _target(
     target: ScrapeTarget, agent: AgentFacts, prometheus: PrometheusFacts, facts: Facts, said: Role
 ) -> Iterator[Seen]:
-    place = f"{prometheus.url}, target {target.url}"
+    place = f"{prometheus.url}, target {target.shown}"
     if target.health == "down":
         yield Seen(
             Weight.ERROR,
@@ -354,7 +360,7 @@ def _not_asked(prometheus: PrometheusFacts, facts: Facts, asked: Sequence[Scrape
         if is_watched and target not in asked and not takes(facts.dialect, EXPORTER_ROLE, target):
             yield Seen(
                 Weight.ERROR,
-                f"{prometheus.url}, target {target.url}",
+                f"{prometheus.url}, target {target.shown}",
                 f"the target is down: {target.error}",
                 remedy="Start the program at this address, or remove the address from the targets of Prometheus.",
             )

@@ -9,8 +9,9 @@ from pathlib import Path
 import click
 from click.core import ParameterSource
 
+from alert_rules.backend import Kind
 from alert_rules.settings import ExpectedRegion, RuleSettings, Severity
-from compose.api_access import named, prometheus_token_files, with_access, with_serve_token
+from compose.api_access import credentials_for, named, prometheus_token_files, with_access, with_serve_token
 from compose.builder.generate import alertmanager_fragment, mark_in, unheard
 from compose.check import report
 from compose.check.alerts import verdicts
@@ -133,6 +134,8 @@ def _notes(facts: Facts, silent: Sequence[Silent], file: Path) -> Iterator[str]:
         yield from (f"not checked: {reason}" for reason in region.errors)
     yield from (each.text for each in silent)
     yield from unscraped_watchers(facts)
+    if facts.backend.kind is Kind.GRAFANA:
+        yield "the rules in Grafana were not checked; look at them under Alerting > Alert rules"
     for prometheus in facts.prometheus:
         if prometheus.relabelling_error:
             yield f"the metric relabelling of {prometheus.url} was not checked: {prometheus.relabelling_error}"
@@ -204,7 +207,11 @@ def _asked_prometheus(settings: Settings | None, urls: Sequence[str] = ()) -> tu
     named = (
         [watcher(address).url for address in settings.description.prometheus_servers] if settings is not None else []
     )
-    return tuple(ask_prometheus(url, series=series) for url in urls or named)
+    ruler = settings.login.ruler if settings is not None else ""
+    return tuple(
+        ask_prometheus(url, None, series, credentials_for(url, settings), ruler if url in named else "")
+        for url in urls or named
+    )
 
 
 def _wanted(

@@ -8,20 +8,22 @@ import click
 
 from agent.cli.session import fail
 from alert_rules.output.yaml_files import write_if_changed
-from compose.api_access import named, prometheus_token_files
+from compose.api_access import is_named, named, prometheus_token_files
 from compose.configure.ask_nomad import ask_nomad
 from compose.configure.ask_watchers import ask_alertmanager, ask_grafana, ask_prometheus
-from compose.configure.found import ConfigureError, Found
+from compose.configure.found import ConfigureError, Found, FoundCluster, FoundPrometheus
 from compose.configure.options import Asked, asks_around
 from compose.configure.refusals import MANAGEMENT_TOKEN, READING_TOKEN
 from compose.configure.renewal import NotOurs, Renewal, first, renewed
 from compose.configure.report import changes, next_steps, notes, token_notes
 from compose.configure.text import blocks, cluster_name
 from compose.configure.token import create_token
+from compose.settings.backend import Login
 from compose.settings.file import Settings, parse_settings
 from compose.settings.yaml_loader import BYTES_MAX
 from compose.settings.yaml_reader import SettingsError
 from telemetry.saved_text import NoText, read_saved
+from telemetry.scrape.description import Discovery
 from telemetry.terminal import say_lines
 from telemetry.whole_files import NotWritten
 
@@ -35,8 +37,8 @@ def configure_command(asked: Asked, file: Path) -> None:
     run keeps your edits. With ACLs the token needs agent:read and node:read; --create-token needs a management token.
     """
     try:
-        found = _found(asked)
         old = _old(file)
+        found = _found(asked, _settings_in(old))
         new = _renewed(file, old, found, asked.command)
         settings = parse_settings(new.text, str(file))
         _keep_regions(file, old, settings, found)
@@ -58,11 +60,28 @@ def configure_command(asked: Asked, file: Path) -> None:
         say_lines(line)
 
 
-def _found(asked: Asked) -> Found:
+def _settings_in(text: str) -> Settings | None:
+    """Return the settings of the present file; None if there is none, or if it is invalid."""
+    try:
+        return parse_settings(text)
+    except SettingsError:
+        return None
+
+
+def _prometheus(asked: Asked, cluster: FoundCluster, old: Settings | None) -> FoundPrometheus:
+    """Ask the back end with the login in the options, else with the one that the present file has for that address."""
+    login = asked.login
+    if old is not None and login == Login() and is_named(asked.prometheus, old):
+        login = old.login
+    has_our_discovery = old is not None and old.description.discovery is Discovery.HTTP
+    return ask_prometheus(asked.prometheus, cluster, login, has_our_discovery=has_our_discovery)
+
+
+def _found(asked: Asked, old: Settings | None) -> Found:
     cluster = ask_nomad(asked.api, MANAGEMENT_TOKEN if asked.create_token else READING_TOKEN)
     found = Found(cluster=cluster, token_file=asked.create_token if cluster.has_acl else "")
     if asked.prometheus:
-        found = replace(found, prometheus=ask_prometheus(asked.prometheus, found.cluster))
+        found = replace(found, prometheus=_prometheus(asked, cluster, old))
     if asked.alertmanager:
         regions = [region.name for region in found.cluster.regions]
         found = replace(

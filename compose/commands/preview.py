@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING
 import click
 
 from agent.cli.session import fail
-from compose.commands.shared import DEFAULT_OUT, Duration
+from compose.api_access import credentials_in
+from compose.commands.shared import DEFAULT_FILE, DEFAULT_OUT, Duration
 from compose.local.settings import LOCAL_FOLDER
 from telemetry.clock import SystemClock
 from telemetry.prometheus_api import Prometheus, PrometheusFailure
@@ -32,8 +33,9 @@ _EXTRA_PACKAGES = frozenset({"plotly", "markdown_it"})
 
 
 def _prometheus(_context: click.Context, option: click.Parameter, url: str) -> Prometheus:
+    credentials = credentials_in(DEFAULT_FILE, url, lambda note: click.echo(f"note: {note}", err=True))
     try:
-        return Prometheus(url)
+        return Prometheus(url, credentials=credentials)
     except ValueError as error:
         raise click.BadParameter(str(error), param=option) from None
 

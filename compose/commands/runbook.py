@@ -8,11 +8,12 @@ from pathlib import Path
 import click
 
 from agent.cli.session import fail
-from alert_rules.dialect import INSTANCE, Dialect
+from alert_rules.dialect import INSTANCE
 from alert_rules.runbooks import Subject, runbook_page
 from alert_rules.runbooks.pages import own_labels, runbook_names
 from alert_rules.runbooks.subject import shell_word
 from alert_rules.settings import SHIPPED
+from compose.api_access import credentials_for
 from compose.commands.shared import DEFAULT_FILE, given_labels, settings_file
 from compose.runbooks import filled_page, firing, target_url
 from compose.settings.file import Settings, load_settings
@@ -50,7 +51,7 @@ def runbook_command(
     notes: list[str] = []
     settings = _settings(file, notes)
     urls = [url] if url else [watcher(each).url for each in settings.description.prometheus_servers] if settings else []
-    url, found = _ask(urls, alert, (settings.rules if settings else SHIPPED).dialect, notes)
+    url, found = _ask(urls, alert, settings, notes)
     if settings:
         # One Prometheus may also have the alerts of clusters from another settings file.
         found = [each for each in found if each.get("cluster", settings.cluster) in settings.rules.clusters]
@@ -86,11 +87,13 @@ def _settings(file: Path, notes: list[str]) -> Settings | None:
         return None
 
 
-def _ask(urls: list[str], alert: str, dialect: Dialect, notes: list[str]) -> tuple[str, list[dict[str, str]]]:
+def _ask(urls: list[str], alert: str, settings: Settings | None, notes: list[str]) -> tuple[str, list[dict[str, str]]]:
     """Return the first Prometheus that answers, with the labels of its firing alerts in a stable order."""
+    dialect = (settings.rules if settings else SHIPPED).dialect
     for url in urls:
         try:
-            found = {tuple(each.items()) for each in firing(url, alert, dialect, SystemClock().wall())}
+            alerts = firing(url, alert, dialect, SystemClock().wall(), credentials_for(url, settings))
+            found = {tuple(each.items()) for each in alerts}
         except PrometheusFailure as error:
             notes.append(f"Warning: cannot ask for the alert's labels: {error}")
         else:

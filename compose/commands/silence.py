@@ -201,7 +201,8 @@ def _fit(settings: Settings, plan: Plan, clock: Clock) -> Iterator[str]:
 def _targets(settings: Settings, plan: Plan, clock: Clock) -> int | None:
     """Return how many targets the first silence of *plan* matches; None if Prometheus does not answer."""
     [(_, matchers), *_] = plan.silences
-    prometheus = Prometheus(watcher(settings.description.prometheus).url, timeout_seconds=ASKED_SECONDS)
+    url = watcher(settings.description.prometheus).url
+    prometheus = Prometheus(url, timeout_seconds=ASKED_SECONDS, credentials=settings.login.credentials())
     try:
         return len(prometheus.query(selector_of(matchers), clock.wall()))
     except PrometheusFailure:

@@ -10,7 +10,7 @@ from rich.console import Console
 from rich.live import Live
 from rich.text import Text
 
-from compose.api_access import with_serve_token
+from compose.api_access import credentials_in, with_serve_token
 from compose.check.options import asks_agents
 from compose.commands.shared import DEFAULT_FILE
 from compose.settings.file import load_settings
@@ -44,9 +44,12 @@ def _seconds(_context: click.Context, option: click.Parameter, text: str | None)
     return seconds
 
 
-def _prometheus(_context: click.Context, option: click.Parameter, url: str | None) -> Prometheus | None:
+def _prometheus(context: click.Context, option: click.Parameter, url: str | None) -> Prometheus | None:
+    if url is None:
+        return None
+    credentials = credentials_in(context.params["file"] or DEFAULT_FILE, url, _note)
     try:
-        return None if url is None else Prometheus(url, timeout_seconds=TIMEOUT_SECONDS)
+        return Prometheus(url, timeout_seconds=TIMEOUT_SECONDS, credentials=credentials)
     except ValueError as error:
         raise click.BadParameter(str(error), param=option) from None
 
@@ -71,7 +74,9 @@ def _prometheus(_context: click.Context, option: click.Parameter, url: str | Non
     "--file",
     "file",
     type=click.Path(path_type=Path),
-    help="Settings file whose `serve.token_file` is used if you give no token. [default: outrider.yaml]",
+    is_eager=True,
+    help="Settings file with the login for Prometheus, and the token that is used if you give none. "
+    "[default: outrider.yaml]",
 )
 @asks_agents
 def top_command(

@@ -72,6 +72,8 @@ class FoundPrometheus:
     """What Prometheus says; *scraping* is None when it does not scrape this cluster."""
 
     url: str
+    backend: Mapping[str, object] = field(default_factory=dict)
+    """The section `backend` of outrider.yaml; empty for a Prometheus that scrapes by itself and needs no login."""
     scraping: Scraping | None = None
     selectors: Mapping[str, str] = field(default_factory=dict)
     """What picks Prometheus and Alertmanager out of its targets, where their jobs have other names than ours."""
@@ -79,6 +81,11 @@ class FoundPrometheus:
     """host:port of those that it sends alerts to."""
     unscraped: tuple[str, ...] = ()
     """Those of `prometheus` and `alertmanager` that it does not scrape."""
+
+    @property
+    def takes_merged_file(self) -> bool:
+        """Whether one prometheus.yml has both the scrape jobs and the rules."""
+        return not {"kind", "remote_write"} & self.backend.keys()
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -5,7 +5,7 @@ import functools
 import os
 import shlex
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
@@ -15,8 +15,10 @@ import click
 from agent.cli.session import CREDENTIALS, taken_credentials
 from compose.commands.shared import DEFAULT_FILE
 from compose.configure.renewal import command_in
+from compose.settings.backend import Login
 from compose.settings.topology import read_text
 from telemetry.nomad_api import ApiSettings, from_options, with_overrides
+from telemetry.tokens import can_be_sent
 
 TIMEOUT_SECONDS = 10.0
 _NOT_OURS = frozenset({"NOMAD_REGION", "NOMAD_NAMESPACE"})
@@ -25,10 +27,26 @@ _FILES = ("ca_cert", "client_cert", "client_key")
 _OF_NOMAD = (*_FILES, "tls_server_name")
 _WATCHERS = ("prometheus", "alertmanager", "grafana")
 _CHOICES = ("receiver", "create_token")
+_OF_LOGIN = {
+    "tenant": "The tenant in Mimir. It is sent as X-Scope-OrgID.",
+    "username": "The user for basic authentication.",
+    "password_file": "The file with that user's password.",
+    "token_file": "The file with a bearer token.",
+    "ca_file": "The certificate of the CA that signed the certificate of --prometheus.",
+}
+"""Fields of `Login`. Each has an option that begins with `--prometheus-`."""
 
 _OPTIONS = (
     click.option("--nomad", metavar="URL", help="HTTP address of any agent of the cluster. [env: NOMAD_ADDR]"),
-    click.option("--prometheus", metavar="URL", help="URL of your Prometheus. It does not have to scrape Nomad yet."),
+    click.option(
+        "--prometheus",
+        metavar="URL",
+        help="URL of your Prometheus, VictoriaMetrics or Mimir. It does not have to scrape Nomad yet.",
+    ),
+    *(
+        click.option(f"--prometheus-{name.replace('_', '-')}", metavar=name.rpartition("_")[2].upper(), help=text)
+        for name, text in _OF_LOGIN.items()
+    ),
     click.option(
         "--alertmanager", metavar="URL", help="URL of your Alertmanager. Outrider uses its existing receivers."
     ),
@@ -66,6 +84,7 @@ class Asked:
     grafana: str = ""
     receiver: str = ""
     create_token: str = ""
+    login: Login = field(default_factory=Login)
 
     @property
     def command(self) -> str:
@@ -77,6 +96,8 @@ class Asked:
             words += [f"--{name}", _public(text)] if (text := getattr(self, name)) else []
         for name in _CHOICES:
             words += [f"--{name.replace('_', '-')}", text] if (text := getattr(self, name)) else []
+        for name in _OF_LOGIN:
+            words += [f"--prometheus-{name.replace('_', '-')}", text] if (text := getattr(self.login, name)) else []
         return shlex.join(words)
 
 
@@ -86,6 +107,9 @@ def asks_around(command: Callable[[Asked, Path], None]) -> Callable[..., None]:
     @functools.wraps(command)
     def wrapped(*, file: Path, **options: Any) -> None:
         known = _remembered(file)
+        if options["prometheus"] and _public(options["prometheus"]) != known.get("prometheus"):
+            # Another address must not get the login of the last one.
+            known = {name: text for name, text in known.items() if not name.startswith("prometheus_")}
         given = {name: text or known.get(name) for name, text in options.items()}
         if not given["nomad"] and not os.environ.get("NOMAD_ADDR"):
             raise click.UsageError(
@@ -96,6 +120,7 @@ def asks_around(command: Callable[[Asked, Path], None]) -> Callable[..., None]:
             raise click.UsageError("--receiver needs the address of your Alertmanager; add --alertmanager URL")
         if watchers["create_token"]:
             watchers["create_token"] = str(Path(watchers["create_token"]).absolute())
+        login = _login({name: given.pop(f"prometheus_{name}") or "" for name in _OF_LOGIN}, watchers["prometheus"])
         address = given.pop("nomad")
         environment = {name: text for name, text in os.environ.items() if name not in _NOT_OURS}
         try:
@@ -106,12 +131,31 @@ def asks_around(command: Callable[[Asked, Path], None]) -> Callable[..., None]:
             raise click.UsageError(str(error)) from None
         # Whoever reads them later does so from another folder.
         files = {name: str(Path(path).absolute()) for name in _FILES if (path := getattr(api, name))}
-        command(Asked(api=with_overrides(api, files), **watchers), file)
+        command(Asked(api=with_overrides(api, files), login=login, **watchers), file)
 
     decorated: Callable[..., None] = wrapped
     for option in reversed(_OPTIONS):
         decorated = option(decorated)
     return decorated
+
+
+def _login(given: Mapping[str, str], prometheus: str) -> Login:
+    """Return the login in the options, with absolute paths. Raises UsageError."""
+    login = Login(
+        **{
+            name: str(Path(text).absolute()) if text and name.endswith("_file") else text
+            for name, text in given.items()
+        }
+    )
+    if login != Login() and not prometheus:
+        raise click.UsageError("the options that begin with --prometheus- need --prometheus URL")
+    if bool(login.username) != bool(login.password_file):
+        raise click.UsageError("give both --prometheus-username and --prometheus-password-file, or neither")
+    if login.username and login.token_file:
+        raise click.UsageError("--prometheus-username and --prometheus-token-file are two ways to log in; give one")
+    if not can_be_sent(login.tenant):
+        raise click.UsageError(f"--prometheus-tenant is {login.tenant!r}; write it in ASCII, without spaces")
+    return login
 
 
 def _remembered(file: Path) -> Mapping[str, str]:

@@ -80,13 +80,19 @@ def _about_prometheus(found: Found) -> Iterator[str]:
             f"note: {prometheus.url} scrapes Nomad every {format_duration(scraping.interval_seconds)}; set "
             f"`scrape_interval: {most}` or less in the scrape job {jobs}"
         )
+    if not scraping.interval_seconds:
+        yield f"note: the scrape job {jobs} has too few samples to show its interval; run this command again in two minutes"
+    adds = (
+        "`outrider build --merge-prometheus` adds" if prometheus.takes_merged_file else "generated/prometheus.yml has"
+    )
     for name in prometheus.unscraped:
-        yield f"note: {prometheus.url} does not scrape {name.capitalize()}; `outrider build --merge-prometheus` adds the scrape job"
+        yield f"note: {prometheus.url} does not scrape {name.capitalize()}; {adds} the scrape job"
 
 
 def next_steps(found: Found, file: Path) -> Iterator[str]:
     """Yield the commands that lead from the file to alerts."""
-    merges = " --merge-prometheus YOUR_prometheus.yml" if found.prometheus else ""
+    by_hand = found.prometheus is not None and not found.prometheus.takes_merged_file
+    merges = " --merge-prometheus YOUR_prometheus.yml" if found.prometheus and not by_hand else ""
     merges += " --merge-alertmanager YOUR_alertmanager.yml" if found.alertmanager else ""
     named = shlex.quote(str(file))
     if found.cluster.has_acl and not found.token_file:
@@ -97,4 +103,7 @@ def next_steps(found: Found, file: Path) -> Iterator[str]:
     yield "next:"
     yield f"  outrider serve -f {named}     # keep this running next to Prometheus"
     yield f"  outrider build -f {named}{merges}{' --apply' if merges else ''}"
+    if by_hand:
+        yield "  # load generated/rules/nomad.yml into your ruler"
+        yield "  # add the jobs of generated/prometheus.yml that your scraper does not have yet"
     yield f"  outrider check -f {named}"

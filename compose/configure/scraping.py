@@ -35,7 +35,7 @@ def scraping_of(cluster: FoundCluster, targets: Sequence[ScrapeTarget]) -> Scrap
 
     Raises ConfigureError when no label tells regions, or this cluster and another one, apart.
     """
-    nomads = [target for target in targets if urlsplit(target.url).path.endswith(_METRICS)]
+    nomads = [target for target in targets if target.is_agent or urlsplit(target.url).path.endswith(_METRICS)]
     nomads = [each for each in nomads if not any(each.labels.get(name) in cluster.denied for name in _REGION_LABELS)]
     agents = [agent for target in nomads if (agent := _agent(target, cluster)) is not None]
     if not agents:
@@ -64,25 +64,26 @@ def selector(name: str, values: Iterable[str]) -> str:
 
 
 def _agent(target: ScrapeTarget, cluster: FoundCluster) -> _Agent | None:
-    where = urlsplit(target.url)
-    names = {target.labels.get("instance", ""), where.hostname or "", (where.hostname or "").partition(".")[0]}
+    where, instance = urlsplit(f"//{target.address}"), target.labels.get("instance", "")
+    host = where.hostname or instance
+    names = {instance, host, host.partition(".")[0]}
     for region in cluster.regions:
         for server in region.servers:
             if where.netloc == server.address or server.name in names:
                 return _Agent(target, region.name, server)
     return next(
-        (_Agent(target, region.name, None) for region in cluster.regions if _is_client(region, where.hostname, names)),
+        (_Agent(target, region.name, None) for region in cluster.regions if _is_client(region, host, names)),
         None,
     )
 
 
-def _is_client(region: FoundRegion, host: str | None, names: set[str]) -> bool:
+def _is_client(region: FoundRegion, host: str, names: set[str]) -> bool:
     return host in region.clients.values() or not names.isdisjoint(region.clients)
 
 
 def _named(server: Server, target: ScrapeTarget) -> tuple[str, str]:
     """Return name and address of *server*, one of which is the label `instance` of its target."""
-    address, instance = urlsplit(target.url).netloc, target.labels.get("instance", "")
+    address, instance = target.address or server.address, target.labels.get("instance", "")
     return (server.name if instance in {"", server.name, address} else instance), address
 
 
@@ -95,7 +96,7 @@ def _cluster_label(agents: Sequence[_Agent], others: Sequence[ScrapeTarget]) -> 
     same_job = [other for other in others if other.labels.get("job") in _jobs(agents)]
     if same_job:
         raise ConfigureError(
-            f"the Prometheus job {same_job[0].labels.get('job')!r} scrapes {same_job[0].url}, which is not an "
+            f"the Prometheus job {same_job[0].labels.get('job')!r} scrapes {same_job[0].shown}, which is not an "
             "agent of this cluster. No label separates that target from this cluster's agents; give the targets "
             "of each cluster a `cluster` label"
         )

@@ -8,6 +8,7 @@ from urllib.parse import urlsplit
 
 import yaml
 
+from alert_rules.backend import SLOWEST_SECONDS
 from alert_rules.receivers import Existing
 from alert_rules.settings import NOBODY, NOTIFYING
 from alert_rules.versions import OLDEST, parse_version
@@ -15,10 +16,10 @@ from compose.configure.found import Found, FoundAlertmanager, FoundCluster, Foun
 from compose.settings.serve import DEFAULT_ADDRESS, DEFAULT_PORT
 from compose.settings.topology import DEFAULT_REGION
 from telemetry.scrape.access import Access
-from telemetry.scrape.address import join_host_port
+from telemetry.scrape.address import Watcher, join_host_port
 from telemetry.scrape.duration import format_duration
 
-LONGEST_INTERVAL_SECONDS = 15.0
+LONGEST_INTERVAL_SECONDS = SLOWEST_SECONDS
 """The longest scrape interval that outrider.yaml takes."""
 DEFAULT_CLUSTER = "nomad"
 TOKEN_FILE = "/etc/outrider/nomad-token"  # noqa: S105, a path
@@ -170,6 +171,8 @@ def _words_of(scraping: Scraping) -> Iterator[Block]:
             "Maps each Outrider label to the label name on your targets. An empty value means that your targets "
             "do not have the label.",
         )
+    if not scraping.interval_seconds:
+        return
     seconds = min(scraping.interval_seconds, LONGEST_INTERVAL_SECONDS)
     about = "How often your Prometheus scrapes Nomad. The rules depend on this interval."
     if scraping.interval_seconds > seconds:
@@ -183,6 +186,11 @@ def _words_of(scraping: Scraping) -> Iterator[Block]:
 def _watchers(found: Found) -> Iterator[Block]:
     if found.prometheus is not None:
         yield _watcher("prometheus", found.prometheus.url, "The Prometheus that `outrider check` queries")
+        if found.prometheus.backend:
+            about = (
+                "The back end that runs the rules, and how Outrider logs in to it. The rules depend on the back end."
+            )
+            yield Block("backend", dict(found.prometheus.backend), about)
     if found.alertmanager is not None:
         yield _watcher("alertmanager", found.alertmanager.url, "The Alertmanager that receives alerts from Prometheus")
         version = _minor(found.alertmanager.version)
@@ -203,10 +211,8 @@ def _watchers(found: Found) -> Iterator[Block]:
 
 def _watcher(key: str, url: str, about: str) -> Block:
     parts = urlsplit(url)
-    host = f"[{parts.hostname}]" if ":" in (parts.hostname or "") else parts.hostname
-    is_plain = parts.scheme == "http" and parts.path in {"", "/"}
-    further = "" if is_plain else f" This is only the host and port of {url}."
-    return Block(key, f"{host}:{parts.port or _PORTS[parts.scheme]}", f"{about}.{further}")
+    address = join_host_port(parts.hostname or "", parts.port or _PORTS[parts.scheme])
+    return Block(key, Watcher(address, parts.scheme, parts.path.rstrip("/")).shown, f"{about}.")
 
 
 def _minor(version: str) -> str:

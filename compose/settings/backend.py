@@ -6,7 +6,7 @@ backend: {kind: mimir, tenant: team-a, username: "123456", password_file: /etc/o
 
 import base64
 import re
-from dataclasses import dataclass, fields
+from dataclasses import dataclass, fields, replace
 from pathlib import Path
 
 from alert_rules.backend import (
@@ -21,7 +21,9 @@ from alert_rules.backend import (
 )
 from alert_rules.settings import Times
 from compose.settings.yaml_reader import Section, SettingsError
+from telemetry.prometheus_api import Credentials, PrometheusUnreachable
 from telemetry.saved_text import NoText, read_saved
+from telemetry.scrape.address import watcher
 from telemetry.scrape.duration import format_duration
 from telemetry.tokens import TOKEN_BYTES_MAX, TokenError, can_be_sent, read_token, shown_path
 
@@ -43,6 +45,19 @@ class Login:
     ca_file: str = ""
     cert_file: str = ""
     key_file: str = ""
+    ruler: str = ""
+    """The address that lists the rules, if the query API does not: that of vmalert. It gets the same login."""
+
+    def credentials(self) -> Credentials:
+        """Return the login for a client of the query API. A file that cannot be read fails the request."""
+
+        def headers() -> dict[str, str]:
+            try:
+                return self.headers()
+            except SettingsError as error:
+                raise PrometheusUnreachable(str(error)) from None
+
+        return Credentials(headers=headers, ca_file=self.ca_file, cert_file=self.cert_file, key_file=self.key_file)
 
     def headers(self) -> dict[str, str]:
         """Read the files, and return the headers of a request. Raises SettingsError, which never repeats a secret."""
@@ -146,4 +161,7 @@ def _login(section: Section) -> Login:
         raise section.error("tenant_header", f"is {login.tenant_header!r}; write a header's name, like X-Scope-OrgID")
     if ":" in login.username:
         raise section.error("username", "has a colon; write only the name, and put the password into `password_file`")
-    return login
+    try:
+        return replace(login, ruler=watcher(login.ruler).url if login.ruler else "")
+    except ValueError:
+        raise section.error("ruler", "is not an address; write host:port, or a URL without a password") from None

@@ -25,10 +25,11 @@ class Answer:
 
 
 @contextlib.contextmanager
-def serving(paths, context=None):
+def serving(paths, context=None, login=None):
     """Serve *paths*, path to Answer or to a function that makes one, on a port of the system's choice; yield the URL.
 
     With a *context* over TLS. What is posted, such as a query to Prometheus, is handed to the function as its form.
+    A request without the headers in *login* is refused.
     """
 
     class Handler(BaseHTTPRequestHandler):
@@ -42,6 +43,8 @@ def serving(paths, context=None):
             self._send(made(form) if callable(made) else made)
 
         def _made(self):
+            if any(self.headers[name] != value for name, value in (login or {}).items()):
+                return Answer("no org id", 401)
             return paths.get(self.path.partition("?")[0], Answer("404 page not found", 404))
 
         def _send(self, answer):

@@ -225,7 +225,8 @@ def test_our_own_scrape_jobs_are_not_taken_for_the_operators(nomad, tmp_path, po
     """Otherwise a second run would turn off the discovery of clients."""
     url = nomad()
     target = {"scrapeUrl": f"{url}/v1/metrics", "scrapePool": pool, "discoveredLabels": {"__meta_url": found_at}}
-    data = {"activeTargets": [target | {"scrapeInterval": "5s"}], "activeAlertmanagers": [], "result": []}
+    data = {"activeTargets": [target | {"scrapeInterval": "5s"}], "activeAlertmanagers": []}
+    data |= {"resultType": "vector", "result": []}
     answer = Answer(json.dumps({"status": "success", "data": data}))
     with serving({f"/api/v1/{path}": answer for path in ("targets", "alertmanagers", "query")}) as prometheus:
         configure(tmp_path, "--nomad", url, "--prometheus", prometheus)
