@@ -69,13 +69,14 @@ def apply(merged: Merged, urls: Sequence[str], on_wait: Callable[[str], object] 
             with suppress(_Refused, NotApplied):
                 _reload(merged, url)
             raise NotApplied(
-                f"{merged.program} at {url} refused {merged.theirs}, so your old file is back: {error}"
+                f"{merged.program} at {url} refused {merged.theirs}, so your old file was restored: {error}"
             ) from None
         status = "/api/v1/status/config" if merged.program == PROMETHEUS else "/api/v2/status"
         if merged.sign not in _ask(merged, "GET", url, status).text:
             raise NotApplied(
                 f"{merged.program} at {url} does not read {merged.theirs}; copy that file and "
-                f"{', '.join(merged.beside)} to the folder of its --config.file, and reload it"
+                f"{', '.join(merged.beside)} to the folder of {merged.program}'s --config.file, then reload "
+                f"{merged.program}"
             )
         yield f"reloaded {merged.program} at {url}"
 
@@ -97,7 +98,7 @@ def wait_for_scrapes(url: str, prefix: str, merged: Merged) -> None:
 def _announcing_wait(merged: Merged, url: str, on_wait: Callable[[str], object]) -> Iterator[None]:
     line = f"waiting up to {RELOAD_SECONDS:g} s for {merged.program} at {url} to reload"
     if merged.program != PROMETHEUS:
-        line += f"; if it has just started with {START_DELAY}, it reloads when that delay ends"
+        line += f"; if Alertmanager has just started with {START_DELAY}, the reload happens when that delay ends"
     timer = threading.Timer(SLOW_SECONDS, on_wait, [line])
     timer.start()
     try:
@@ -118,7 +119,8 @@ def _reload(merged: Merged, url: str) -> None:
     readers = list(_readers(merged.theirs)) if merged.program == PROMETHEUS else []
     if not readers:
         raise NotApplied(
-            f"{merged.program} at {url} answers a reload with {answer.status_code} ({said}); {_by_hand(merged)}"
+            f"{merged.program} at {url} answered the reload request with status {answer.status_code} ({said}); "
+            f"{_by_hand(merged)}"
         )
 
     def state() -> dict[str, str]:
@@ -131,7 +133,7 @@ def _reload(merged: Merged, url: str) -> None:
     if before:
         _wait(lambda: state() != before, ANSWER_SECONDS)
     if state().get("successful") == "0":
-        raise _Refused("its log has the reason")
+        raise _Refused("see Prometheus's log for the reason")
 
 
 def _readers(file: Path) -> Iterator[int]:
@@ -157,7 +159,7 @@ def _ask(merged: Merged, method: str, url: str, path: str, seconds: float = ANSW
             )
         except requests.ReadTimeout:
             raise NotApplied(
-                f"{merged.program} at {url} did not answer {path} within {seconds:g} s; see its log"
+                f"{merged.program} at {url} did not answer {path} within {seconds:g} s; see {merged.program}'s log"
             ) from None
         except requests.RequestException as error:
             raise NotApplied(
@@ -167,7 +169,8 @@ def _ask(merged: Merged, method: str, url: str, path: str, seconds: float = ANSW
 
 def _by_hand(merged: Merged) -> str:
     return (
-        f"{merged.theirs} is in place: reload it yourself, for example with `systemctl reload {merged.program.lower()}`"
+        f"{merged.theirs} is in place: reload {merged.program} yourself, for example with `systemctl reload "
+        f"{merged.program.lower()}`"
     )
 
 

@@ -53,10 +53,11 @@ MERGED_FILE = "merged/alertmanager.yml"
 MERGED_PROMETHEUS_FILE = "merged/prometheus.yml"
 
 _CHECK_TIMEOUT_SECONDS = 60.0
-_JOBS_COMMENT = """\
-# Jobs for a Prometheus that you have already. `outrider build --merge-prometheus YOURS.yml` adds those that it lacks.
-# By hand, leave out the last two if it scrapes itself and Alertmanager.
-"""
+_JOBS_COMMENT = (
+    "# Scrape jobs for your existing Prometheus. `outrider build --merge-prometheus YOURS.yml` adds the missing "
+    "jobs.\n# If you copy the jobs by hand, leave out the last two if your Prometheus already scrapes itself and "
+    "Alertmanager.\n"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -155,8 +156,9 @@ def replaced_receivers(settings: Settings, existing: Path, merged: Mapping[str, 
     prefix = prefix_of(rules)
     if names := replaced(read_text(existing), merged[MERGED_FILE], prefix=prefix):
         yield (
-            f"{existing}: had other Outrider receivers for cluster {rules.cluster}, which were replaced: {', '.join(names)}; "
-            "if another outrider.yaml wrote them, give each file its own `cluster`, or list both regions in one file"
+            f"{existing}: these earlier Outrider receivers for cluster {rules.cluster} were replaced: "
+            f"{', '.join(names)}; if those receivers came from another outrider.yaml, give each outrider.yaml its "
+            "own `cluster`, or list both regions in one file"
         )
 
 
@@ -173,14 +175,14 @@ def foreign_inhibitions(settings: Settings, existing: Path) -> Iterator[str]:
     ]
     for found in findings(read_text(existing), ours, equal_labels(rules)):
         first, *others = found.alerts
-        more = f" and {len(others)} more of our alerts" if others else ""
+        more = f" and {len(others)} more Outrider alerts" if others else ""
         if found.label:
-            why = f"it treats `{found.label}` as equal when both alerts lack it"
-            remedy = f"""add '{found.label}!=""' to its target_matchers"""
+            why = f"the rule treats `{found.label}` as equal when neither alert has that label"
+            remedy = f"""add '{found.label}!=""' to the rule's target_matchers"""
         else:
-            why = "any alert of the same cluster that matches its source triggers it"
-            remedy = """add 'alertname!~"Nomad.+|Outrider.+"' to its target_matchers"""
-        yield f"{existing}:{found.line}: this inhibition can silence {first}{more}: {why}; {remedy}"
+            why = "the rule applies whenever an alert in the same cluster matches the rule's source matchers"
+            remedy = """add 'alertname!~"Nomad.+|Outrider.+"' to the rule's target_matchers"""
+        yield f"{existing}:{found.line}: this inhibition rule can inhibit {first}{more}: {why}; {remedy}"
 
 
 def unheard(settings: Settings) -> list[str]:
@@ -244,7 +246,11 @@ def check_merged_prometheus(out: Path, theirs: Path) -> Check:
     if said.passed or (original := checked(theirs)).passed:
         return _explained(said)
     reason = " ".join(original.output.partition("FAILED:")[2].split()) or original.output
-    return Check(said.name, None, f"{said.name} was not checked, because promtool refuses {theirs} itself: {reason}")
+    return Check(
+        said.name,
+        None,
+        f"{said.name} was not checked, because promtool already rejects your own file {theirs}: {reason}",
+    )
 
 
 def _explained(said: Check) -> Check:
@@ -252,9 +258,10 @@ def _explained(said: Check) -> Check:
     missing = re.search(r"field (\w+_sd_configs) not found", said.output)
     if missing is None:
         return said
-    reason = f"\nthis promtool was built without {missing[1]}, as Debian's are, and so is the Prometheus beside it, "
+    reason = f"\nthis promtool was built without {missing[1]}, as in Debian's packages. The Prometheus from the same package "
     return replace(
-        said, output=f"{said.output}{reason}which refuses the file: take upstream's, or discovery http or file"
+        said,
+        output=f"{said.output}{reason}also rejects the file. Install the upstream Prometheus, or set `discovery` to http or file",
     )
 
 
@@ -271,7 +278,7 @@ def _too_old(settings: Settings) -> Check | None:
         return None
     if version >= wanted:
         return None
-    reason = f"{program} is {version} and alertmanager_version {wanted}, so alertmanager.yml was not checked"
+    reason = f"{program} is version {version}, which is older than alertmanager_version {wanted}, so alertmanager.yml was not checked"
     return Check("alertmanager.yml", None, reason)
 
 
@@ -282,14 +289,14 @@ def _pair_comment(settings: Settings) -> str:
         return ""
     hosts = [watcher(address).address.rpartition(":")[0] for address in addresses]
     lines = [
-        "Each of the Alertmanagers reads this same file. They gossip, so that only one of them notifies and a silence",
-        "applies to all. Start each with the addresses of the others:",
+        "All Alertmanagers read this same file. They gossip, so that each notification is sent once and each silence",
+        "applies everywhere. Start each Alertmanager with the addresses of the others:",
         *(
             f"  {address}: --cluster.listen-address=0.0.0.0:9094 --cluster.peer-timeout=5s "
             + " ".join(f"--cluster.peer={peer}:9094" for place, peer in enumerate(hosts) if place != number)
             for number, address in enumerate(addresses)
         ),
-        "Prometheus sends every alert to each of them, as prometheus.yml says; never put a balancer between them.",
+        "Prometheus sends every alert to every Alertmanager (see prometheus.yml). Never put a load balancer in between.",
     ]
     return "".join(f"# {line}\n" for line in lines)
 
@@ -303,7 +310,9 @@ def _run(tool: Tool, subject: str, *arguments: str) -> Check:
         faults = [f"{file}: {fault}" for file in files for fault in faults_in(file)]
         if faults:
             return Check(subject, passed=False, output="\n".join(faults))
-        return Check(subject, None, f"{tool.value[0]} was not found, so {subject} had only our own checks")
+        return Check(
+            subject, None, f"{tool.value[0]} was not found, so {subject} was checked only by Outrider's built-in checks"
+        )
     result = subprocess.run(
         [program, *arguments], capture_output=True, text=True, timeout=_CHECK_TIMEOUT_SECONDS, check=False
     )

@@ -74,7 +74,9 @@ def _configuration(text: str, file: Path) -> yaml.MappingNode:
     top = read_nodes(text, str(file))
     keys = set(as_written(top)) if isinstance(top, yaml.MappingNode) else set()
     if not isinstance(top, yaml.MappingNode) or "route" in keys or not keys & _SECTIONS:
-        raise SettingsError(f"{file}:1: this is not a Prometheus configuration; name the file of its --config.file")
+        raise SettingsError(
+            f"{file}:1: this is not a Prometheus configuration; give the file that Prometheus loads with --config.file"
+        )
     for path, kind in ((("alerting",), yaml.MappingNode), *((path, yaml.SequenceNode) for path in _LISTS)):
         node = node_at(top, *path)
         if node is not None and not isinstance(node, kind) and not node.tag.endswith(":null"):
@@ -126,7 +128,7 @@ def _refuse_same_rules(files: Mapping[Path, yaml.Node | None], settings: Setting
             if text_at(group, "name") == GROUP and (not clusters or clusters & set(settings.rules.clusters)):
                 raise SettingsError(
                     f"{theirs}: rule_files already loads Outrider's rules from {path}; "
-                    "remove that file or its entry, and the merge adds them again"
+                    "remove that file or its entry in rule_files. The merge then adds the rules again"
                 )
 
 
@@ -170,21 +172,25 @@ def _notes(
     jobs: Sequence[TheirJob], agents: Sequence[TheirJob], prefixes: Sequence[str], settings: Settings, file: Path
 ) -> Iterator[str]:
     for former in prefixes[1:]:
-        yield f"{file}: the parts named {former}… were for the same servers, and were replaced"
+        yield f"{file}: the parts named {former}… were replaced, because they were for the same servers"
     if agents:
         yield f"{file}: the rules use your job {', '.join(job.name for job in agents)} for Nomad's agents"
     elif others := [job.name for job in jobs if job.scrapes_nomad and not job.name.startswith(PREFIX)]:
         yield (
-            f"{file}: the rules do not select the targets of your job {', '.join(others)}, so Outrider's jobs were added; "
-            "if it scrapes this cluster, `outrider configure --prometheus URL` uses it instead"
+            f"{file}: the rules do not select the targets of your job {', '.join(others)}, so Outrider's jobs "
+            "were added; if your job scrapes this cluster, run `outrider configure --prometheus URL` to use your "
+            "job instead"
         )
     if settings.description.discovery is Discovery.FILE and not agents:
-        yield f"run `outrider discovery write -o {file.parent / _folder(prefixes[0])}` to list further agents"
+        yield f"run `outrider discovery write -o {file.parent / _folder(prefixes[0])}` to discover the other agents"
 
 
 def _warnings(unseen: Sequence[str], settings: Settings, file: Path) -> Iterator[str]:
     for reason in unseen:
-        yield f"{file}: scrape_config_files: {reason}; if a job there scrapes this cluster, merge where it can be read"
+        yield (
+            f"{file}: scrape_config_files: {reason}; if a job in that file scrapes this cluster, run the merge on a "
+            "machine that can read the file"
+        )
     if comment := unmet(settings.description, settings.rules.dialect):
         yield " ".join(line.removeprefix("# ").strip() for line in comment.splitlines())
 
@@ -204,6 +210,7 @@ def _too_slow(agents: Sequence[TheirJob], top: yaml.Node, settings: Settings, fi
             ) from None
         if seconds > expected:
             yield (
-                f"{file}: your job {job.name} scrapes Nomad every {interval} and the rules need {format_duration(expected)}, "
-                f"so they would page falsely; set `scrape_interval: {format_duration(expected)}` in that job"
+                f"{file}: your job {job.name} scrapes Nomad every {interval}, but the rules need "
+                f"{format_duration(expected)} and would send false pages; set `scrape_interval: "
+                f"{format_duration(expected)}` in that job"
             )

@@ -74,14 +74,14 @@ def _of_alertmanager(document: dict[str, Any]) -> Iterator[str]:
         route = waiting.pop()
         waiting += route.get("routes") or []
         if "receiver" in route and route["receiver"] not in receivers:
-            yield f"a route names the receiver {route['receiver']!r}, which is not there"
+            yield f"a route names the receiver {route['receiver']!r}, which is not defined"
         for name in route.get("mute_time_intervals") or []:
             if name not in spans:
-                yield f"a route names the time interval {name!r}, which is not there"
+                yield f"a route names the time interval {name!r}, which is not defined"
 
 
 def _twice(what: str, names: list[str]) -> Iterator[str]:
-    yield from (f"the {what} {name!r} is there twice" for name, count in Counter(names).items() if count > 1)
+    yield from (f"the {what} {name!r} is defined twice" for name, count in Counter(names).items() if count > 1)
 
 
 def _pattern(regex: str) -> Iterator[str]:

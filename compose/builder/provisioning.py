@@ -17,11 +17,11 @@ DASHBOARDS_PATH = f"/etc/outrider/{FOLDER}"
 """Where Grafana finds the dashboards on its machine."""
 
 _DASHBOARDS_COMMENT = f"""\
-# For /etc/grafana/provisioning/dashboards. Copy the folder `{FOLDER}` to the path below, or write yours there.
+# For /etc/grafana/provisioning/dashboards. Copy the folder `{FOLDER}` to the path below, or change the path.
 """
 _SOURCE_COMMENT = """\
 # For /etc/grafana/provisioning/datasources. If you already have a data source, set its scrape interval to this
-# timeInterval: rates span at least four intervals, and are empty if Prometheus scrapes less often.
+# timeInterval. Rates cover at least four intervals. If Prometheus scrapes less often, the rates are empty.
 """
 
 

@@ -75,8 +75,8 @@ def unmet(description: ClusterDescription, dialect: Dialect) -> str:
     if not missing:
         return _contradiction(description, dialect)
     lines = [
-        "The rules ask for labels that cannot be written from a pattern. Add a matching label to the targets, or the",
-        "rules see none of them:",
+        "These selectors use patterns, so Outrider cannot derive label values from them. Add a matching label to the",
+        "targets. Otherwise, the rules ignore the targets:",
         *(f"  {role}: {matcher}" for role, matcher in missing.items()),
     ]
     return "".join(f"# {line}\n" for line in lines) + _contradiction(description, dialect)
@@ -88,8 +88,8 @@ def _contradiction(description: ClusterDescription, dialect: Dialect) -> str:
     for name, value in _also_of_clients(description, dialect).items():
         if of_servers.get(name, value) != value:
             return (
-                f'# Some agents are server and client at once, and no target has {name}="{of_servers[name]}" and {name}="{value}".\n'
-                f"# So that the rules see them as clients too, write in outrider.yaml: selectors: "
+                f'# Some agents are both server and client, but one target cannot have both {name}="{of_servers[name]}" and {name}="{value}".\n'
+                f"# To make the rules count these agents as clients too, add this to outrider.yaml: selectors: "
                 f"{{clients: '{name}=~\"{value}|{of_servers[name]}\"'}}\n"
             )
     return ""

@@ -32,7 +32,7 @@ def alert_group() -> None:
 @alert_group.command("list")
 @settings_file
 def list_command(file: Path) -> None:
-    """List the alerts with severity, hold, detection time and receivers."""
+    """List the alerts with severity, `for` duration, detection time and receivers."""
     with errors_as_sentences(SettingsError):
         settings = load_settings(file)
     times = settings.rules.times
@@ -52,7 +52,7 @@ def list_command(file: Path) -> None:
 @alert_group.command("defaults")
 @settings_file
 def defaults_command(file: Path) -> None:
-    """Print the current settings of all alerts as YAML, each with its reason."""
+    """Print the current settings of all alerts as YAML, with the reason for each value."""
     with errors_as_sentences(SettingsError):
         click.echo(defaults_yaml(load_settings(file).rules), nl=False)
 
@@ -71,7 +71,11 @@ alert_group.add_command(runbook_command)
     help="Test the receivers of this severity.",
 )
 @click.option(
-    "--label", "labels", multiple=True, metavar="NAME=VALUE", help="Add a label, such as team=platform; repeatable."
+    "--label",
+    "labels",
+    multiple=True,
+    metavar="NAME=VALUE",
+    help="Add a label to the test alert, such as team=platform. Can be repeated.",
 )
 def test_command(file: Path, alertmanager: str | None, severity: str, labels: tuple[str, ...]) -> None:
     """Send a test notification through Alertmanager to your receivers."""
@@ -107,7 +111,7 @@ def send_test(
         },
         annotations={
             "summary": f"Test of the notifications of Nomad cluster {rules.cluster}: nothing is wrong.",
-            "description": "Sent by `outrider alert test`. It is reported as resolved after a minute.",
+            "description": "Sent by `outrider alert test`. This test alert resolves after a minute.",
         },
         start=start,
         end=start + timedelta(seconds=TEST_LASTS_SECONDS),
@@ -123,12 +127,12 @@ def _what_to_look_for(rules: RuleSettings, url: str, severity: str, labels: Mapp
         return
     wait = format_duration(times.group_wait_seconds)
     over = format_duration(TEST_LASTS_SECONDS + times.group_interval_seconds)
-    yield f"Within {wait} it should reach: {', '.join(names)}."
+    yield f"Within {wait}, the alert should reach: {', '.join(names)}."
     silent = [each.name for each in rules.receivers if each.name in names and not each.send_resolved]
-    yield f"Within {over} it should be resolved{_but_for(silent)}."
+    yield f"Within {over}, a resolved notification should follow{_but_for(silent)}."
     if any(each.mute for each in rules.receivers if each.name in names):
         yield "Receivers get nothing during their mute times."
-    yield f"If something does not arrive, look at Alertmanager's log and at {url}/#/alerts."
+    yield f"If a notification does not arrive, look at Alertmanager's log and at {url}/#/alerts."
 
 
 def _but_for(names: list[str]) -> str:

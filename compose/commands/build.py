@@ -55,16 +55,16 @@ _THEIRS = click.Path(path_type=Path, exists=True, dir_okay=False)
     "prometheus",
     metavar="YOURS.yml",
     type=_THEIRS,
-    help=f"Your Prometheus's configuration. Writes OUT/{generate.MERGED_PROMETHEUS_FILE}: yours, with Outrider's rules "
-    "and the scrape jobs that it lacks.",
+    help=f"Your Prometheus configuration file. The command writes a copy to OUT/{generate.MERGED_PROMETHEUS_FILE}, and "
+    "adds Outrider's rules and any missing scrape jobs to the copy.",
 )
 @click.option(
     "--merge-alertmanager",
     "existing",
     metavar="YOURS.yml",
     type=_THEIRS,
-    help=f"Your Alertmanager's configuration. Writes OUT/{generate.MERGED_FILE}: yours, with Outrider's routes, receivers "
-    "and inhibitions.",
+    help=f"Your Alertmanager configuration file. The command writes a copy to OUT/{generate.MERGED_FILE}, and adds "
+    "Outrider's routes, receivers and inhibition rules to the copy.",
 )
 @click.option(
     "--no-team-routes", is_flag=True, help="Do not send alerts about jobs through your Alertmanager's team routes."
@@ -73,7 +73,8 @@ _THEIRS = click.Path(path_type=Path, exists=True, dir_okay=False)
     "--apply",
     "applies",
     is_flag=True,
-    help="Replace your files with the merged ones, and reload both programs. Without this option, your files are only read.",
+    help="Replace your files with the merged files, and reload Prometheus and Alertmanager. Without this option, your "
+    "files are only read.",
 )
 @click.option("-v", "--verbose", is_flag=True, help="List every file.")
 def build_command(
@@ -144,11 +145,14 @@ def _advice(settings: Settings, out: Path, merges: Sequence[Merged], *, applies:
         path = out / merged.name
         if not applies and not (mode := path.stat().st_mode) & stat.S_IROTH:
             yield (
-                f"note: {path} has the secrets of {merged.theirs}, so its mode is {stat.S_IMODE(mode):04o}; "
-                f"make sure that {merged.program}'s user can read it"
+                f"note: {path} has mode {stat.S_IMODE(mode):04o}, because it contains the secrets from "
+                f"{merged.theirs}; make sure that {merged.program}'s user can read the new file"
             )
         if lost_comments(read_text(merged.theirs), merged.text):
-            yield f"note: {path} lacks comments of {merged.theirs}, because a list or mapping on one line had to be written out"
+            yield (
+                f"note: some comments from {merged.theirs} are missing in {path}, because a one-line list or mapping "
+                "had to be expanded to several lines"
+            )
         yield from (f"note: {note}" for note in merged.notes)
     for severity in generate.unheard(settings):
         yield f"note: nobody is notified of {severity} alerts of cluster {settings.cluster}; add a receiver under `receivers`"
@@ -159,7 +163,7 @@ def _advice(settings: Settings, out: Path, merges: Sequence[Merged], *, applies:
 
 def _apply(settings: Settings, merges: Sequence[Merged]) -> None:
     if any(merged.dangers for merged in merges):
-        fail("Error: nothing was applied, because the rules would page falsely; see the warning above")
+        fail("Error: nothing was applied, because the rules would send false pages; see the warning above")
     addresses = {PROMETHEUS: settings.description.prometheus_servers, ALERTMANAGER: settings.description.alertmanagers}
     loaded: list[Merged] = []
     try:
@@ -191,10 +195,13 @@ def _next_step(file: Path, out: Path, merges: Sequence[Merged], *, applies: bool
     if applies:
         return check
     if merges:
-        return f"add --apply to load what is in {out / FOLDER}, or copy it beside your files and reload; then {check}"
+        return (
+            f"add --apply to load the files in {out / FOLDER}, or copy those files next to your own configuration and "
+            f"reload; then run {check}"
+        )
     return (
         "add --merge-prometheus YOURS.yml --merge-alertmanager YOURS.yml --apply, or start Prometheus and Alertmanager "
-        f"with the files in {out}; then {check}"
+        f"with the files in {out}; then run {check}"
     )
 
 
@@ -204,14 +211,14 @@ def notes(settings: Settings) -> Iterator[str]:
         _leaves(receiver.channel) for receiver in settings.rules.receivers
     ):
         yield (
-            "notifications link to Prometheus's alerts and name the command `outrider runbook`; add `links` to open your "
-            "Grafana and your published runbooks instead"
+            "each notification links to the alerts page of Prometheus and mentions the command `outrider "
+            "runbook`; to link to your Grafana and your published runbooks instead, add `links` to the settings"
         )
     instance = settings.rules.label_names.get(INSTANCE, INSTANCE)
     if are_known_by_instance(settings.rules.selectors, instance, settings.description.regions):
         yield (
-            "`selectors.servers` also matches clients, so the rules need another way to recognise a server: its `"
-            f"{instance}` label in Prometheus must be its name or address in the settings"
+            f"`selectors.servers` also matches clients, so the rules recognise servers by their `{instance}` "
+            "label. In Prometheus, that label must equal the server's name or address in the settings"
         )
     for region in settings.rules.regions:
         where = f"region {region.name} of cluster {region.cluster or settings.cluster}"
@@ -219,13 +226,14 @@ def notes(settings: Settings) -> Iterator[str]:
         if expected <= _SMALL:
             page = rule_set(settings.rules).alert("NomadQuorumLost").promised_seconds(settings.rules.times)
             yield (
-                f"{where} expects only {expected} server{'s' if expected > 1 else ''}, so every restart is an outage. "
-                f"An outage pages within {round(page)} s. Use three servers to survive the loss of one."
+                f"{where} expects only {expected} server{'s' if expected > 1 else ''}, so every restart is an "
+                f"outage. You are paged about an outage within {round(page)} s. Use three servers to survive the "
+                "loss of one."
             )
         elif expected % 2 == 0 or expected > _MOST:
             yield (
-                f"{where} expects {expected} servers; use three or five: an even number tolerates no more failures than "
-                f"one server less, and more than {_MOST} slow down every write"
+                f"{where} expects {expected} servers; use three or five. An even number of servers tolerates no "
+                f"more failures than the odd number below it. More than {_MOST} servers slow down every write"
             )
 
 

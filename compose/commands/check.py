@@ -42,10 +42,26 @@ SECOND_LOOK_SECONDS = 5.0
 
 @click.group("check", invoke_without_command=True)
 @click.pass_context
-@click.option("-f", "--file", "file", type=click.Path(path_type=Path), help=f"Settings. [default: {DEFAULT_FILE}]")
-@click.option("--prometheus", metavar="URL", multiple=True, help="A Prometheus, instead of those in the settings.")
-@click.option("--alerts", "with_alerts", is_flag=True, help="Also show whether each alert can fire, and why not.")
-@click.option("--architecture", is_flag=True, help="Compare the cluster with Nomad's reference architecture instead.")
+@click.option(
+    "-f", "--file", "file", type=click.Path(path_type=Path), help=f"The settings file. [default: {DEFAULT_FILE}]"
+)
+@click.option(
+    "--prometheus",
+    metavar="URL",
+    multiple=True,
+    help="URL of a Prometheus to check. Overrides the addresses in the settings.",
+)
+@click.option(
+    "--alerts",
+    "with_alerts",
+    is_flag=True,
+    help="Also show whether each alert can fire. If an alert cannot fire, show the reason.",
+)
+@click.option(
+    "--architecture",
+    is_flag=True,
+    help="Compare the cluster with Nomad's reference architecture, instead of the usual checks.",
+)
 @asks_agents
 def check_group(
     ctx: click.Context,
@@ -60,7 +76,7 @@ def check_group(
 ) -> None:
     """Check a cluster and its Prometheus for problems that keep alerts from working.
 
-    Uses the agents and Prometheus in outrider.yaml, unless the options name others. Changes nothing.
+    Checks the agents and the Prometheus in outrider.yaml, unless you give other addresses. Changes nothing.
     Exit code 0: no findings, 1: findings, 2: nothing could be checked.
     """
     if ctx.invoked_subcommand is not None:
@@ -145,7 +161,7 @@ def _notes(facts: Facts, silent: Sequence[Silent], file: Path) -> Iterator[str]:
     if not facts.prometheus:
         yield "Prometheus was not checked; pass its URL with --prometheus"
     if not facts.agents:
-        yield f"{file} lists no agent, and Prometheus has no target in its clusters; pass an agent with --address"
+        yield f"{file} lists no agent, and Prometheus has no target in the clusters of that file; pass an agent with --address"
 
 
 def _settings(file: Path | None, api: ApiSettings) -> tuple[Settings | None, ApiSettings]:
@@ -258,9 +274,9 @@ def _shipped(agents: Sequence[AgentFacts]) -> RuleSettings:
 @click.option("-f", "--file", "file", type=click.Path(path_type=Path), help="Settings file that lists the agents.")
 @asks_agents
 def catalogue_command(*, file: Path | None, api: ApiSettings, addresses: tuple[str, ...], as_json: bool) -> None:
-    """Compare what agents export with the catalogue, both ways.
+    """Compare the metrics of the agents with Outrider's catalogue of metrics.
 
-    Lists series that the catalogue does not have, series with the wrong type or labels, and series that are missing.
+    Lists series that are not in the catalogue, series with the wrong type or labels, and series that are missing.
     Works on any agent with Nomad's API. Exit code 0: no findings, 1: findings, 2: an agent could not be checked.
     """
     settings, api = _settings(file, api)

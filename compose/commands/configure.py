@@ -31,10 +31,11 @@ from telemetry.whole_files import NotWritten
 @click.command("configure")
 @asks_around
 def configure_command(asked: Asked, file: Path) -> None:
-    """Ask a running cluster, and what watches it, and write outrider.yaml; then `outrider build` works.
+    """Write outrider.yaml from a running cluster and its monitoring. Run `outrider build` afterwards.
 
-    It asks only the addresses given and the servers that Nomad names, and changes nothing without --create-token. A second
-    run keeps your edits. With ACLs the token needs agent:read and node:read; --create-token needs a management token.
+    The command connects only to the addresses that you give and to the cluster's servers. It changes nothing in the
+    cluster unless you pass --create-token. A second run keeps your edits to the file. With ACLs, the token needs
+    agent:read and node:read. The option --create-token needs a management token.
     """
     try:
         old = _old(file)
@@ -97,8 +98,8 @@ def _keep_regions(file: Path, old: str, settings: Settings, found: Found) -> Non
         for region in parse_settings(old).description.regions if lost else ():
             if region.name in lost:
                 raise ConfigureError(
-                    f"{file} watches the region {region.name}, which refuses this token, so the file stays as it is; "
-                    "give a token that was created with -global"
+                    f"{file} was not changed, because its region {region.name} refuses this token; give a token "
+                    "that was created with -global"
                 )
 
 
@@ -108,9 +109,9 @@ def _old(file: Path) -> str:
     except FileNotFoundError:
         return ""
     except OSError as error:
-        raise ConfigureError(f"{file} cannot be read: {error.strerror}; name another with -f") from None
+        raise ConfigureError(f"{file} cannot be read: {error.strerror}; give another file with -f") from None
     except NoText as error:
-        raise ConfigureError(f"{file} {error}, so it stays as it is; name another with -f") from None
+        raise ConfigureError(f"{file} {error}, so the file was not changed; give another file with -f") from None
 
 
 def _renewed(file: Path, old: str, found: Found, command: str) -> Renewal:
@@ -120,4 +121,4 @@ def _renewed(file: Path, old: str, found: Found, command: str) -> Renewal:
     try:
         return renewed(old, texts, command)
     except NotOurs as error:
-        raise ConfigureError(f"{file} {error}, so it stays as it is; name a new file with -f") from None
+        raise ConfigureError(f"{file} {error}, so the file was not changed; give a new file with -f") from None

@@ -27,12 +27,14 @@ _F = TypeVar("_F", bound=Callable[..., Any])
 
 
 def _grafana(command: _F) -> _F:
-    url = click.option("--grafana", "url", required=True, metavar="URL", help="Grafana's address, as in a browser.")
+    url = click.option(
+        "--grafana", "url", required=True, metavar="URL", help="The URL at which you open Grafana in a browser."
+    )
     token = click.option(
         "--token-file",
         type=click.Path(path_type=Path),
         required=True,
-        help="File with the token of a service account with the role Editor.",
+        help="File that contains a Grafana service account token. The account needs the Editor role.",
     )
     return settings_file(url(token(command)))
 
@@ -58,7 +60,8 @@ dashboards_group.add_command(preview_command)
 def build_command(file: Path, out: Path) -> None:
     """Write only the dashboards, and check them.
 
-    Provision OUT/dashboards, or use `import`. OUT/dashboards-by-hand is for Grafana's page "Import".
+    To load the dashboards, provision OUT/dashboards in Grafana, or run `outrider dashboards import`. To upload them on
+    Grafana's "Import" page, use the files in OUT/dashboards-by-hand.
     """
     with errors_as_sentences(SettingsError, GrafanaError):
         files = dashboard_files(load_settings(file).rules)
@@ -78,7 +81,7 @@ def build_command(file: Path, out: Path) -> None:
 def import_command(file: Path, url: str, token_file: Path, folder: str, *, dry_run: bool) -> None:
     """Import the dashboards into Grafana, replacing earlier versions of them.
 
-    If a dashboard with the same uid lacks the tag `outrider`, it is not Outrider's, and nothing is imported.
+    Nothing is imported if Grafana has a dashboard with the same uid but without the tag `outrider`.
     """
     with errors_as_sentences(SettingsError, GrafanaError):
         documents = _documents(file)
@@ -87,8 +90,8 @@ def import_command(file: Path, url: str, token_file: Path, folder: str, *, dry_r
         for uid, found in there.items():
             if found is not None and TAG not in (found["dashboard"].get("tags") or []):
                 raise GrafanaError(
-                    f"nothing was imported: the dashboard {uid!r} in Grafana at {url} lacks the tag {TAG!r}, so it may be "
-                    "somebody else's; give it another uid, or add the tag to replace it"
+                    f"nothing was imported: the dashboard {uid!r} in Grafana at {url} lacks the tag {TAG!r}, so "
+                    "it may not be Outrider's. To keep that dashboard, change its uid. To replace it, add the tag"
                 )
         _place(grafana, folder, dry_run=dry_run)
         counts = {"new": 0, "changed": 0, "unchanged": 0}
@@ -106,7 +109,7 @@ def import_command(file: Path, url: str, token_file: Path, folder: str, *, dry_r
 @dashboards_group.command("diff")
 @_grafana
 def diff_command(file: Path, url: str, token_file: Path) -> None:
-    """Show how the dashboards in Grafana differ from the settings. The exit code is 1 if they do."""
+    """Show how the dashboards in Grafana differ from the settings. The exit code is 1 if they differ."""
     differing = 0
     with errors_as_sentences(SettingsError, GrafanaError):
         documents = _documents(file)
@@ -188,7 +191,7 @@ def _token(path: Path) -> str:
         return read_token(path, GRAFANA_NAMES)
     except OSError as error:
         raise GrafanaError(
-            f"{shown_path(path)}: the token cannot be read: {error.strerror}; name its file with --token-file"
+            f"{shown_path(path)}: the token cannot be read: {error.strerror}; give the token file with --token-file"
         ) from None
     except TokenError as error:
         raise GrafanaError(str(error)) from None

@@ -62,28 +62,37 @@ def _shared_options(command: Callable[..., None]) -> Callable[..., None]:
 @click.pass_context
 @click.option("--nomad", metavar="URL", help="HTTP address of any agent of the cluster. [env: NOMAD_ADDR]")
 @settings_file
-@click.option("--client", metavar="NAME", help="The client that runs the job. [default: the first that fits]")
+@click.option("--client", metavar="NAME", help="The client that runs the job. [default: the first suitable client]")
 @click.option("--namespace", metavar="NAME", help="The job's namespace. [default: default]")
 @click.option(
-    "--driver", type=click.Choice([each.value for each in Driver]), help="[default: docker, if a client has it]"
+    "--driver",
+    type=click.Choice([each.value for each in Driver]),
+    help="The task driver. [default: docker, if a client has that driver]",
 )
-@click.option("--image", metavar="NAME", help="Outrider's image, for docker. [default: outrider:local]")
-@click.option("--program", metavar="PATH", help="Outrider's program on the client, for exec. [default: outrider]")
+@click.option("--image", metavar="NAME", help="Outrider's image, for the docker driver. [default: outrider:local]")
 @click.option(
-    "--volume", metavar="NAME", help=f"The host volume for the data; '' for a sticky disk. [default: {VOLUME}]"
+    "--program", metavar="PATH", help="Outrider's executable on the client, for the exec driver. [default: outrider]"
 )
-@click.option("--grafana/--no-grafana", default=None, help="Whether the job has Grafana. [default: grafana]")
-@click.option("--destroy", is_flag=True, help="Remove the job, its variable, policy and token. The data stays.")
+@click.option(
+    "--volume",
+    metavar="NAME",
+    help=f"The host volume for the data. Pass '' to use a sticky ephemeral disk instead. [default: {VOLUME}]",
+)
+@click.option("--grafana/--no-grafana", default=None, help="Whether the job includes Grafana. [default: grafana]")
+@click.option(
+    "--destroy", is_flag=True, help="Remove the job and its variable, ACL policy and token. The data is kept."
+)
 @click.option("--delete-data", is_flag=True, help="With --destroy: also delete the metrics and silences.")
-@click.option("-y", "--yes", is_flag=True, help="Do not ask.")
+@click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
 @_shared_options
 def deploy_group(
     ctx: click.Context, /, *, file: Path, destroy: bool, delete_data: bool, yes: bool, **options: Any
 ) -> None:
     """Run Prometheus, Alertmanager, Grafana and `outrider serve` as one Nomad job.
 
-    Shows the plan and asks first. Writes outrider.yaml if there is none, and saves the options there; secrets go into a
-    Nomad variable. Run it again to apply changes. With ACLs it needs a management token.
+    The command shows the plan and asks for confirmation. It saves your options in outrider.yaml, and creates that file
+    if necessary. Secrets are stored in a Nomad variable. Run the command again to apply changes. With ACLs, the command
+    needs a management token.
     """
     if ctx.invoked_subcommand is not None:
         return
@@ -95,7 +104,9 @@ def deploy_group(
         old = read_text(file) if file.exists() else ""
         has_address = bool(options["nomad"] or os.environ.get("NOMAD_ADDR"))
         if not old and not has_address:
-            raise click.UsageError("name an agent of the cluster, such as --nomad http://10.0.0.11:4646")
+            raise click.UsageError(
+                "give the address of any agent in the cluster, such as --nomad http://10.0.0.11:4646"
+            )
         api = _api(options)
         before = parse_settings(old or _configured(api), str(file))
         settings = _with_options(before, file, options)
@@ -113,7 +124,7 @@ def deploy_group(
 @click.option("--data", type=click.Path(path_type=Path), required=True)
 @click.argument("items", nargs=-1)
 def prepare_command(data: Path, items: tuple[str, ...]) -> None:
-    """Save the ITEMS of the job's variables and build the configuration. The job's first task runs this."""
+    """Save the ITEMS of the job's variables and build the configuration. The job's first task runs this command."""
     with errors_as_sentences(DeployError, SettingsError):
         prepare(Task(os.environ), data, items)
 
@@ -175,7 +186,7 @@ def _connected(api: ApiSettings, settings: Settings, file: Path, *, has_address:
 
 def _refuse_second_job(earlier: Cluster) -> None:
     if earlier.deployed().job is not None:
-        raise DeployError(f"the job runs in namespace {earlier.namespace}; remove it first with --destroy")
+        raise DeployError(f"the job already runs in namespace {earlier.namespace}; remove the job first with --destroy")
 
 
 def _deploy(
@@ -198,21 +209,29 @@ def _deploy(
         say(f"Wrote the job's addresses into {file}.")
     for note in rollout.ready(addresses, deployment.discovered_client(plan.settings), waiting):
         say(f"note: {note}")
-    say("", *_places(addresses), "", "Next: `outrider check`, and `outrider alert test` to notify your receivers.")
+    say(
+        "",
+        *_places(addresses),
+        "",
+        "Next, run `outrider check`. Then run `outrider alert test` to send a test notification.",
+    )
 
 
 def _destroy(cluster: Cluster, settings: Settings, *, deletes_data: bool, asks: bool) -> None:
     deployed = cluster.deployed()
     volume = volume_of(deployed.job) if deployed.job else settings.deploy.volume or VOLUME
     steps = Planner(cluster, deployed, rollout.Waiting()).destroying(volume, deletes_data=deletes_data)
-    _carry_out(steps, ["Nothing watches the cluster afterwards."] if deployed.job else [], asks=asks)
+    _carry_out(steps, ["After this, the cluster is not monitored."] if deployed.job else [], asks=asks)
     if any(each["Name"] == volume for each in deployed.volumes):
         if not deletes_data:
-            say(f"The data stays on the host volume {volume}. --destroy --delete-data deletes it.")
+            say(f"The data stays on the host volume {volume}. To delete the data, use --destroy --delete-data.")
     elif volume and deployed.job:
-        say(f"The data stays on the host volume {volume}, which is in the client's configuration; delete it there.")
+        say(
+            f"The data stays on the host volume {volume}. That volume is defined in the client's configuration, so "
+            "delete the data on the client."
+        )
     if deployed.operators.index:
-        say(f"Your variable {OPERATORS_VARIABLE} stays.")
+        say(f"Your variable {OPERATORS_VARIABLE} is kept.")
 
 
 def _carry_out(steps: Sequence[Step], warnings: Sequence[str], *, asks: bool) -> None:
@@ -227,7 +246,7 @@ def _carry_out(steps: Sequence[Step], warnings: Sequence[str], *, asks: bool) ->
         try:
             is_accepted = click.confirm("Apply this plan?")
         except click.Abort:
-            raise DeployError("no answer, so nothing was changed; in a script, add --yes") from None
+            raise DeployError("the plan was not confirmed, so nothing was changed; in a script, add --yes") from None
         if not is_accepted:
             fail("Cancelled. Nothing was changed.")
     for step in steps:

@@ -32,7 +32,7 @@ DEFAULT_LISTEN = "127.0.0.1:4651"
 
 def _not_too_often(_context: click.Context, option: click.Parameter, seconds: float) -> float:
     if seconds < 1:
-        raise click.BadParameter(f"{format_duration(seconds)} is too often; write 1s or more", param=option)
+        raise click.BadParameter(f"{format_duration(seconds)} is too short an interval; write 1s or more", param=option)
     return seconds
 
 
@@ -42,7 +42,7 @@ _INTERVAL = click.option(
     callback=_not_too_often,
     default=format_duration(ROUND_SECONDS),
     show_default=True,
-    help="How often to ask the clusters.",
+    help="How often to query the clusters.",
 )
 
 
@@ -63,7 +63,7 @@ def discovery_group() -> None:
 def serve_command(file: Path, listen: str, interval: float) -> None:
     """Serve the list of agents to Prometheus, for `discovery: http`.
 
-    GET /targets returns the list, and GET /metrics its age.
+    GET /targets returns the list, and GET /metrics reports the age of the list.
     """
     try:
         address = split_address(listen)
@@ -74,7 +74,7 @@ def serve_command(file: Path, listen: str, interval: float) -> None:
         server = DiscoveryServer(address, discovery)
     except OSError as error:
         raise click.ClickException(
-            f"cannot listen on {listen}: {error.strerror}; choose another with --listen"
+            f"cannot listen on {listen}: {error.strerror}; choose another address with --listen"
         ) from error
     thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.1}, name="discovery-http")
     thread.start()
@@ -100,7 +100,11 @@ def serve_command(file: Path, listen: str, interval: float) -> None:
     help="The directory of prometheus.yml.",
 )
 @_INTERVAL
-@click.option("--once", is_flag=True, help="Ask once. The exit code is 1 if a cluster did not answer completely.")
+@click.option(
+    "--once",
+    is_flag=True,
+    help="Query the clusters once, then exit. The exit code is 1 if a cluster's answer is missing or incomplete.",
+)
 def write_command(file: Path, out: Path, interval: float, *, once: bool) -> None:
     """Write the list of agents to files for Prometheus, for `discovery: file`.
 

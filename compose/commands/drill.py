@@ -68,30 +68,35 @@ _INTERRUPTED = 130
 
 @click.command("drill")
 @click.argument("names", metavar="[FAULT]...", nargs=-1)
-@click.option("--list", "lists", is_flag=True, help="List the faults and the alerts that each must cause.")
-@click.option("--servers", type=click.Choice([str(size) for size in SIZES]), help="Only clusters of this size.")
+@click.option("--list", "lists", is_flag=True, help="List the faults and the alerts that each fault must cause.")
+@click.option(
+    "--servers",
+    type=click.Choice([str(size) for size in SIZES]),
+    help="Test only clusters with this number of servers.",
+)
 @click.option(
     "--clients", type=click.IntRange(3, CLIENTS_MAX), default=CLIENTS, show_default=True, help="Clients per cluster."
 )
 @click.option(
     "--fast/--shipped",
     default=False,
-    help="Scrape, evaluate and notify every few seconds, or at the default intervals. Thresholds stay the same.",
+    help="Which intervals to use for scrapes, rule evaluation and notifications: a few seconds, or the defaults. The "
+    "alert thresholds are the same in both cases.",
     show_default="shipped",
 )
-@click.option("--repeat", type=click.IntRange(1), default=1, help="How often to repeat each fault.")
+@click.option("--repeat", type=click.IntRange(1), default=1, help="How many times to run each fault.")
 @click.option(
     "--churn",
     type=click.FloatRange(min=0.0, min_open=True),
     metavar="MINUTES",
-    help="Instead of faults, make harmless changes, which must cause no alert.",
+    help="Make harmless changes instead of faults. No alert may fire during these changes.",
 )
 @click.option(
     "--random",
     "random_seed",
     type=int,
     metavar="SEED",
-    help="Run random jobs, operations and faults that overlap, and check that job alerts page when they should.",
+    help="Run a random mix of overlapping jobs, operations and faults. Check that the alerts about jobs fire at the right times.",
 )
 @click.option(
     "--minutes",
@@ -104,15 +109,19 @@ _INTERRUPTED = 130
     "--judge",
     "record",
     type=click.Path(path_type=Path, dir_okay=False, exists=True),
-    help="Judge the record.json of an earlier --random drill again.",
+    help="Evaluate an earlier --random drill again, from its record.json.",
 )
-@click.option("--seed", type=int, help="Repeat the random choices of an earlier drill, which printed its seed.")
+@click.option(
+    "--seed",
+    type=int,
+    help="Repeat the random choices of an earlier drill. Use the seed that the earlier drill printed.",
+)
 @click.option(
     "--lanes",
     type=click.IntRange(1, LANES_MAX),
     default=LANES,
     show_default=True,
-    help="Clusters to run at the same time.",
+    help="Number of clusters to run at the same time.",
 )
 @click.option(
     "--out",
@@ -125,9 +134,14 @@ _INTERRUPTED = 130
     "--into",
     "earlier",
     type=click.Path(path_type=Path, dir_okay=False, exists=True),
-    help="Keep the results of other faults from this scoreboard.json.",
+    help="An earlier scoreboard.json. Its results are kept for the faults that this drill does not run.",
 )
-@click.option("--add", "adds", is_flag=True, help="With --into, also keep its results of the same faults.")
+@click.option(
+    "--add",
+    "adds",
+    is_flag=True,
+    help="With --into, also keep the earlier results for the faults that this drill runs again.",
+)
 @click.option("--json", "as_json", is_flag=True, help="Print the results as JSON, and the progress to stderr.")
 @click.option(
     "--markdown", "page", type=click.Path(path_type=Path, dir_okay=False), help="Also write the results as Markdown."
@@ -142,13 +156,13 @@ _INTERRUPTED = 130
 @click.option(
     "--nomad",
     type=click.Path(path_type=Path, dir_okay=False, exists=True, resolve_path=True),
-    help="Test with this Nomad program instead of Outrider's agent.",
+    help="Test with this Nomad binary instead of Outrider's agent.",
 )
 @click.option(
     "--upgrade-from",
     "older_nomad",
     type=click.Path(path_type=Path, dir_okay=False, exists=True, resolve_path=True),
-    help="An older Nomad program, for the fault rolling-upgrade.",
+    help="An older Nomad binary, used by the rolling-upgrade fault.",
 )
 @click.option(
     "--stack",
@@ -158,7 +172,7 @@ _INTERRUPTED = 130
     callback=lambda _context, _option, names: tuple(STACKS[name] for name in dict.fromkeys(names)),
     help="Watch the clusters with this monitoring stack. Repeat it: each stack gets its own results.",
 )
-@click.option("--keep", is_flag=True, help="Keep the clusters' directories with logs and notifications.")
+@click.option("--keep", is_flag=True, help="Keep each cluster's directory, which contains the logs and notifications.")
 @click.option("--port-base", default=PORT_BASE, show_default=True, help="First port to use.")
 @tools_folder
 def drill_command(
@@ -172,10 +186,11 @@ def drill_command(
     as_json: bool,
     **options: Any,
 ) -> None:
-    """Test the alerts: cause faults on clusters of their own, and compare the notifications with the expected ones.
+    """Test the alerts: cause faults on temporary clusters, and check that the expected notifications arrive.
 
-    Without FAULT, all faults are made, on 3 and on 5 servers. The results are in --out as scoreboard.json, .html and .txt.
-    The exit code is 0 only if every result is ok. A cluster of `outrider up` is not affected.
+    Without FAULT, the drill runs all faults on clusters of 3 and 5 servers. The results are written to the --out
+    directory as scoreboard.json, .html and .txt. The exit code is 0 only if every result is ok. The drill does not
+    affect a cluster that you started with `outrider up`.
     """
     if options["record"] is not None:
         _refuse_others("--judge", frozenset({"record"}))
@@ -192,7 +207,7 @@ def drill_command(
         options["seed"] if options["seed"] is not None else random.SystemRandom().randrange(1_000_000)
     )
     if adds and earlier is None:
-        raise click.UsageError("--add needs --into FILE, the scoreboard.json whose runs are added to")
+        raise click.UsageError("--add needs --into FILE; give the scoreboard.json to add the new runs to")
     kept = None if earlier is None else _read(earlier)
     if lists:
         for line in listing(faults):
@@ -208,7 +223,7 @@ def drill_command(
         sizes, options["lanes"], options["clients"] = sizes[:1], 1, len(CONTAINER_CLIENTS)
     jobs = jobs_of(faults, sizes, options["repeat"])
     if not jobs:
-        raise click.UsageError(f"none of these faults is made on {sizes[0]} servers: see outrider drill --list")
+        raise click.UsageError(f"none of these faults can run on {sizes[0]} servers: see outrider drill --list")
     say = _printer(to_stderr=as_json)
     agents = f" on Nomad {options['version']}" if options["version"] else ""
     say(f"{len(jobs)} faults{agents}, seed {seed}; the results will be in {options['out']}")
@@ -266,7 +281,7 @@ def _faults(names: Sequence[str], *, via: str) -> tuple[Fault, ...]:
     unknown = [fault.name for fault in chosen if fault not in known]
     if unknown:
         core = ", ".join(fault.name for fault in known)
-        raise click.UsageError(f"{unknown[0]} is not made in containers; these are: {core}")
+        raise click.UsageError(f"{unknown[0]} cannot run in containers; these faults can: {core}")
     return chosen or known
 
 
@@ -284,7 +299,7 @@ def _version(nomad: Path | None, *, via: str) -> str:
     if nomad is None:
         return ""
     if via == COMPOSE:
-        raise click.UsageError("--nomad runs as processes alone: leave --via out")
+        raise click.UsageError("--nomad works only with local processes: leave --via out")
     try:
         return version_of(nomad)
     except Unable as error:
@@ -334,7 +349,7 @@ def _churn(minutes: float, options: dict[str, Any]) -> int:
     clock, seed = SystemClock(), options["seed"]
     pause = Pause(clock)
     say = _printer(to_stderr=False)
-    say(f"{minutes:g} minutes of healthy change, seed {seed}")
+    say(f"{minutes:g} minutes of harmless changes, seed {seed}")
     stage = _Stages(pause, options).make(int(options["servers"] or SIZES[0]), Setup.EXPORTER)
     with _interruptible(pause, say), _explained():
         try:
@@ -368,7 +383,7 @@ def _given() -> dict[str, str]:
 def _refuse_others(option: str, allowed: frozenset[str]) -> None:
     for name, written in _given().items():
         if name not in allowed:
-            raise click.UsageError(f"{written} does not go with {option}: leave one of them out")
+            raise click.UsageError(f"{written} cannot be combined with {option}: leave one of them out")
 
 
 def _random(options: dict[str, Any]) -> int:
@@ -423,7 +438,7 @@ def _interruptible(pause: Pause, say: Callable[[str], None]) -> Iterator[None]:
 
     def interrupt(_number: int, _frame: FrameType | None) -> None:
         if not pause.is_stopped:
-            say("ending the clusters")
+            say("stopping the clusters")
             pause.stop()
 
     before = {number: signal.signal(number, interrupt) for number in (signal.SIGINT, signal.SIGTERM)}
@@ -507,7 +522,7 @@ def _joined(kept: Scoreboard, board: Scoreboard, file: Path | None, *, adds: boo
     try:
         return joined(kept, board, adds=adds)
     except ValueError as error:
-        click.echo(f"{file} is left as it is: {error}", err=True)
+        click.echo(f"{file} was not changed: {error}", err=True)
         return board
 
 

@@ -88,7 +88,10 @@ class _Choice:
             if self.cluster in {"", cluster} and self.region in {"", region}
         }
         if len(found) > 1:
-            log.warning("Consul's checks are not watched: regions differ in their Consul; give -cluster and -region")
+            log.warning(
+                "Consul's checks are not watched: the regions have different Consul settings; choose one region with "
+                "-cluster and -region"
+            )
         return found.pop() if len(found) == 1 else None
 
     def _region(self, regions: tuple[Region, ...]) -> Region:
@@ -100,8 +103,9 @@ class _Choice:
         names = ", ".join(f"{region.cluster}/{region.name}" for region in regions)
         which = "none" if not found else "more than one"
         raise click.ClickException(
-            f"{self.file}: of cluster {self.cluster or 'any'!r} and region {self.region or 'any'!r} there is {which} in "
-            f"{names}; an exporter watches one region: choose it with -cluster and -region"
+            f"{self.file}: {which} of the regions {names} matches cluster {self.cluster or 'any'!r} and region "
+            f"{self.region or 'any'!r}. An exporter watches exactly one region: choose the region with -cluster "
+            "and -region"
         )
 
 
@@ -117,7 +121,7 @@ def with_credentials(command: Callable[..., None]) -> Callable[..., None]:
     "-f",
     "--file",
     type=click.Path(path_type=Path),
-    help="Take the servers, TLS files, token and Consul from this outrider.yaml.",
+    help="Take the servers, TLS files, token and Consul settings from this outrider.yaml.",
 )
 @click.option("--cluster", default="", help="The cluster to watch, if the file has several.")
 @click.option("--region", default="", help="The region to watch, if the file has several.")
@@ -126,16 +130,17 @@ def with_credentials(command: Callable[..., None]) -> Callable[..., None]:
     "servers",
     multiple=True,
     metavar="NAME=HOST:PORT",
-    help="A server to watch, without a file; repeatable. NAME must be its label `instance` in Prometheus.",
+    help="A server to watch, if you use no settings file. Can be repeated. NAME must equal the server's `instance` "
+    "label in Prometheus.",
 )
 @click.option("--listen", default=DEFAULT_LISTEN, show_default=True, help="Address to listen on.")
-@click.option("--poll", type=Duration(), default="5s", show_default=True, help="How often to ask each server.")
+@click.option("--poll", type=Duration(), default="5s", show_default=True, help="How often to query each server.")
 @click.option(
     "--lists",
     type=Duration(),
     default="30s",
     show_default=True,
-    help="Shortest interval between reads of the node, job and other lists.",
+    help="Minimum time between two reads of a list, such as the list of nodes or jobs.",
 )
 @click.option("--timeout", type=Duration(), default="2s", show_default=True, help="How long to wait for an answer.")
 @click.option(
@@ -143,21 +148,24 @@ def with_credentials(command: Callable[..., None]) -> Callable[..., None]:
     type=float,
     default=CHECKS_PER_SECOND,
     show_default=True,
-    help="Maximum number of allocations whose Nomad check results are read each second.",
+    help="Rate limit for reading the results of Nomad service checks, in allocations per second.",
 )
 @click.option(
     "--state-file",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="Directory that records which groups have served and which checks have passed, so that a restart misses no page about them.",
+    help="Directory for the exporter's state. The state records which task groups and checks have been healthy, so "
+    "that no page is missed after a restart.",
 )
 @click.option(
-    "--tls", is_flag=True, help="Use TLS. Any other TLS option below implies it, and so does https:// in NOMAD_ADDR."
+    "--tls",
+    is_flag=True,
+    help="Use TLS. TLS is also used if you give any TLS option below, or if NOMAD_ADDR starts with https://.",
 )
 @with_credentials
 @click.option(
     "--token-file",
     type=click.Path(path_type=Path),
-    help="File with the token, instead of --token; SIGHUP reads it again.",
+    help="Read the token from this file instead of --token. The file is read again on SIGHUP.",
 )
 @click.option(
     "--log-level", type=click.Choice(["DEBUG", "INFO", "WARNING", "ERROR"]), default="INFO", show_default=True
@@ -179,16 +187,16 @@ def exporter_command(
     state_file: Path | None = None,
     **options: Any,
 ) -> None:
-    """Export what Nomad's own metrics lack, such as each server's view of the leader.
+    """Export metrics that Nomad does not provide, such as which leader each server sees.
 
-    Watches the servers of one region through their API, and serves /metrics and /healthz. It only reads. SIGHUP reloads
-    the settings file and the token.
+    Watches the servers of one region through their API, and serves /metrics and /healthz. The exporter only reads
+    from Nomad. SIGHUP reloads the settings file and the token.
     """
     logging.basicConfig(level=log_level, format="%(asctime)s [%(levelname)s] %(name)s: %(message)s")
     choice = _Choice(file, cluster, region, servers)
     credentials = taken_credentials(options)
     if token_file is not None and credentials["token"]:
-        raise click.UsageError("-token and -token-file both name a token; give one of them")
+        raise click.UsageError("-token and -token-file cannot be combined; give one of them")
 
     def read() -> ExporterSettings:
         servers, api, is_https = choice.watched(given_api(token_file, credentials))
@@ -221,7 +229,7 @@ def _serve(read: Callable[[], ExporterSettings], listen: str) -> None:
         exporter = Exporter(settings, host_and_port(listen), version=version("outrider"))
     except OSError as error:
         raise click.ClickException(
-            f"cannot listen on {listen}: {error.strerror}; choose another with -listen"
+            f"cannot listen on {listen}: {error.strerror}; choose another address with -listen"
         ) from None
 
     def reload() -> None:
@@ -260,15 +268,17 @@ def given_api(
         api = from_options({**credentials, "token": read_token(token_file)} if token_file else credentials, environment)
     except OSError as error:
         raise click.ClickException(
-            f"{shown_path(token_file or '')}: the token cannot be read: {error.strerror}; name its file with -token-file"
+            f"{shown_path(token_file or '')}: the token cannot be read: {error.strerror}; give the token file with -token-file"
         ) from None
     except ValueError as error:
         raise click.ClickException(str(error)) from None
     for path in (api.ca_cert, api.client_cert, api.client_key):
         if path and not Path(path).is_file():
-            raise click.ClickException(f"{path}: there is no such file; name another for TLS")
+            raise click.ClickException(f"{path}: there is no such file; correct the path of this TLS file")
     if api.ca_path and not Path(api.ca_path).is_dir():
-        raise click.ClickException(f"{api.ca_path}: there is no such directory of CAs; name another with -ca-path")
+        raise click.ClickException(
+            f"{api.ca_path}: there is no such directory; give the directory of CA certificates with -ca-path"
+        )
     return api
 
 

@@ -46,7 +46,10 @@ def _interval(name: str, seconds: float, text: str) -> Callable[[_F], _F]:
 @click.command("up")
 @_folder
 @click.option(
-    "--servers", default=_SHIPPED.servers, show_default=True, help="Number of servers; 3 survive the loss of one."
+    "--servers",
+    default=_SHIPPED.servers,
+    show_default=True,
+    help="Number of servers. A cluster of 3 survives the loss of one server.",
 )
 @click.option("--clients", default=_SHIPPED.clients, show_default=True, help="Number of clients, which run tasks.")
 @click.option("--port-base", default=_SHIPPED.port_base, show_default=True, help="First port of the first agent.")
@@ -56,7 +59,8 @@ def _interval(name: str, seconds: float, text: str) -> Callable[[_F], _F]:
 @click.option(
     "--exporter-port",
     type=int,
-    help="Port of `outrider serve`, which watches the jobs; 0 runs none.  [default: 4 above --port-base]",
+    help="Port of `outrider serve`, which watches the jobs. With 0, `outrider serve` is not started.  [default: 4 "
+    "above --port-base]",
 )
 @click.option(
     "--tls", is_flag=True, help="Use mutual TLS between agents. The certificates are created for this cluster."
@@ -65,7 +69,9 @@ def _interval(name: str, seconds: float, text: str) -> Callable[[_F], _F]:
 @_interval("--evaluation-interval", _SHIPPED.evaluation_interval_seconds, "How often Prometheus evaluates the rules.")
 @_interval("--group-wait", _SHIPPED.group_wait_seconds, "How long Alertmanager waits before a first notification.")
 @_interval(
-    "--group-interval", _SHIPPED.group_interval_seconds, "How long Alertmanager waits before it notifies of changes."
+    "--group-interval",
+    _SHIPPED.group_interval_seconds,
+    "How long Alertmanager waits before it sends a notification about changes.",
 )
 @tools_folder
 def up_command(
@@ -79,8 +85,8 @@ def up_command(
 ) -> None:
     """Start a cluster with its monitoring on 127.0.0.1.
 
-    If the cluster is running, this starts only the processes that were killed, with their data. Otherwise a new cluster
-    starts, with two small jobs.
+    If the cluster is already running, the command restarts only the killed processes, which keep their data. Otherwise,
+    the command starts a new cluster with two small jobs.
     """
     try:
         settings = LocalSettings(
@@ -105,7 +111,7 @@ def up_command(
         try:
             run_demo_jobs(settings)
         except ApiFailure as error:
-            click.echo(f"the cluster runs without its two jobs, which were refused: {error}")
+            click.echo(f"the cluster is running, but it refused the two example jobs: {error}")
     click.echo(screen(cluster))
 
 
@@ -153,9 +159,13 @@ def screen(cluster: LocalCluster) -> str:
                 "After a minute, the warning NomadQuorumAtRisk arrives.",
             ),
             *_attempt(
-                f"{outrider} ps{elsewhere}", "shows the new leader. Kill it too, and the page NomadQuorumLost arrives."
+                f"{outrider} ps{elsewhere}",
+                "shows the new leader. If you kill that server too, the page NomadQuorumLost arrives.",
             ),
-            *_attempt(f"{outrider} up{elsewhere}", "with the same options starts them again, and the alerts resolve."),
+            *_attempt(
+                f"{outrider} up{elsewhere}",
+                "restarts the killed servers, if you give the same options. The alerts then resolve.",
+            ),
             *_attempt(
                 f"{outrider} alert test -f {_relative(settings.directory / 'outrider.yaml')}",
                 "sends a test notification.",

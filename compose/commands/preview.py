@@ -53,7 +53,7 @@ def _prometheus(_context: click.Context, option: click.Parameter, url: str) -> P
     type=click.IntRange(0, 65_535),
     default=DEFAULT_PORT,
     show_default=True,
-    help="Port on 127.0.0.1; 0 takes any free one.",
+    help="Port on 127.0.0.1; 0 picks any free port.",
 )
 @click.option("--from", "start", metavar="TIME", help="Start of the time range: now-6h, or 2026-11-29T16:00:00Z.")
 @click.option("--to", "end", metavar="TIME", help="End of the time range. [default: now]")
@@ -64,7 +64,7 @@ def _prometheus(_context: click.Context, option: click.Parameter, url: str) -> P
     type=Duration(),
     default="15s",
     show_default=True,
-    help="How often Prometheus scrapes. Limits how fine the plots are.",
+    help="How often Prometheus scrapes. This limits the resolution of the graphs.",
 )
 @click.option("--open", "opens", is_flag=True, help="Open the page in a browser.")
 def preview_command(
@@ -80,7 +80,7 @@ def preview_command(
 ) -> None:
     """Show the dashboards on a local page, without Grafana.
 
-    Uses the same files and queries as Grafana. Needs only a Prometheus, and loads nothing from elsewhere.
+    Uses the same files and queries as Grafana. Needs only a Prometheus, and loads nothing from other hosts.
     """
     if last is not None and (start is not None or end is not None):
         raise click.UsageError("--last cannot be combined with --from and --to: leave one of them out")
@@ -94,7 +94,8 @@ def preview_command(
         prometheus.query("1", server.preview.clock.wall())
     except PrometheusFailure as error:
         click.echo(
-            f"note: {error} Panels show this error until Prometheus answers; choose another with --prometheus", err=True
+            f"note: {error} Panels show this error until Prometheus answers; choose another Prometheus with --prometheus",
+            err=True,
         )
     if opens:
         threading.Thread(target=webbrowser.open, args=(url,), daemon=True).start()
@@ -148,7 +149,7 @@ def _server(
     except (ModelError, ValueError) as error:
         fail(f"Error: {error}")
     except OSError as error:
-        fail(f"Error: cannot listen on 127.0.0.1:{port}: {error.strerror}; choose another with --port")
+        fail(f"Error: cannot listen on 127.0.0.1:{port}: {error.strerror}; choose another port with --port")
 
 
 def _installing() -> str:

@@ -29,16 +29,22 @@ OTHERS_MAX = 10
 @click.command("runbook")
 @click.argument("alert")
 @settings_file
-@click.option("--prometheus", metavar="URL", help="Ask this Prometheus for the alert. [default: from the settings]")
 @click.option(
-    "--label", "labels", multiple=True, metavar="NAME=VALUE", help="Choose among several alerts by a label; repeatable."
+    "--prometheus", metavar="URL", help="Look up the firing alert in this Prometheus. [default: from the settings]"
+)
+@click.option(
+    "--label",
+    "labels",
+    multiple=True,
+    metavar="NAME=VALUE",
+    help="If the alert fires several times, choose one by this label. Can be repeated.",
 )
 def runbook_command(
     alert: str, file: Path = DEFAULT_FILE, prometheus: str | None = None, labels: tuple[str, ...] = ()
 ) -> None:
     """Show what ALERT means, where to look first and what to do.
 
-    While the alert fires, the commands have its cluster, job and instance filled in.
+    If the alert is firing, its cluster, job and instance are filled into the runbook's commands.
     """
     _check_name(alert)
     chosen = given_labels(labels)
@@ -78,7 +84,9 @@ def _check_name(alert: str) -> None:
 def _settings(file: Path, notes: list[str]) -> Settings | None:
     """Return the settings, or None. A missing or broken file must not keep anyone from a runbook."""
     if file == DEFAULT_FILE and not file.exists():
-        notes.append(f"There is no {file} here, so this page has the default thresholds. Name yours with -f.")
+        notes.append(
+            f"There is no {file} here, so this page has the default thresholds. Give your settings file with -f."
+        )
         return None
     try:
         return load_settings(file)
@@ -95,7 +103,7 @@ def _ask(urls: list[str], alert: str, settings: Settings | None, notes: list[str
             alerts = firing(url, alert, dialect, SystemClock().wall(), credentials_for(url, settings))
             found = {tuple(each.items()) for each in alerts}
         except PrometheusFailure as error:
-            notes.append(f"Warning: cannot ask for the alert's labels: {error}")
+            notes.append(f"Warning: cannot look up the alert's labels: {error}")
         else:
             return url, [dict(each) for each in sorted(found)]
     return "", []
@@ -129,7 +137,10 @@ def _others(found: list[dict[str, str]]) -> Iterator[str]:
     if len(found) < 2:
         return
     differing = _differing(found)
-    yield f"The alert fires {len(found)} times. This page is for the first one. To choose another, add its options:"
+    yield (
+        f"The alert fires {len(found)} times. This page is for the first one. To choose another, add the options from "
+        "one of these lines:"
+    )
     for each in found[:OTHERS_MAX]:
         yield "  " + " ".join(f"--label {shell_word(f'{name}={each[name]}')}" for name in differing if name in each)
     if len(found) > OTHERS_MAX:

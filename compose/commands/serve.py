@@ -40,18 +40,20 @@ log = logging.getLogger("outrider.serve")
 @click.option(
     "--listen",
     metavar="HOST:PORT",
-    help="Address to listen on.  [default: serve.address if that is loopback, else its port on all interfaces]",
+    help="Address to listen on.  [default: the port of serve.address on all interfaces; if serve.address is a "
+    "loopback address, only that address]",
 )
 @click.option(
     "--state-dir",
     type=click.Path(path_type=Path, file_okay=False),
-    help="Where to keep the agents and the services that passed their checks, so that a restart loses no alert.  "
-    "[default: the folder that systemd or Nomad provides, else ~/.local/state/outrider/PORT]",
+    help="Directory for the state. The state records the known agents and which services have passed their checks, so "
+    "that no alert is lost after a restart.  [default: the folder that systemd or Nomad provides, else "
+    "~/.local/state/outrider/PORT]",
 )
 @click.option(
     "--token-file",
     type=click.Path(path_type=Path),
-    help="File with the token, instead of --token. A new token in the file is used within seconds.",
+    help="Read the token from this file instead of --token. A new token in the file is used within seconds.",
 )
 @with_credentials
 @click.option(
@@ -59,7 +61,7 @@ log = logging.getLogger("outrider.serve")
     type=click.FloatRange(1, 500),
     default=CHECKS_PER_SECOND,
     show_default=True,
-    help="Maximum number of allocations per region whose Nomad check results are read each second.",
+    help="Rate limit for reading the results of Nomad service checks, in allocations per second for each region.",
 )
 @click.option(
     "--log-level", type=click.Choice(["DEBUG", "INFO", "WARNING", "ERROR"]), default="INFO", show_default=True
@@ -73,15 +75,15 @@ def serve_command(
     log_level: str,
     **options: Any,
 ) -> None:
-    """Run the exporter, the discovery and the runbook pages for all regions of outrider.yaml.
+    """Run the exporter, service discovery and the runbook pages for all regions of outrider.yaml.
 
-    Serves /metrics, /targets and /runbooks on one port. It only reads from Nomad; with ACLs it needs a token with
-    generated/policy.hcl. SIGHUP reloads the settings file.
+    Serves /metrics, /targets and /runbooks on one port. The command only reads from Nomad. With ACLs, it needs a token
+    that has the policy in generated/policy.hcl. SIGHUP reloads the settings file.
     """
     logging.basicConfig(level=log_level, format="%(asctime)s [%(levelname)s] %(name)s: %(message)s")
     credentials = taken_credentials(options)
     if token_file is not None and credentials["token"]:
-        raise click.UsageError("-token and -token-file both name a token; give one of them")
+        raise click.UsageError("-token and -token-file cannot be combined; give one of them")
 
     def read() -> Plan:
         # The servers and their regions are in the file.
@@ -99,7 +101,10 @@ def serve_command(
         for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
             signal.signal(number, lambda received, _: signals.put(received))
         if serve is None:
-            log.warning("%s has no section `serve`; add it and run `outrider build`, so that Prometheus uses it", file)
+            log.warning(
+                "%s has no section `serve`; add that section and run `outrider build`, so that Prometheus uses `outrider serve`",
+                file,
+            )
         host, port = server.server_address[:2]
         folder = state_dir or default_folder(os.environ, port)
         gc.set_threshold(GC_OBJECTS)

@@ -77,12 +77,12 @@ def silence_group() -> None:
 
 @silence_group.command("add")
 @click.argument("name", required=False)
-@click.option("--for", "duration", required=True, help="How long, such as 30m or 2h.")
+@click.option("--for", "duration", required=True, help="How long the silence lasts, such as 30m or 2h.")
 @click.option("--region", help="The region of NAME. Without NAME, silence the whole region.")
 @click.option("--cluster", help="The cluster, if the settings have several.")
 @click.option("--with-risk", is_flag=True, help="Also silence NomadQuorumAtRisk in the server's region.")
 @click.option("--comment", help="The reason, shown in Alertmanager.")
-@click.option("--yes", is_flag=True, help="Allow more than 24 hours.")
+@click.option("--yes", is_flag=True, help="Allow a silence longer than 24 hours.")
 @_address
 def add_command(
     name: str | None,
@@ -98,7 +98,7 @@ def add_command(
 ) -> None:
     """Silence the alerts about NAME, a server or client.
 
-    NAME is its name in the settings, or its label `instance` in Prometheus.
+    NAME is the agent's name in the settings, or the agent's `instance` label in Prometheus.
     """
     with errors_as_sentences(AlertmanagerError, MaintenanceError, SettingsError):
         settings = load_settings(file)
@@ -136,7 +136,8 @@ def end_command(silence_id: str, file: Path, alertmanager: str | None) -> None:
         held = {silence.id for silence in alertmanagers.silences()}
         if silence_id not in held:
             raise MaintenanceError(
-                f"there is no silence {silence_id!r} at {alertmanagers.last}; `outrider silence list` shows the active ones"
+                f"there is no silence {silence_id!r} at {alertmanagers.last}; `outrider silence list` shows the "
+                "active silences"
             )
         alertmanagers.end_silence(silence_id)
         say(f"Ended {silence_id}.")
@@ -170,13 +171,15 @@ def _plan(settings: Settings, name: str | None, where: Where, clock: Clock, *, w
                 raise
             if with_risk:
                 raise MaintenanceError(
-                    f"{name} is not in the settings, so --with-risk cannot tell what is at risk: leave it out"
+                    f"{name} is not in the settings, so --with-risk cannot tell which quorum is at risk: leave --with-risk out"
                 ) from None
             return plan
     if where.region is None:
         raise MaintenanceError("give the name of a server or client, or --region")
     if with_risk:
-        raise MaintenanceError("--with-risk is for one server; --region silences all warnings anyway")
+        raise MaintenanceError(
+            "--with-risk applies only to a single server; --region already silences all warnings of the region"
+        )
     return plan_region(settings, where.region, where.cluster)
 
 
@@ -188,14 +191,18 @@ def _fit(settings: Settings, plan: Plan, clock: Clock) -> Iterator[str]:
         return
     match _targets(settings, plan, clock):
         case None:
-            yield f"Prometheus at {url} does not answer, so it is unknown whether this silence matches a target: check {selector}."
+            yield (
+                f"Prometheus at {url} does not answer, so it is unknown whether this silence matches a target. To "
+                f"check, run the query {selector}."
+            )
         case 0:
             yield (
-                f"WARNING: this silence matches no target of Prometheus at {url}, so the alerts still arrive: {selector} is "
-                "empty. Compare your targets' labels with `labels` in the settings, and use the label `instance` as NAME."
+                f"WARNING: this silence matches no target of Prometheus at {url}, so you will still be notified. "
+                f"The query {selector} returns nothing. Compare your targets' labels with `labels` in the "
+                "settings. For NAME, use the value of the target's `instance` label."
             )
         case number:
-            yield f"It matches {number} target{'s' if number > 1 else ''} of Prometheus."
+            yield f"The silence matches {number} target{'s' if number > 1 else ''} of Prometheus."
 
 
 def _targets(settings: Settings, plan: Plan, clock: Clock) -> int | None:
@@ -218,8 +225,8 @@ def _seconds(duration: str, *, is_confirmed: bool) -> float:
         raise MaintenanceError(f"--for is {duration!r}; it must be longer than 0s")
     if seconds > LONGEST_SECONDS and not is_confirmed:
         raise MaintenanceError(
-            f"--for is {duration}, longer than {format_duration(LONGEST_SECONDS)}: a long silence is easily forgotten and "
-            "hides the next fault; shorten it, or add --yes"
+            f"--for is {duration}, longer than {format_duration(LONGEST_SECONDS)}: a long silence is easily "
+            "forgotten and can hide the next fault; shorten the silence, or add --yes"
         )
     return seconds
 

@@ -58,7 +58,7 @@ def _prometheus(context: click.Context, option: click.Parameter, url: str | None
 @click.option(
     "--prometheus", metavar="URL", callback=_prometheus, help="Also show firing alerts and the leader's uptime."
 )
-@click.option("--cluster", default="", help="The region's cluster, if that Prometheus watches several.")
+@click.option("--cluster", default="", help="The cluster to show alerts for, if Prometheus monitors several clusters.")
 @click.option("--region", default="", metavar="NAME", help="The region to show. [env: NOMAD_REGION]")
 @click.option(
     "--watch",
@@ -75,7 +75,7 @@ def _prometheus(context: click.Context, option: click.Parameter, url: str | None
     "file",
     type=click.Path(path_type=Path),
     is_eager=True,
-    help="Settings file with the login for Prometheus, and the token that is used if you give none. "
+    help="The settings file. It supplies the login for Prometheus. If you give no token, it also supplies the token. "
     "[default: outrider.yaml]",
 )
 @asks_agents
@@ -92,7 +92,8 @@ def top_command(
 ) -> None:
     """Show the state of a region: leader, servers, nodes, evaluations, alerts.
 
-    Asks the first agent that answers, and only reads. The token needs agent:read, node:read, operator:read and read-job.
+    Reads from the first agent that answers, and changes nothing.
+    The token needs agent:read, node:read, operator:read and read-job.
     The exit code is 0 if there is a leader, 1 if there is none, and 2 if no agent answered.
     """
     settings = with_overrides(_with_token(api, file, addresses), {"region": region, "timeout_seconds": TIMEOUT_SECONDS})

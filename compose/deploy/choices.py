@@ -55,7 +55,7 @@ RECEIVER_OPTIONS = (
         "webhook",
         "url_file",
         "URL",
-        "Call this URL once a minute, so that its service alerts you when the monitoring stops.",
+        "URL of a dead man's switch service. The URL is called once a minute, and the service alerts you if the calls stop.",
         {"severities": [], "watchdog": True, "send_resolved": False},
     ),
 )
@@ -104,8 +104,8 @@ def candidates(nodes: Sequence[Body], servers: Collection[str], driver: str, cli
     if not found:
         who = f"client {client} is not" if client else "no client is"
         raise DeployError(
-            f"{who} ready and eligible with a healthy driver {' or '.join(each.value for each in drivers)}; "
-            "see `nomad node status -verbose`, or choose with --client and --driver"
+            f"{who} ready and eligible with a healthy {' or '.join(each.value for each in drivers)} driver; see "
+            "`nomad node status -verbose`, or choose a client and a driver with --client and --driver"
         )
     return found
 
@@ -115,7 +115,7 @@ def settle(document: Document, node: Body, driver: Driver, *, has_acl: bool, reg
     version = node["Attributes"].get("nomad.version", "")
     if is_older(version, OLDEST):
         raise DeployError(
-            f"client {node['Name']} runs Nomad {version}, and the job needs {OLDEST} or newer; upgrade the client"
+            f"client {node['Name']} runs Nomad {version}, but the job needs {OLDEST} or newer; upgrade the client"
         )
     document.put("deploy", "client", value=node["Name"])
     document.put("deploy", "driver", value=driver.value)
@@ -141,7 +141,7 @@ def needs_volume(deploy: DeploySettings, node: Body, volumes: Sequence[Body]) ->
         return False
     if not can_make_volumes(node):
         raise DeployError(
-            f"client {node['Name']} has no host volume {deploy.volume!r}; add a `host_volume` block to its "
-            "configuration, or use a sticky disk with --volume ''"
+            f"client {node['Name']} has no host volume {deploy.volume!r}; add a `host_volume` block to the "
+            "client's configuration, or use a sticky disk with --volume ''"
         )
     return True

@@ -80,7 +80,8 @@ class Cluster:
         job = self.get(f"/v1/job/{JOB}")
         if job is not None and not MARK.items() <= (job.get("Meta") or {}).items():
             raise DeployError(
-                f"namespace {self.namespace} has a job {JOB} that Outrider did not write; choose another with --namespace"
+                f"namespace {self.namespace} already has a job named {JOB}, which Outrider did not create; choose "
+                "another namespace with --namespace"
             )
         own, operators = (self.variable(path) for path in variable_paths(JOB))
         tokens = self.get("/v1/acl/tokens") or () if has_acl else ()
@@ -149,4 +150,4 @@ class Cluster:
         if not isinstance(error, ApiError) or error.status == HTTPStatus.FORBIDDEN:
             return DeployError(explained(place, error, self._api.settings, MANAGEMENT_TOKEN))
         remedy = "; try again when the cluster has a leader" if "No cluster leader" in error.body else ""
-        return DeployError(f"{place} refuses with {error.status} ({error.body.strip()}){remedy}")
+        return DeployError(f"{place} refused the request with status {error.status} ({error.body.strip()}){remedy}")

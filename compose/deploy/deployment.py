@@ -33,7 +33,8 @@ def plan(cluster: Cluster, settings: Settings, file: str, secrets: Mapping[str, 
     """Return the plan for the first client on which the job fits. Changes nothing. Raises DeployError, SettingsError."""
     if settings.rules.has_existing_receivers:
         raise DeployError(
-            f"{file} uses receivers of your own Alertmanager, but the job runs a new Alertmanager; name another file with -f"
+            f"{file} uses receivers of your own Alertmanager, but the job runs a new Alertmanager; give another "
+            "settings file with -f"
         )
     deployed, servers = cluster.deployed(), cluster.servers()
     planner = Planner(cluster, deployed, waiting)
@@ -51,8 +52,8 @@ def plan(cluster: Cluster, settings: Settings, file: str, secrets: Mapping[str, 
             return Plan(settings=chosen, steps=planner.deploying(wish, trial, items), warnings=warnings)
         refusals.append(f"on {node['Name']}, {reason}")
     raise DeployError(
-        f"the job does not fit: {'; '.join(dict.fromkeys(refusals))}; name a client with --client, or set other ports "
-        f"or fewer resources under `deploy` in {file}"
+        f"the job does not fit: {'; '.join(dict.fromkeys(refusals))}; choose a client with --client, or change "
+        f"the ports or lower the resources under `deploy` in {file}"
     )
 
 
@@ -99,9 +100,9 @@ def _wish(settings: Settings, node: Body, deployed: Deployed) -> Wish:
 def _warnings(settings: Settings, *, is_on_server: bool) -> Iterator[str]:
     client = settings.deploy.client
     if Severity.CRITICAL.value in unheard(settings):
-        yield "Nobody is paged. Add --webhook, --slack or --pagerduty, or write `receivers` into the settings."
+        yield "Nobody is paged. Add --webhook, --slack or --pagerduty, or add `receivers` to the settings."
     if not any(each.watchdog for each in settings.rules.receivers):
         yield f"If {client} is lost, the monitoring stops and nobody is notified. Add --dead-mans-switch URL."
     if is_on_server:
-        yield f"{client} is also a server. If it is one of the servers that fail, no page is sent."
-    yield "These ports have no login. Everyone who reaches them can read all metrics and silence alerts."
+        yield f"{client} is also a server. If this server fails during an outage, the monitoring stops too, and no page is sent."
+    yield "These ports have no login. Anyone with access to the ports can read all metrics and can silence alerts."

@@ -66,7 +66,7 @@ def prepare(task: Task, data: Path, items: Sequence[str]) -> None:
         own.mkdir(0o700, parents=True)
     except OSError as error:
         raise DeployError(
-            f"the volume cannot be written: {error.strerror}; make the user `nobody` (65534) its owner"
+            f"the volume cannot be written: {error.strerror}; make the user `nobody` (65534) the owner of the volume"
         ) from None
     write_files(
         [File(own / name, text, mode=0o600) for name, text in values.items()]
@@ -110,7 +110,9 @@ def _values(task: Task, items: Sequence[str]) -> dict[str, str]:
     # Alertmanager before 0.28 takes a final line break for a part of the secret.
     values = {name: found.get(name, "").removeprefix("\ufeff").strip() for name in items}
     if missing := [name for name, text in values.items() if not text]:
-        raise DeployError(f"the variable {paths[1]} lacks {', '.join(missing)}; add each with `nomad var put`")
+        raise DeployError(
+            f"the variable {paths[1]} lacks {', '.join(missing)}; add each missing item with `nomad var put`"
+        )
     return values
 
 
@@ -138,7 +140,7 @@ def _read(folder: Path, path: str, namespace: str) -> Mapping[str, str]:
         body = answer.read()
     except FileNotFoundError:
         raise DeployError(
-            "the task has no api.sock; the client's `data_dir` must be shorter than 40 characters"
+            "the task has no api.sock; the path of the client's `data_dir` must be shorter than 40 characters"
         ) from None
     except (OSError, http.client.HTTPException) as error:
         raise DeployError(f"the variable {path} cannot be read: {error}; the task tries again") from None

@@ -93,7 +93,7 @@ def _failure(cluster: Cluster, allocation: str, task: str, reason: str, *, versi
     if deployment.get("Status") == "running":
         answer = cluster.put(f"/v1/deployment/fail/{deployment['ID']}", {"DeploymentID": deployment["ID"]})
         if answer.get("RevertedJobVersion") is not None:
-            after = f"Nomad returns to the last version that worked. {after}"
+            after = f"Nomad reverts the job to the last version that worked. {after}"
     return f"the task {task} keeps failing: {reason}{log}\n{after}"
 
 
@@ -109,7 +109,10 @@ def ready(addresses: Mapping[str, str], client: str, waiting: Waiting) -> Iterat
             # A program that is still starting refuses connections, as a firewall does.
             waiting.until(lambda: "no answer" if _answer(session, healthy) is None else "", _LISTEN_SECONDS)
         except DeployError:
-            yield "cannot connect to the job's Prometheus from here; run `outrider check` on a machine that can"
+            yield (
+                "cannot connect to the job's Prometheus from this machine; run `outrider check` on a machine that "
+                "can reach that Prometheus"
+            )
             return
         targets: list[Body] = []
 

@@ -52,11 +52,13 @@ def uploads(inside: Carried, given: Mapping[str, str], deployed: Deployed) -> di
         option = f"--{name.replace('_', '-')}"
         if name in deployed.operators.items:
             raise DeployError(
-                f"{option} would have no effect: {OPERATORS_VARIABLE} has the item {name}; change it there"
+                f"{option} would have no effect: {OPERATORS_VARIABLE} already has the item {name}; change the "
+                "item in that variable"
             )
         if name not in inside.items:
             raise DeployError(
-                f"{option} would have no effect: the settings have another receiver of this name; rename it"
+                f"{option} would have no effect: the settings already have a different receiver with this name; "
+                "rename that receiver"
             )
     found = {}
     for name, path in inside.items.items():
@@ -68,13 +70,15 @@ def uploads(inside: Carried, given: Mapping[str, str], deployed: Deployed) -> di
             found[name] = (text, path)
         elif name not in deployed.own.items:
             raise DeployError(
-                f"the settings name {path}, which is not on this machine; save it there, or add the item {name} to the "
-                f"variable {OPERATORS_VARIABLE} with `nomad var put`"
+                f"the settings refer to {path}, which does not exist on this machine; create that file, or add "
+                f"the item {name} to the variable {OPERATORS_VARIABLE} with `nomad var put`"
             )
     items = {**deployed.own.items, **{name: text for name, (text, _) in found.items()}}
     if sum(len(f"{name}{text}".encode()) for name, text in items.items()) > _VARIABLE_BYTES_MAX:
         largest = max(items, key=lambda name: len(items[name]))
-        raise DeployError(f"the secrets exceed a variable's 64 KiB; make {inside.items.get(largest, largest)} smaller")
+        raise DeployError(
+            f"the secrets exceed the 64 KiB limit of a Nomad variable; make {inside.items.get(largest, largest)} smaller"
+        )
     return {name: pair for name, pair in found.items() if pair[0] != deployed.own.items.get(name)}
 
 
@@ -85,7 +89,9 @@ def _saved(path: str) -> str | None:
         return None
     except (OSError, NoText) as error:
         why = f"cannot be read: {error.strerror}" if isinstance(error, OSError) else str(error)
-        raise DeployError(f"{path} {why}; correct it, or put its content into {OPERATORS_VARIABLE}") from None
+        raise DeployError(
+            f"{path} {why}; correct the file, or put its content into the variable {OPERATORS_VARIABLE}"
+        ) from None
     if not text:
         raise DeployError(f"{path} is empty; write the secret into it")
     return text
@@ -215,7 +221,9 @@ class Planner:
 
         def running() -> str:
             is_over = all(each["ClientStatus"] not in {"pending", "running"} for each in self._cluster.allocations())
-            return "" if is_over else f"the job has not stopped; see `nomad job status {JOB}`, and run this again"
+            return (
+                "" if is_over else f"the job has not stopped; see `nomad job status {JOB}`, and run this command again"
+            )
 
         self._waiting.until(running, _STOP_SECONDS)
         self._cluster.delete(f"/v1/job/{JOB}", {"purge": "true"})
@@ -254,4 +262,4 @@ def misfit(trial: Body) -> str:
         for reason in failed.get(key) or ()
         if "node.unique.name" not in reason
     ]
-    return ", ".join(reasons) or ("it is not eligible" if trial.get("FailedTGAllocs") else "")
+    return ", ".join(reasons) or ("the client is not eligible" if trial.get("FailedTGAllocs") else "")

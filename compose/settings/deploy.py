@@ -70,7 +70,7 @@ def read_deploy(top: Section, regions: int) -> DeploySettings:
         program = _program(own, default)
         if default is not GRAFANA or own.boolean("enabled", default=True):
             if other := next((each.name for each in programs if each.port == program.port), None):
-                raise own.error("port", f"is {program.port}, which {other} uses; choose another")
+                raise own.error("port", f"is {program.port}, which {other} already uses; choose another port")
             programs.append(program)
         own.finish()
     found = DeploySettings(
@@ -91,11 +91,11 @@ def read_deploy(top: Section, regions: int) -> DeploySettings:
 def _program(section: Section, default: Program) -> Program:
     port, memory = section.integer("port", default.port), section.integer("memory", default.memory_mb)
     if not 0 < port <= _PORT_MAX:
-        raise section.error("port", f"is {port}; write one from 1 to {_PORT_MAX}, such as {default.port}")
+        raise section.error("port", f"is {port}; write a port from 1 to {_PORT_MAX}, such as {default.port}")
     if memory < _MEMORY_MIN_MB:
-        raise section.error("memory", f"is {memory}; write megabytes, such as {default.memory_mb}")
+        raise section.error("memory", f"is {memory}; write a number of megabytes, such as {default.memory_mb}")
     if (cpu := section.integer("cpu", default.cpu_mhz)) < 1:
-        raise section.error("cpu", f"is {cpu}; write MHz, such as {default.cpu_mhz}")
+        raise section.error("cpu", f"is {cpu}; write a number of MHz, such as {default.cpu_mhz}")
     return Program(
         name=default.name,
         image=section.optional_text("image") or default.image,

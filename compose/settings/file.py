@@ -111,7 +111,7 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
     try:
         rule_set(rules)
     except RuleError as error:
-        raise top.error("rules", f"cannot be: {error}") from None
+        raise top.error("rules", f"cannot be used: {error}") from None
     return Settings(
         description=description, rules=rules, manifest=manifest, serve=serve, deploy=deploy, login=login, source=text
     )
@@ -135,7 +135,7 @@ def _addresses(top: Section, name: str, default: str) -> tuple[str, ...]:
                 f"is {shown!r}; write host:port, such as {default!r}, or a URL without a password, such as {url!r}",
             ) from None
     if not texts or len(set(texts)) != len(texts):
-        raise top.error(name, f"is {list(texts)}; name each address once")
+        raise top.error(name, f"is {list(texts)}; list each address only once")
     return tuple(texts)
 
 

@@ -57,9 +57,9 @@ def read_version(top: Section) -> AlertmanagerVersion:
     try:
         version = parse_version(text)
     except ValueError:
-        raise top.error("alertmanager_version", f'is {text!r}; write one such as "{OLDEST}"') from None
+        raise top.error("alertmanager_version", f'is {text!r}; write a version such as "{OLDEST}"') from None
     if version < OLDEST:
-        raise top.error("alertmanager_version", f"is {text}; the oldest that is supported is {OLDEST}")
+        raise top.error("alertmanager_version", f"is {text}; the oldest supported version is {OLDEST}")
     return version
 
 
@@ -72,7 +72,7 @@ def read_receivers(
     for section in top.sections("receivers"):
         receiver = _receiver(section, version)
         if receiver.name in [other.name for other in receivers]:
-            raise section.error("name", f"is {receiver.name!r} a second time; choose another")
+            raise section.error("name", f"is {receiver.name!r}, which is already used; choose another name")
         for name in receiver.mute:
             if name not in known:
                 raise section.error("mute", f"names {name!r}, which is not in `mute_times`{_nearest(name, known)}")
@@ -112,7 +112,7 @@ def _receiver(section: Section, version: AlertmanagerVersion) -> Receiver:
     }
     section.finish()
     if len(chosen) != 1:
-        raise section.error("name", f"is {name!r}, a receiver that needs one of {', '.join(KINDS)}; give exactly one")
+        raise section.error("name", f"is {name!r}, and this receiver needs one of {', '.join(KINDS)}; give exactly one")
     [kind] = chosen
     channel = _raw(section, name, version) if kind == Raw.kind else _typed(section, _CHANNELS[kind], name, version)
     try:
@@ -153,7 +153,9 @@ def _refuse_secrets(section: Section, options: tuple[OptionField, ...]) -> None:
     keys = {each.key for each in options}
     for name in section.names():
         if name not in keys and f"{name}_file" in keys:
-            raise section.error(name, f"does not belong here; put it into a file and name it in {name}_file")
+            raise section.error(
+                name, f"does not belong here; put the secret into a file and set {name}_file to the file's path"
+            )
 
 
 def _value(section: Section, field: OptionField) -> Any:
@@ -182,8 +184,12 @@ def _number(section: Section, key: str, text: str) -> int:
 
 def _check_url(section: Section, key: str, url: str, *, has_file: bool) -> None:
     if url_has_secret(url):
-        remedy = f"put the URL into a file and name it in {key}_file" if has_file else "take it out of the URL"
-        raise section.error(key, f"holds a secret; {remedy}")
+        remedy = (
+            f"put the URL into a file and set {key}_file to the file's path"
+            if has_file
+            else "remove the secret from the URL"
+        )
+        raise section.error(key, f"contains a secret; {remedy}")
     if not url.startswith(("http://", "https://")):
         raise section.error(key, f"is {url!r}; write an http:// or https:// address")
 
@@ -210,7 +216,7 @@ def _interval(section: Section) -> MuteInterval:
     if location is not None and location not in {"UTC", "Local"} and zones and location not in zones:
         raise section.error("location", f"is {location!r}; write a time zone such as Europe/Berlin")
     if not times and not any(ranges.values()):
-        raise section.error("location", "stands alone; give `weekdays`, `times` or another span")
+        raise section.error("location", "is not enough on its own; add `weekdays`, `times` or another span")
     return MuteInterval(times=times, location=location, **ranges)
 
 
@@ -238,7 +244,7 @@ def _ranges(section: Section, name: str) -> tuple[str, ...]:
         first, last = order[ends[0]], order[ends[-1]]
         # A negative day counts from the end of the month, so that it may follow a positive one.
         if first > last and (first > 0) == (last > 0):
-            raise section.error(name, f"has {value!r}, which ends before it begins; write it as two entries")
+            raise section.error(name, f"has {value!r}, which ends before it begins; split the range into two entries")
     return values
 
 

@@ -103,7 +103,9 @@ def rule_choices(top: Section) -> dict[str, Choice]:
     for name in section.names():
         if name not in _SPECS:
             near = get_close_matches(name, _SPECS, n=1, cutoff=0.0)
-            raise section.error(name, f"is no alert; did you mean {near[0]!r}? `outrider alert list` names all")
+            raise section.error(
+                name, f"is not an alert; did you mean {near[0]!r}? `outrider alert list` shows all alerts"
+            )
         chosen = section.section(name)
         assert chosen is not None, "names() has no field that is null"
         choices[name] = _choice(chosen, _SPECS[name])
@@ -142,7 +144,7 @@ def _number(section: Section, number: Number) -> float:
 _EXAMPLES = {
     Unit.SECONDS: 'a duration such as "90s" or "14d"',
     Unit.MILLISECONDS: 'a duration such as "100ms", or the number of milliseconds',
-    Unit.RATIO: 'a share such as 0.8 or "80%"',
+    Unit.RATIO: 'a fraction such as 0.8 or "80%"',
 }
 
 
@@ -192,12 +194,14 @@ def label_names(top: Section) -> dict[str, str]:
         if name:
             _check_label(section, label, name)
         elif label == INSTANCE:
-            raise section.error(label, "is empty; every target of Prometheus has this label, so write its name")
+            raise section.error(
+                label, "is empty; every target of Prometheus has this label, so write the name of the label"
+            )
         names[label] = name
     section.finish()
     used = [name for name in names.values() if name]
     if len(set(used)) != len(used):
-        raise top.error("labels", f"gives one name to two labels: {', '.join(used)}; they must differ")
+        raise top.error("labels", f"gives the same name to two labels: {', '.join(used)}; the names must differ")
     return names
 
 
@@ -212,7 +216,9 @@ def selectors(top: Section) -> dict[str, str]:
         if text is None:
             continue
         if not is_selector(text):
-            raise section.error(word, f"""is {text!r}; write matchers as between braces, such as 'job="nomad"'""")
+            raise section.error(
+                word, f"""is {text!r}; write PromQL label matchers without the braces, such as 'job="nomad"'"""
+            )
         chosen[role] = text
     section.finish()
     return chosen
@@ -220,4 +226,4 @@ def selectors(top: Section) -> dict[str, str]:
 
 def _check_label(section: Section, field: str, name: str) -> None:
     if not _LABEL.match(name):
-        raise section.error(field, f"is {name!r}; a label's name has letters, digits and underscores")
+        raise section.error(field, f"is {name!r}; a label name may contain only letters, digits and underscores")

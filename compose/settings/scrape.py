@@ -123,7 +123,7 @@ def read_scrape(top: Section, interval_seconds: float) -> ScrapeSettings:
     if timeout is not None and timeout > interval_seconds:
         raise section.error(
             "timeout",
-            f"is {format_duration(timeout)} and scrape_interval {format_duration(interval_seconds)}; "
+            f"is {format_duration(timeout)}, but scrape_interval is {format_duration(interval_seconds)}; "
             "Prometheus rejects a timeout that is longer than the interval",
         )
     access = _access(section, token_header=section.optional_text("token_header") or "")
@@ -131,8 +131,9 @@ def read_scrape(top: Section, interval_seconds: float) -> ScrapeSettings:
         since = ".".join(map(str, HTTP_HEADERS_SINCE))
         raise section.error(
             "token_header",
-            f"is {access.token_header!r}, which Prometheus sends from {since} on, and prometheus_version is "
-            f"{'.'.join(map(str, newest))}; remove it (a Nomad takes `Authorization: Bearer`) or raise the version",
+            f"is {access.token_header!r}, which needs Prometheus {since} or newer, but prometheus_version is "
+            f"{'.'.join(map(str, newest))}; raise prometheus_version, or remove this setting (Nomad also accepts "
+            "`Authorization: Bearer`)",
         )
     limits = _limits(section.section("size"))
     section.finish()
@@ -153,11 +154,11 @@ def _prometheus_version(top: Section) -> tuple[int, int]:
         return OLDEST_PROMETHEUS
     found = _VERSION.match(text)
     if found is None:
-        raise top.error("prometheus_version", f'is {text!r}; write one such as "2.42"')
+        raise top.error("prometheus_version", f'is {text!r}; write a version such as "2.42"')
     version = int(found[1]), int(found[2])
     if version < OLDEST_PROMETHEUS:
         oldest = ".".join(map(str, OLDEST_PROMETHEUS))
-        raise top.error("prometheus_version", f"is {text}; the oldest that is supported is {oldest}")
+        raise top.error("prometheus_version", f"is {text}; the oldest supported version is {oldest}")
     return version
 
 
@@ -184,7 +185,8 @@ def _lookup(discovery: Discovery, section: Section, endpoints: tuple[str, ...]) 
                 )
                 if not any(lookup.names.values()):
                     raise section.error(
-                        "servers", "and `clients` are missing; name the records, such as _nomad._tcp.example.com"
+                        "servers",
+                        "and `clients` are missing; give the DNS record names, such as _nomad._tcp.example.com",
                     )
             case Discovery.CONSUL:
                 lookup = ConsulLookup(
@@ -229,7 +231,9 @@ def _access(section: Section, *, is_https: bool | None = None, token_header: str
     }
     for name in ("token", "password"):
         if section.has(name):
-            raise section.error(name, f"does not belong here; put it into a file and name that in {name}_file")
+            raise section.error(
+                name, f"does not belong here; put the secret into a file and set {name}_file to the file's path"
+            )
     if is_https is None:
         is_https = section.choice("scheme", _SCHEMES, default=False)
     try:

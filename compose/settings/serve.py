@@ -69,9 +69,11 @@ def read_serve(top: Section) -> ServeSettings | None:
         if not is_host_port(address):
             raise section.error("address", f"is {address!r}; {remedy(address, DEFAULT_ADDRESS)}")
         if address.rpartition(":")[0] in {"0.0.0.0", "[::]"}:
-            raise section.error("address", f"is {address!r}; write the host at which Prometheus reaches it")
+            raise section.error(
+                "address", f"is {address!r}; write the host that Prometheus uses to reach `outrider serve`"
+            )
     if not addresses or len(set(addresses)) != len(addresses):
-        raise section.error("address", f"is {list(addresses)}; name each address once")
+        raise section.error("address", f"is {list(addresses)}; list each address only once")
     serve = ServeSettings(
         addresses=addresses,
         url=_url(section),
@@ -79,7 +81,9 @@ def read_serve(top: Section) -> ServeSettings | None:
         name=section.optional_text("name") or shipped.name,
     )
     if section.has("token"):
-        raise section.error("token", "does not belong here; put it into a file and name that in token_file")
+        raise section.error(
+            "token", "does not belong here; put the token into a file and set token_file to the file's path"
+        )
     section.finish()
     return serve
 

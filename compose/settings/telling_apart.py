@@ -36,9 +36,9 @@ def refuse_same_labels(top: Section, names: Mapping[str, str], cluster: str, reg
             lacking = REGION if other[0] == place[0] else CLUSTER
             raise top.error_at(
                 ("labels", lacking),
-                f"is empty, so nothing tells the targets of {'/'.join(other)} from those of {'/'.join(place)}; give "
-                f"the targets of each a label, such as `{lacking}: {place[0] if lacking == CLUSTER else place[1]}`, and "
-                "write its name here",
+                f"is empty, so the rules cannot distinguish the targets of {'/'.join(other)} from the targets of "
+                f"{'/'.join(place)}; add a label to the targets, such as `{lacking}: "
+                f"{place[0] if lacking == CLUSTER else place[1]}`, and write the label's name here",
             )
 
 
@@ -94,10 +94,10 @@ def _require_listed(top: Section, servers: str, clients: str, instance: str, reg
             some = f'{instance}=~"nomad-1|nomad-2|nomad-3"'
             raise top.error_at(
                 ("selectors", "servers"),
-                f"matches every target that `clients` matches, and region {region.name} lists {len(region.servers)} of "
-                f"{region.expected_servers} servers, so clients would count as servers; list all servers, or name them "
-                f"here as their label {instance} does: servers: '{servers}, {some}', "
-                f"clients: '{clients}, {some.replace('=~', '!~')}'",
+                f"matches every target that `clients` matches, but region {region.name} lists "
+                f"{len(region.servers)} of {region.expected_servers} servers. Clients would be counted as "
+                f"servers. List all servers, or select the servers here by their {instance} label: servers: "
+                f"'{servers}, {some}', clients: '{clients}, {some.replace('=~', '!~')}'",
             )
 
 

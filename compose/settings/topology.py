@@ -21,7 +21,7 @@ def read_text(path: Path) -> str:
     try:
         return read_saved(path, BYTES_MAX)
     except FileNotFoundError:
-        raise SettingsError(f"{path}: there is no such file; name another with -f, or write one") from None
+        raise SettingsError(f"{path}: there is no such file; create the file, or give another file with -f") from None
     except OSError as error:
         raise SettingsError(f"{path}: cannot be read: {error.strerror}") from None
     except NoText as error:
@@ -69,7 +69,7 @@ def read_clusters(top: Section, lookups: Lookups) -> tuple[str, tuple[Region, ..
         regions += _regions(section, names[-1], read_lookups(section, lookups))
         section.finish()
     if not names or len(set(names)) != len(names):
-        raise top.error("clusters", f"are {names}; name each cluster once")
+        raise top.error("clusters", f"are {names}; list each cluster only once")
     _refuse_same_agents(top, lookups, names[0], regions)
     return names[0], tuple(regions)
 
@@ -88,8 +88,8 @@ def _refuse_same_agents(top: Section, lookups: Lookups, cluster: str, regions: S
                 raise top.error(
                     way if top.has(way) else "discovery",
                     f"finds the same {role.value}s for the regions {_named(other, cluster)} and "
-                    f"{_named(region, cluster)}, and each would count in both; give each region a section `{way}` that "
-                    "finds its own",
+                    f"{_named(region, cluster)}, so each agent would be counted in both regions; give each region "
+                    f"a `{way}` section that finds only that region's agents",
                 )
 
 
@@ -112,7 +112,7 @@ def _regions(top: Section, cluster: str, lookups: Lookups) -> tuple[Region, ...]
         section.finish()
     names = [region.name for region in regions]
     if not regions or len(set(names)) != len(names):
-        raise top.error("regions", f"are {names}; name each region once")
+        raise top.error("regions", f"are {names}; list each region only once")
     return tuple(regions)
 
 
@@ -125,7 +125,7 @@ def _region(section: Section, name: str, cluster: str, lookups: Lookups) -> Regi
     if not servers and not section.has("expected_servers"):
         # A size that is measured shrinks with the losses.
         raise section.error(
-            "expected_servers", "is missing; without a list of servers, this setting must give their number"
+            "expected_servers", "is missing; without a list of servers, this setting must give the number of servers"
         )
     expected = section.integer("expected_servers", len(servers))
     if expected < 1:

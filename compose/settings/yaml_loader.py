@@ -69,7 +69,9 @@ def load_nodes(text: str) -> yaml.Node | None:
     except (yaml.YAMLError, UnicodeError):
         found = yaml.reader.Reader.NON_PRINTABLE.search(text)
         line = text.count("\n", 0, found.start() if found else 0) + 1
-        raise YamlError(line, "this is not YAML: it has a control character or an invalid one; remove it") from None
+        raise YamlError(
+            line, "this is not YAML: the file has a control character or an invalid character; remove that character"
+        ) from None
 
 
 def _remedy(error: yaml.MarkedYAMLError) -> str:
@@ -143,7 +145,11 @@ def _measure(events: Iterable[Any]) -> None:
             if event.anchor not in anchored:
                 # Without its name: a password that begins with * is read as an alias.
                 is_cycle = any(each.anchor == event.anchor for each in opened)
-                problem = "is inside its own anchor; remove it" if is_cycle else "has no anchor; quote a leading *"
+                problem = (
+                    "is inside its own anchor; remove the alias"
+                    if is_cycle
+                    else "has no anchor; if a value begins with *, put the value in quotes"
+                )
                 raise YamlError(event.start_mark.line + 1, f"an alias {problem}")
             size = anchored[event.anchor]
         elif kind is yaml.MappingStartEvent or kind is yaml.SequenceStartEvent:
@@ -170,7 +176,7 @@ def _measure(events: Iterable[Any]) -> None:
 
 def _excess(values: int, characters: int) -> str:
     if values > VALUES_MAX:
-        return f"the YAML has more than {VALUES_MAX:,} values, counting what aliases repeat; make it smaller"
+        return f"the YAML has more than {VALUES_MAX:,} values, with its aliases expanded; make it smaller"
     if characters > BYTES_MAX:
-        return f"the YAML is larger than {BYTES_MAX // 1024:,} KiB, counting what aliases repeat; make it smaller"
+        return f"the YAML is larger than {BYTES_MAX // 1024:,} KiB, with its aliases expanded; make it smaller"
     return f"the YAML is nested more than {DEPTH_MAX} levels deep; check its brackets, indentation and aliases"

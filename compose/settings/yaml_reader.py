@@ -37,7 +37,7 @@ class Section:
             name = str(key.value)
             line = key.start_mark.line + 1
             if name in self._lines:
-                raise SettingsError(f"{file}:{line}: {self.field(name)} stands twice; keep one")
+                raise SettingsError(f"{file}:{line}: {self.field(name)} appears twice; keep one")
             self._lines[name] = line
             if not _is_null(value):
                 self._values[name] = value

@@ -74,7 +74,7 @@ def test_regions_carry_their_cluster(file):
 
 def test_a_file_that_is_not_there_is_one_sentence(tmp_path):
     """It names the file and the remedy."""
-    with pytest.raises(SettingsError, match="no such file; name another with -f"):
+    with pytest.raises(SettingsError, match="no such file; give another file with -f"):
         load_regions(tmp_path / "absent.yaml")
 
 
@@ -89,9 +89,12 @@ def test_a_file_that_is_not_there_is_one_sentence(tmp_path):
         (["-server", "s1=h:1", "-poll", "10ms"], "poll is 0.01s; write 1s to 600s"),
         (["-server", "s1=h:1", "-listen", "4650"], "-listen '4650': write HOST:PORT, such as 127.0.0.1:4650"),
         (["-server", "s1=h:1", "-ca-cert", "absent.pem"], "absent.pem: there is no such file"),
-        (["-server", "s1=h:1", "-ca-path", "absent.d"], "absent.d: there is no such directory of CAs"),
+        (
+            ["-server", "s1=h:1", "-ca-path", "absent.d"],
+            "absent.d: there is no such directory; give the directory of CA",
+        ),
         (["-server", "s1=h:1", "-client-cert", "a.pem"], "set both or neither"),
-        (["-server", "s1=h:1", "-token", "x", "-token-file", "f"], "-token and -token-file both name a token"),
+        (["-server", "s1=h:1", "-token", "x", "-token-file", "f"], "-token and -token-file cannot be combined"),
         (["-server", "s1=h:1", "-token-file", "absent"], "absent: the token cannot be read"),
         (["-f", "absent.yaml"], "absent.yaml: there is no such file"),
     ],
@@ -224,7 +227,7 @@ def test_a_port_in_use_is_one_error():
         code, output = refused("-server", "s1=h:1", "-listen", listen)
 
     assert 1 == code
-    assert f"Error: cannot listen on {listen}: Address already in use; choose another with -listen" in output
+    assert f"Error: cannot listen on {listen}: Address already in use; choose another address with -listen" in output
 
 
 def test_the_policy_that_is_shipped_allows_every_source():

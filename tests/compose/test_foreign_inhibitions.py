@@ -91,8 +91,8 @@ def test_the_build_names_the_rule_and_takes_its_own_remedy(tmp_path):
     """File, line, alerts, reason and remedy; with the remedy in place there is nothing left to say."""
     said = built(tmp_path, THEIRS.format(more=""))
 
-    assert re.search(r"mine\.yml:6: this inhibition can silence Nomad\w+ and \d+ more", said)
-    assert "`instance` as equal when both alerts lack it; add 'instance!=\"\"' to its target_matchers" in said
+    assert re.search(r"mine\.yml:6: this inhibition rule can inhibit Nomad\w+ and \d+ more", said)
+    assert "`instance` as equal when neither alert has that label; add 'instance!=\"\"' to its target_matchers" in said
     assert "this inhibition" not in built(tmp_path, THEIRS.format(more=""", 'instance!=""'"""))
 
 

@@ -171,7 +171,7 @@ def test_links_that_could_lead_further_are_noted(extra, is_noted):
     """Where a receiver is on another machine, and the settings do not say where the pages are."""
     said = list(notes(parse_settings(TEXT + extra)))
 
-    assert is_noted == any(note.startswith("notifications link to Prometheus's alerts") for note in said)
+    assert is_noted == any(note.startswith("each notification links to the alerts page of Prometheus") for note in said)
 
 
 def test_a_mistake_ends_the_command_with_one_sentence(tmp_path):
@@ -305,9 +305,9 @@ def test_an_amtool_that_is_older_than_the_alertmanager_does_not_judge(file, tmp_
 @pytest.mark.parametrize(
     ("expected", "said"),
     [
-        (1, "every restart is an outage. An outage pages within"),
+        (1, "every restart is an outage. You are paged about an outage within"),
         (2, "every restart is an outage"),
-        (4, "an even number tolerates no more failures than one server less"),
+        (4, "An even number of servers tolerates no more failures than the odd number below it"),
         (9, "more than 7 slow down every write"),
         (3, None),
         (5, None),

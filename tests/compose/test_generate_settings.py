@@ -99,14 +99,14 @@ regions:
             "o.yaml:7: discovery is 'etcd'; choose one of static, file, http, dns, consul, nomad",
         ),
         (MINIMAL + "prometheus: here\n", "o.yaml:7: prometheus is 'here'; write host:port, such as '127.0.0.1:9090'"),
-        (MINIMAL + "cluster: b\n", "o.yaml:7: cluster stands twice; keep one"),
+        (MINIMAL + "cluster: b\n", "o.yaml:7: cluster appears twice; keep one"),
         (MINIMAL + "exporters: [{name: e, address: nowhere}]\n", "exporters[0].address is 'nowhere'; write host:port"),
         (MINIMAL + "regions: []\n", "is at the same level as `regions`; move it into one of the regions"),
-        (MINIMAL + 'clients: [{name: server-1, address: "a:1"}]\n', "the name 'server-1' stands twice; rename one"),
+        (MINIMAL + 'clients: [{name: server-1, address: "a:1"}]\n', "the name 'server-1' appears twice; rename one"),
         (MINIMAL + "clients:\n  - {name: c, address: a}\n", "o.yaml:8: clients[0].address is 'a'; write host:port"),
         (
             MINIMAL + "receivers:\n  - name: x\n",
-            "o.yaml:8: receivers[0].name is 'x', a receiver that needs one of webhook, email",
+            "o.yaml:8: receivers[0].name is 'x', and this receiver needs one of webhook, email",
         ),
         (
             MINIMAL + 'receivers:\n  - name: x\n    webhook: {url: "ftp://a"}\n',
@@ -118,7 +118,7 @@ regions:
         ),
         (
             MINIMAL + 'receivers:\n  - name: x\n    email: {to: a, from: b, smarthost: "c:25", password: hunter2}\n',
-            "password does not belong here; put it into a file and name it in password_file",
+            "password does not belong here; put the secret into a file and set password_file",
         ),
         (
             MINIMAL + 'clients: [{name: c, address: "https://10.0.0.9:4646/"}]\n',
@@ -184,5 +184,5 @@ def test_pages_and_tickets_are_severities_too():
 
 def test_a_file_that_is_not_there_is_named(tmp_path):
     """The path and the remedy stand in the error."""
-    with pytest.raises(SettingsError, match=r"o\.yaml: there is no such file; name another with -f"):
+    with pytest.raises(SettingsError, match=r"o\.yaml: there is no such file; give another file with -f"):
         load_settings(tmp_path / "o.yaml")

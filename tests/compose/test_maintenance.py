@@ -256,7 +256,7 @@ def test_a_region_that_alerts_do_not_name_cannot_be_silenced_alone():
         (["server-2", "--for", "soon"], '--for is \'soon\'; write a duration such as "30m" or "2h"'),
         (["server-2", "--for", "0s"], "--for is '0s'; it must be longer than 0s"),
         (["--for", "1h"], "give the name of a server or client, or --region"),
-        (["--region", "global", "--with-risk", "--for", "1h"], "--with-risk is for one server"),
+        (["--region", "global", "--with-risk", "--for", "1h"], "--with-risk applies only to a single server"),
         (["server-9", "--for", "1h"], "there is no server or client 'server-9'; did you mean"),
         (["server-2", "--for", "1h"], "no Alertmanager answered (http://127.0.0.1:1: Connection refused)"),
         (["server-2", "--for", "25h", "--yes"], "no Alertmanager answered"),
@@ -320,7 +320,7 @@ def test_a_silence_that_fits_nothing_says_so(tmp_path):
     result, _, _ = silence(tmp_path, "server-2", targets={})
 
     assert "WARNING: this silence matches no target of Prometheus at 127.0.0.1:" in result.output
-    assert f"so the alerts still arrive: {SERVER_2} is empty." in result.output
+    assert f"so you will still be notified. The query {SERVER_2} returns nothing." in result.output
 
 
 def test_a_target_that_is_not_listed_is_silenced_by_its_instance(tmp_path):
@@ -333,7 +333,7 @@ def test_a_target_that_is_not_listed_is_silenced_by_its_instance(tmp_path):
     assert 0 == result.exit_code, result.output
     assert "worker-9 is not in the settings. If it is a server, NomadQuorumAtRisk may still arrive" in result.output
     assert 1 == len(added)
-    assert "worker-9 is not in the settings, so --with-risk cannot tell what is at risk" in refused.output
+    assert "worker-9 is not in the settings, so --with-risk cannot tell which quorum is at risk" in refused.output
     assert [] == not_added
 
 

@@ -341,5 +341,6 @@ def test_the_command_names_the_receivers_that_it_replaces(tmp_path):
     assert ([], []) == (first, again)
     assert 1 == len(other)
     assert (
-        "were replaced: outrider/demo/pages, outrider/demo/log; if another outrider.yaml wrote them, give" in other[0]
+        "were replaced: outrider/demo/pages, outrider/demo/log; if those receivers came from another outrider.yaml, give"
+        in other[0]
     )

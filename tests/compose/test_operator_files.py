@@ -88,7 +88,7 @@ def test_the_merged_file_is_as_closed_as_its_source():
 
     modes = {path.name: stat.S_IMODE(path.stat().st_mode) for path in Path("generated/merged").iterdir()}
     assert {"alertmanager.yml": 0o600, "outrider.tmpl": 0o644} == modes
-    assert "has the secrets of theirs.yml, so its mode is 0600" in done.output
+    assert "has mode 0600, because it contains the secrets from theirs.yml" in done.output
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])

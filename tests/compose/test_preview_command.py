@@ -65,7 +65,7 @@ def test_a_port_that_is_taken_is_said(tmp_path):
         done = preview("--dir", str(write_folder(tmp_path)), "--port", str(port))
 
     assert 1 == done.exit_code
-    assert f"cannot listen on 127.0.0.1:{port}: Address already in use; choose another with --port" in done.stderr
+    assert f"cannot listen on 127.0.0.1:{port}: Address already in use; choose another port with --port" in done.stderr
 
 
 def test_without_its_packages_the_command_says_what_to_install(tmp_path):

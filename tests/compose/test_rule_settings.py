@@ -43,7 +43,7 @@ rules:
 @pytest.mark.parametrize(
     ("text", "said"),
     [
-        ("rules: {NomadComitSlow: {}}", ":6: rules.NomadComitSlow is no alert; did you mean 'NomadCommitSlow'?"),
+        ("rules: {NomadComitSlow: {}}", ":6: rules.NomadComitSlow is not an alert; did you mean 'NomadCommitSlow'?"),
         (
             "rules: {NomadCommitSlow: {limt: 5}}",
             ":6: rules.NomadCommitSlow.limt is not a known setting; did you mean 'limit'?",
@@ -67,17 +67,20 @@ rules:
         ),
         (
             "alert_labels: {'te am': x}",
-            "alert_labels.te am is 'te am'; a label's name has letters, digits and underscores",
+            "alert_labels.te am is 'te am'; a label name may contain only letters, digits and underscores",
         ),
         (
             "labels: {instance: ''}",
-            "labels.instance is empty; every target of Prometheus has this label, so write its name",
+            "labels.instance is empty; every target of Prometheus has this label, so write the name of the label",
         ),
-        ("labels: {cluster: x, region: x}", "labels gives one name to two labels: x, x; they must differ"),
-        ("selectors: {servers: job=nomad}", "selectors.servers is 'job=nomad'; write matchers as between braces"),
+        ("labels: {cluster: x, region: x}", "labels gives the same name to two labels: x, x; they must differ"),
+        (
+            "selectors: {servers: job=nomad}",
+            "selectors.servers is 'job=nomad'; write PromQL label matchers without the braces",
+        ),
         ("windows: {mean: 10s}", "windows.mean is 10s; it must hold four scrapes, 22s at least"),
         ("prometheus: [a]", "prometheus is 'a'; write host:port"),
-        ("alertmanager: ['a:1', 'a:1']", "alertmanager is ['a:1', 'a:1']; name each address once"),
+        ("alertmanager: ['a:1', 'a:1']", "alertmanager is ['a:1', 'a:1']; list each address only once"),
         ("replica_label: replica", "replica_label is 'replica', which is not in `external_labels`; add it there"),
         ("clusters: []", "cluster is at the same level as `clusters`; move it into one of the clusters"),
     ],

@@ -190,7 +190,7 @@ def test_the_page_of_one_job_names_the_other_job_that_is_down(tmp_path):
         (["NomadLeaseLost"], "NomadLeaseLost is not firing."),
         (
             ["NomadLeaseLost", "--prometheus", "127.0.0.1:1"],
-            "Warning: cannot ask for the alert's labels: no Prometheus",
+            "Warning: cannot look up the alert's labels: no Prometheus",
         ),
         (["NomadLeaseLost", "-f", "missing.yaml"], "Warning: this page has the default thresholds"),
     ],

@@ -102,7 +102,7 @@ def test_a_build_says_why_debians_prometheus_refuses_consul(tmp_path):
 
     has_consul = "consul_sd_configs not found" not in said.output
     assert has_consul == said.passed, said.output
-    assert has_consul or said.output.endswith("take upstream's, or discovery http or file")
+    assert has_consul or said.output.endswith("Install the upstream Prometheus, or set `discovery` to http or file")
 
 
 @pytest.mark.skipif(not PROMTOOLS, reason=PROMTOOL_ABSENT)
@@ -205,8 +205,10 @@ def test_two_regions_that_would_find_the_same_agents_are_refused(discovery, what
         parse_settings(TWO_REGIONS + discovery, "o.yaml")
 
     way = discovery.split()[1]
-    assert f"{what} for the regions demo/eu and demo/us, and each would count in both" in str(said.value)
-    assert str(said.value).endswith(f"give each region a section `{way}` that finds its own")
+    assert f"{what} for the regions demo/eu and demo/us, so each agent would be counted in both regions" in str(
+        said.value
+    )
+    assert str(said.value).endswith(f"give each region a `{way}` section that finds only that region's agents")
     for apart in ("discovery: http\n", "discovery: nomad\nnomad: {servers: nomad}\n"):
         parse_settings(TWO_REGIONS + apart)
 
@@ -272,7 +274,10 @@ def test_the_timeout_can_be_shorter_than_the_interval():
             "consul: {}\n",
             "o.yaml:7: consul is for `discovery: consul`, but `discovery` is static; change one of the two",
         ),
-        ("discovery: dns\ndns: {type: SRV}\n", "o.yaml:8: dns.servers and `clients` are missing; name the records"),
+        (
+            "discovery: dns\ndns: {type: SRV}\n",
+            "o.yaml:8: dns.servers and `clients` are missing; give the DNS record names",
+        ),
         ("discovery: dns\ndns: {servers: a, type: MX}\n", "o.yaml:8: dns.type is 'MX'; choose one of SRV, A, AAAA"),
         ("discovery: dns\ndns: {servers: a, port: 0}\n", "o.yaml:8: dns.port cannot be used: the port 0 is not"),
         ("discovery: http\nhttp: {url: here}\n", "o.yaml:8: http.url cannot be used: 'here' is no URL; write one"),
@@ -281,7 +286,7 @@ def test_the_timeout_can_be_shorter_than_the_interval():
         ("discovery: consul\nconsul: {sever: a}\n", "o.yaml:8: consul.sever is not a known setting; did you mean"),
         (
             "discovery: consul\nconsul: {token: hunter2}\n",
-            "o.yaml:8: consul.token does not belong here; put it into a file and name that in token_file",
+            "o.yaml:8: consul.token does not belong here; put the secret into a file and set token_file",
         ),
         (
             "scrape: {timeout: 6s}\n",
@@ -293,11 +298,11 @@ def test_the_timeout_can_be_shorter_than_the_interval():
         ("scrape: {token_header: X}\n", "o.yaml:7: scrape.token_header cannot be used: token_header is 'X' without"),
         (
             "scrape: {token_file: a, token_header: X-Nomad-Token}\n",
-            "which Prometheus sends from 2.55 on, and prometheus_version is 2.42; remove it (a Nomad takes",
+            "which needs Prometheus 2.55 or newer, but prometheus_version is 2.42; raise prometheus_version, or remove",
         ),
         ("scrape: {size: {jobs: 0}}\n", "o.yaml:7: scrape.size.jobs is 0; it must be at least 1"),
-        ("prometheus_version: new\n", "o.yaml:7: prometheus_version is 'new'; write one such as \"2.42\""),
-        ("prometheus_version: 2.30\n", "o.yaml:7: prometheus_version is 2.30; the oldest that is supported is 2.42"),
+        ("prometheus_version: new\n", "o.yaml:7: prometheus_version is 'new'; write a version such as \"2.42\""),
+        ("prometheus_version: 2.30\n", "o.yaml:7: prometheus_version is 2.30; the oldest supported version is 2.42"),
     ],
 )
 def test_a_mistake_about_scraping_is_named_by_place_value_and_remedy(extra, error):

@@ -122,7 +122,11 @@ def test_one_job_for_all_agents_is_told_apart_by_the_listed_servers():
 @pytest.mark.parametrize(("text", "many"), [(APART + ONE_JOB, 1), (BOTH + ONE_JOB, 0), (APART, 0)])
 def test_build_says_that_servers_are_known_by_their_instance(text, many):
     """A Prometheus that names its targets otherwise would have no servers for the rules."""
-    said = [note for note in notes(parse_settings(text)) if "its `instance` label in Prometheus must be" in note]
+    said = [
+        note
+        for note in notes(parse_settings(text))
+        if "by their `instance` label. In Prometheus, that label must equal" in note
+    ]
 
     assert many == len(said)
 
@@ -198,8 +202,16 @@ def test_selectors_that_no_agent_can_meet_as_both_are_said():
 @pytest.mark.parametrize(
     ("text", "labels", "said"),
     [
-        (REGIONS, '{cluster: env, region: ""}', "labels.region is empty, so nothing tells the targets of c1/eu from"),
-        (CLUSTERS, '{cluster: ""}', "labels.cluster is empty, so nothing tells the targets of eu/global from"),
+        (
+            REGIONS,
+            '{cluster: env, region: ""}',
+            "labels.region is empty, so the rules cannot distinguish the targets of c1/eu from",
+        ),
+        (
+            CLUSTERS,
+            '{cluster: ""}',
+            "labels.cluster is empty, so the rules cannot distinguish the targets of eu/global from",
+        ),
         (CLUSTERS, '{cluster: "", region: ""}', "labels.cluster is empty"),
     ],
 )

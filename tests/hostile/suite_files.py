@@ -48,7 +48,7 @@ BAD_YAML = {
     "too large": (lambda: "#" * (BYTES_MAX + 1), "larger than 4,096 KiB"),
     "a list as a key": (lambda: "? [a]\n: b", "a key is a list"),
     "a control character": (lambda: "a: b\nc: \x1b", "control character"),
-    "a password as an alias": (lambda: f"password: *{SECRET}", "an alias has no anchor; quote"),
+    "a password as an alias": (lambda: f"password: *{SECRET}", "an alias has no anchor; if a value begins with"),
 }
 """By name, what makes the text, and words of its refusal."""
 

@@ -238,7 +238,10 @@ def prove_changes(cluster, operator, hook):
 
     good = file.read_text()
     wrong = "--image busybox:1.36" if "driver: docker" in good else "--program /bin/false"
-    assert "Nomad returns to the last version" in operator.run(f"outrider deploy -y {wrong}", must_succeed=False).stderr
+    assert (
+        "Nomad reverts the job to the last version"
+        in operator.run(f"outrider deploy -y {wrong}", must_succeed=False).stderr
+    )
     file.write_text(good)
     operator.run(f"outrider deploy -y --dead-mans-switch {hook}")
     assert hook not in file.read_text() + json.dumps(ask(cluster, "/v1/job/outrider"))

@@ -89,14 +89,17 @@ def test_a_file_that_prometheus_refuses_is_taken_back(running):
     file, url = folder / "prometheus.yml", f"http://127.0.0.1:{ports['prometheus']}"
     before = file.read_text()
 
-    with pytest.raises(NotApplied, match="so your old file is back"):
+    with pytest.raises(NotApplied, match="so your old file was restored"):
         list(apply(Merged(program=PROMETHEUS, theirs=file, text="unknown: 1\n", beside={}, sign=""), [url]))
 
     assert before == file.read_text()
     assert "\nprometheus_config_last_reload_successful 1" in requests.get(f"{url}/metrics").text
 
 
-@pytest.mark.parametrize(("name", "said"), [("prometheus", "reload it yourself"), ("alertmanager", "does not read")])
+@pytest.mark.parametrize(
+    ("name", "said"),
+    [("prometheus", " yourself, for example with `systemctl reload"), ("alertmanager", "does not read")],
+)
 def test_a_copy_of_the_file_is_not_reported_as_loaded(running, tmp_path, name, said):
     """No process gets a signal for a file that it does not read."""
     copy = tmp_path / "copy.yml"

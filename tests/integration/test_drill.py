@@ -97,7 +97,7 @@ def test_an_interrupted_drill_ends_its_cluster(tmp_path, prometheus_tools, numbe
     said, _ = running.communicate(timeout=120)
 
     assert 130 == running.returncode, said
-    assert "ending the clusters" in said
+    assert "stopping the clusters" in said
     assert [] == processes_below(tmp_path)
     assert () == from_json((tmp_path / "scoreboard.json").read_bytes()).runs
 

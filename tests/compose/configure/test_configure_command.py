@@ -172,7 +172,7 @@ def test_a_file_written_by_hand_stays(nomad, tmp_path):
 
     done = configure(tmp_path, "--nomad", nomad())
 
-    assert "so it stays as it is; name a new file with -f" in done.output
+    assert "so the file was not changed; give a new file with -f" in done.output
     assert "cluster: mine\n" == (tmp_path / "outrider.yaml").read_text()
 
 

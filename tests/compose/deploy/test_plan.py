@@ -173,7 +173,7 @@ def test_a_job_of_somebody_else_is_left_alone():
     nomad = FakeNomad(node("c1"))
     nomad.stored["/v1/job/outrider"] = {"Meta": None}
 
-    with pytest.raises(DeployError, match="Outrider did not write"):
+    with pytest.raises(DeployError, match="Outrider did not create"):
         Cluster(nomad, "default").deployed()
 
 

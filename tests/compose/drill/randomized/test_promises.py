@@ -323,8 +323,8 @@ def test_a_record_is_judged_again(tmp_path, judged, code, line):
 @pytest.mark.parametrize(
     ("arguments", "error"),
     [
-        (["--random", "1", "--fast"], "--fast does not go with --random"),
-        (["--random", "1", "kill-leader"], "FAULT does not go with --random"),
+        (["--random", "1", "--fast"], "--fast cannot be combined with --random"),
+        (["--random", "1", "kill-leader"], "FAULT cannot be combined with --random"),
         (["--minutes", "5"], "--minutes needs --random SEED"),
         (["--judge", __file__], "give a record.json"),
     ],
