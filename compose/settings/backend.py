@@ -139,7 +139,7 @@ def _times(top: Section, backend: Backend, delay_seconds: float) -> Times:
         raise top.error(
             "repeat_interval",
             f"is {times.repeat_interval_seconds:g}s, but `group_interval` is {times.group_interval_seconds:g}s; "
-            "make `repeat_interval` at least as long",
+            "make `repeat_interval` at least as long as `group_interval`",
         )
     return times
 

@@ -189,7 +189,7 @@ def _check_url(section: Section, key: str, url: str, *, has_file: bool) -> None:
             if has_file
             else "remove the secret from the URL"
         )
-        raise section.error(key, f"contains a secret; {remedy}")
+        raise section.error(key, f"holds a secret; {remedy}")
     if not url.startswith(("http://", "https://")):
         raise section.error(key, f"is {url!r}; write an http:// or https:// address")
 

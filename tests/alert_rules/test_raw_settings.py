@@ -81,11 +81,7 @@ def test_the_file_that_is_named_exists_in_alertmanager(kind, key, file, tmp_path
             "client_secret_file",
         ),
         ({"http_config": {"tls_config": {"key": "x"}}}, ("http_config", "tls_config", "key"), "key_file"),
-        (
-            {"http_config": {"proxy_url": "http://u:p@proxy"}},
-            ("http_config", "proxy_url"),
-            "remove the secret from the URL",
-        ),
+        ({"http_config": {"proxy_url": "http://u:p@proxy"}}, ("http_config", "proxy_url"), "take it out of the URL"),
         (
             {"http_config": {"http_headers": {"X-Any": {"secrets": ["x"]}}}},
             ("http_config", "http_headers", "X-Any"),
@@ -102,7 +98,7 @@ def test_the_file_that_is_named_exists_in_alertmanager(kind, key, file, tmp_path
             "under files",
         ),
         ({"actions": [{"token": "x"}]}, ("actions", 0, "token"), "token_file"),
-        ({"url": "https://host/?token=x"}, ("url",), "remove the secret from the URL"),
+        ({"url": "https://host/?token=x"}, ("url",), "take it out of the URL"),
     ],
 )
 def test_secrets_are_found_however_deep_they_stand(config, path, remedy):

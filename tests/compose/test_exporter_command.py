@@ -74,7 +74,7 @@ def test_regions_carry_their_cluster(file):
 
 def test_a_file_that_is_not_there_is_one_sentence(tmp_path):
     """It names the file and the remedy."""
-    with pytest.raises(SettingsError, match="no such file; give another file with -f"):
+    with pytest.raises(SettingsError, match="no such file; create the file, or give another file with -f"):
         load_regions(tmp_path / "absent.yaml")
 
 
@@ -216,7 +216,7 @@ def test_several_regions_need_a_choice(file, choice, which):
     code, output = refused("-f", str(file), *choice)
 
     assert 1 == code
-    assert f"there is {which} in production/east, production/west, staging/global" in " ".join(output.split())
+    assert f"{which} of the regions production/east, production/west, staging/global" in " ".join(output.split())
 
 
 def test_a_port_in_use_is_one_error():

@@ -87,7 +87,7 @@ regions:
         (MINIMAL + "group_wait: 0s\n", "o.yaml:7: group_wait is '0s'; it must be longer than 0s"),
         (
             MINIMAL + "repeat_interval: 30s\n",
-            "o.yaml:7: repeat_interval is 30s, but `group_interval` is 60s; make `repeat_interval` at least as long",
+            "o.yaml:7: repeat_interval is 30s, but `group_interval` is 60s; make `repeat_interval` at least as long as `group_interval`",
         ),
         (MINIMAL + "expected_servers: 0\n", "o.yaml:7: expected_servers is 0; it must be at least 1"),
         (
@@ -102,7 +102,7 @@ regions:
         (MINIMAL + "cluster: b\n", "o.yaml:7: cluster appears twice; keep one"),
         (MINIMAL + "exporters: [{name: e, address: nowhere}]\n", "exporters[0].address is 'nowhere'; write host:port"),
         (MINIMAL + "regions: []\n", "is at the same level as `regions`; move it into one of the regions"),
-        (MINIMAL + 'clients: [{name: server-1, address: "a:1"}]\n', "the name 'server-1' appears twice; rename one"),
+        (MINIMAL + 'clients: [{name: server-1, address: "a:1"}]\n', "the name 'server-1' stands twice; rename one"),
         (MINIMAL + "clients:\n  - {name: c, address: a}\n", "o.yaml:8: clients[0].address is 'a'; write host:port"),
         (
             MINIMAL + "receivers:\n  - name: x\n",
@@ -184,5 +184,7 @@ def test_pages_and_tickets_are_severities_too():
 
 def test_a_file_that_is_not_there_is_named(tmp_path):
     """The path and the remedy stand in the error."""
-    with pytest.raises(SettingsError, match=r"o\.yaml: there is no such file; give another file with -f"):
+    with pytest.raises(
+        SettingsError, match=r"o\.yaml: there is no such file; create the file, or give another file with -f"
+    ):
         load_settings(tmp_path / "o.yaml")

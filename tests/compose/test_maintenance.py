@@ -310,7 +310,7 @@ def test_a_silence_says_that_prometheus_has_such_a_target(tmp_path):
     result, asked, added = silence(tmp_path, "server-2", targets={SERVER_2: ["127.0.0.1:4656"]})
 
     assert 0 == result.exit_code, result.output
-    assert "It matches 1 target of Prometheus." in result.output
+    assert "The silence matches 1 target of Prometheus." in result.output
     assert [SERVER_2] == asked
     assert 1 == len(added)
 

@@ -27,7 +27,7 @@ def out(tmp_path_factory):
     ("name", "right", "wrong", "fault"),
     [
         ("prometheus.yml", "- a:4646", "- http://a:4646", "job nomad-server: the target 'http://a:4646' is not host:port"),
-        ("prometheus.yml", "job_name: alertmanager", "job_name: prometheus", "the job 'prometheus' is there twice"),
+        ("prometheus.yml", "job_name: alertmanager", "job_name: prometheus", "the job 'prometheus' is defined twice"),
         ("prometheus.yml", "scrape_timeout: 5s", "scrape_timeout: 9s", "scrape_timeout 9s is longer than scrape_interval 5s"),
         ("prometheus.yml", "regex: nomad", "regex: (nomad", "job nomad-server: the pattern '(nomad_raft"),
         ("rules/nomad.yml", "expr: ", "expr: )", "rule "),
@@ -56,4 +56,4 @@ def test_the_build_fails_for_a_fault_without_promtool(tmp_path, monkeypatch):
 
     assert 1 == result.exit_code, result.output
     assert "Error: prometheus.yml was refused" in result.output
-    assert "the job 'prometheus' is there twice" in result.output
+    assert "the job 'prometheus' is defined twice" in result.output

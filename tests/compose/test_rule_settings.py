@@ -73,7 +73,7 @@ rules:
             "labels: {instance: ''}",
             "labels.instance is empty; every target of Prometheus has this label, so write the name of the label",
         ),
-        ("labels: {cluster: x, region: x}", "labels gives the same name to two labels: x, x; they must differ"),
+        ("labels: {cluster: x, region: x}", "labels gives the same name to two labels: x, x; the names must differ"),
         (
             "selectors: {servers: job=nomad}",
             "selectors.servers is 'job=nomad'; write PromQL label matchers without the braces",

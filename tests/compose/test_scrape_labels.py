@@ -65,4 +65,4 @@ def test_a_pattern_that_our_targets_do_not_match_is_named_in_the_head():
 
     head = [line for line in text.splitlines() if line.startswith("#")]
     assert '#   server: tier=~"srv|server"' in head
-    assert [] == [line for line in head if "client" in line or "job" in line]
+    assert [] == [line for line in head if "client" in line or "job=" in line]

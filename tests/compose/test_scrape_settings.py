@@ -290,7 +290,7 @@ def test_the_timeout_can_be_shorter_than_the_interval():
         ),
         (
             "scrape: {timeout: 6s}\n",
-            "o.yaml:7: scrape.timeout is 6s and scrape_interval 5s; Prometheus rejects a timeout",
+            "o.yaml:7: scrape.timeout is 6s, but scrape_interval is 5s; Prometheus rejects a timeout",
         ),
         ("scrape: {ca_file: a}\n", "o.yaml:7: scrape.ca_file cannot be used: certificates and server_name are for"),
         ("scrape: {scheme: https, cert_file: a}\n", "o.yaml:7: scrape.cert_file cannot be used: cert_file is 'a' and"),
