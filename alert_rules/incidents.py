@@ -15,52 +15,39 @@ from collections.abc import Iterable
 from alert_rules.dialect import CLUSTER, Dialect
 from alert_rules.matchers import OUR_ALERTS, one_of
 from alert_rules.recording.series import INCIDENT_NUMBER, SERVERS_EXPECTED
-from alert_rules.settings import NOTIFYING, RuleSettings, Severity
+from alert_rules.settings import NOTIFYING, RuleSettings, Severity, Times
 from telemetry.scrape.duration import format_duration
 
 _NUMBER = INCIDENT_NUMBER.name
+REPEAT_SECONDS = Times().repeat_interval_seconds
 _GRACE_SECONDS = 600.0
 """Prometheus' `--rules.alert.for-grace-period`: a hold as long as this continues after a restart. Prometheus 3 cannot
 continue the hold of an alert with a templated label."""
 
+WHY = (
+    "The five operands, in order: 1. A firing alert gets the half. 2. An alert that is back within group_interval keeps its"
+    " number. 3. Every number stays for a minute after a gap in the evaluations. 4. The next number waits for"
+    " repeat_interval. 5. The series ends with a 1, so its last sample is always right."
+)
+
 
 def incident_number(settings: RuleSettings) -> str:
-    """Return the expression that numbers the incidents of each alert.
-
-    What is back within group_interval is the same incident: its receiver may not know that it ended. For a minute
-    after a gap in the evaluations, each number stays what it was, so that an alert that comes back finds its own.
-    """
+    """Return the expression that numbers the incidents of each alert; `WHY` explains its operands."""
     times = settings.times
     cluster = one_of(CLUSTER, [*settings.clusters, ""])  # alerts about Prometheus and Alertmanager may have none
     group = format_duration(times.group_interval_seconds + times.evaluation_interval_seconds)
     repeat = format_duration(times.repeat_interval_seconds)
     number = f"{_NUMBER}{{{cluster}}}"
-    each = f"max by ({', '.join(INCIDENT_NUMBER.labels)})"
-    firing = f'{each} (ALERTS{{{cluster}, {OUR_ALERTS}, alertstate="firing"}})'
-    lasting = f"{each} (last_over_time(ALERTS{{{cluster}, {OUR_ALERTS}}}[{group}]))"
+    last = f"last_over_time({number}[{repeat}])"
+    labels = ", ".join(INCIDENT_NUMBER.labels)
+    firing = f'ALERTS{{{cluster}, {OUR_ALERTS}, alertstate="firing"}}'
     return f"""
-(
-  floor({number})
-  or
-  {firing}
-) + 0.5
-and
-{firing}
-or
-(
-  {number}
-  and
-  {lasting}
-)
-or
-(
-  last_over_time({number}[{repeat}])
-  unless on ()
-  present_over_time({SERVERS_EXPECTED.name}[{group}] offset 1m)
-)
-or
-ceil({number}) > min_over_time({number}[{repeat}])
-"""
+    (max by ({labels}) (floor({last}) or {firing}) + 0.5 and on ({labels}) {firing})
+    or ({last} and on ({labels}) last_over_time(ALERTS{{{cluster}, {OUR_ALERTS}}}[{group}]))
+    or ({last} unless on () present_over_time({SERVERS_EXPECTED.name}[{group}] offset 1m))
+    or ceil({number}) > min_over_time({number}[{repeat}])
+    or clamp_max({number} > 1, 1)
+    """
 
 
 def is_numbered(severity: Severity, hold_seconds: float) -> bool:
@@ -68,10 +55,13 @@ def is_numbered(severity: Severity, hold_seconds: float) -> bool:
     return severity in NOTIFYING and hold_seconds < _GRACE_SECONDS
 
 
-def incident_label(alert: str, labels: Iterable[str], dialect: Dialect) -> str:
-    """Return the template that gives an alert with *labels* the number of its incident, and nothing to the first."""
+def incident_label(alert: str, labels: Iterable[str], dialect: Dialect, repeat_seconds: float = REPEAT_SECONDS) -> str:
+    """Return the template that gives an alert with *labels* the number of its incident, and nothing to the first.
+
+    It reads the last sample, because after a gap the alert's group can be evaluated before the numbers are.
+    """
     names = dialect.grouping(tuple(name for name in INCIDENT_NUMBER.labels[1:] if name in labels))
     matchers = ", ".join((f"alertname='{alert}'", *(f"{name}=%q" for name in names)))
     values = "".join(f" $labels.{name}" for name in names)
-    query = f'printf "floor({_NUMBER}{{{matchers}}}) > 1"{values}'
+    query = f'printf "floor(last_over_time({_NUMBER}{{{matchers}}}[{format_duration(repeat_seconds)}])) > 1"{values}'
     return f"{{{{ range query ({query}) }}}}{{{{ .Value }}}}{{{{ end }}}}"

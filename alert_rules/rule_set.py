@@ -7,7 +7,8 @@ from typing import Any
 from alert_rules import budget
 from alert_rules.alerts import BY_NAME, SPECS, causes_first
 from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH
-from alert_rules.incidents import incident_number
+from alert_rules.groups import RULES_MAX, Group
+from alert_rules.incidents import WHY, incident_number
 from alert_rules.recording.rules import recording_rules
 from alert_rules.recording.series import INCIDENT_NUMBER
 from alert_rules.recording.slow import SLOW_SECONDS
@@ -18,7 +19,8 @@ from alert_rules.spec import AlertSpec, yielding
 from telemetry.scrape.duration import format_duration
 
 NOMAD_FILE = "rules/nomad.yml"
-GROUP, SLOW_GROUP = "outrider-nomad", "outrider-jobs"
+GROUP, SLOW_GROUP = "outrider-nomad", Group.USAGE.title
+"""`GROUP` names the single group of a file that an older Outrider built."""
 
 _HOLD_STEP_SECONDS = 5.0
 
@@ -50,26 +52,58 @@ def rule_set(settings: RuleSettings) -> RuleSet:
             rule = outlasting_targets(rule, budget.window_seconds(settings.times))
         alerts[spec.alert] = outlasting(rule) if spec.is_owned and not spec.is_portable else rule
     alerts[DEAD_MANS_SWITCH.alert] = DEAD_MANS_SWITCH.rule(settings, 0.0)
-    incident = RecordingRule(record=INCIDENT_NUMBER, expr=incident_number(settings))
+    incident = RecordingRule(record=INCIDENT_NUMBER, group=Group.INCIDENTS, expr=incident_number(settings), why=WHY)
     return RuleSet(recording=(*recording_rules(settings), incident), alerts=tuple(alerts.values()))
+
+
+def rule_groups(rules: RuleSet) -> dict[str, list[RecordingRule | AlertRule]]:
+    """Return the rules of each group in the order of their evaluation, by the group's name.
+
+    Raises RuleError for a group with too many rules. The constants fill as many groups as the regions need.
+    """
+    groups: dict[str, list[RecordingRule | AlertRule]] = {}
+    for group in Group:
+        members: list[RecordingRule | AlertRule] = [rule for rule in rules.recording if rule.group is group]
+        members += [rule for rule in rules.alerts if rule.group is group]
+        if len(members) > RULES_MAX and group is not Group.EXPECTED:
+            raise RuleError(f"{group.title} has {len(members)} rules: move some to another group, to have {RULES_MAX}")
+        for number, first in enumerate(range(0, len(members), RULES_MAX), start=1):
+            groups[f"{group.title}-{number}" if first else group.title] = members[first : first + RULES_MAX]
+    return groups
 
 
 def rule_files(settings: RuleSettings) -> dict[str, dict[str, Any]]:
     """Return the rule files: name relative to prometheus.yml, to content."""
-    rules, dialect = rule_set(settings), settings.dialect
-    recording, slow = (
-        [rule.document(dialect) for rule in rules.recording if rule.is_slow is which] for which in (False, True)
-    )
-    alerts = [rule.document(settings.links, dialect) for rule in rules.alerts]
-    # One group for all but the slow ones: its rules are evaluated in order and at one time, so that an alert sees what
-    # was just recorded, and which of its causes fire.
-    # The interval is the group's own: another Prometheus that loads the file looks at its rules once a minute.
-    interval = format_duration(settings.times.evaluation_interval_seconds)
     groups = [
-        {"name": GROUP, "interval": interval, "rules": [*recording, *alerts]},
-        {"name": SLOW_GROUP, "interval": format_duration(SLOW_SECONDS), "rules": slow},
+        {
+            "name": name,
+            # Without its own interval, a group is evaluated once a minute by default.
+            "interval": format_duration(
+                SLOW_SECONDS if rules[0].group is Group.USAGE else settings.times.evaluation_interval_seconds
+            ),
+            "rules": [
+                rule.document(settings.links, settings.dialect)
+                if isinstance(rule, AlertRule)
+                else rule.document(settings.dialect)
+                for rule in rules
+            ],
+        }
+        for name, rules in rule_groups(rule_set(settings)).items()
     ]
     return {NOMAD_FILE: {"groups": groups}}
+
+
+def rule_comments(settings: RuleSettings) -> dict[str, str]:
+    """Return the comment above each group, recorded series and alert of the rule files, by its name."""
+    comments = {}
+    for name, rules in rule_groups(rule_set(settings)).items():
+        comments[name] = rules[0].group.value
+        for rule in rules:
+            if isinstance(rule, AlertRule):
+                comments[rule.alert] = rule.why
+            else:
+                comments[rule.record.name] = f"{rule.record.meaning} {rule.why}"
+    return comments
 
 
 def _hold_seconds(spec: AlertSpec, causes: dict[str, AlertRule], settings: RuleSettings) -> float:

@@ -8,8 +8,10 @@ from typing import Any
 from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.dialect import INCIDENT, Dialect
-from alert_rules.incidents import incident_label, is_numbered
+from alert_rules.groups import Group
+from alert_rules.incidents import REPEAT_SECONDS, incident_label, is_numbered
 from alert_rules.owners import chosen_labels, chosen_runbook, with_details
+from alert_rules.printing import printed
 from alert_rules.promql import Query, QueryError, resolve
 from alert_rules.quoting import with_quoted_values
 from alert_rules.settings import Links, Severity, Times
@@ -47,9 +49,14 @@ class AlertRule:
     summary: str
     description: str
     onset: Onset
+    group: Group = Group.MONITORING
+    why: str = ""
+    """The comment above the rule."""
     hold_seconds: float = 0.0
     keep_firing_seconds: float = 0.0
     stated_seconds: float = 0.0
+    repeat_seconds: float = REPEAT_SECONDS
+    """Alertmanager's repeat_interval, for which the number of an incident is remembered."""
     unit: Unit = Unit.COUNT
     condition: str = ""
     labels: Mapping[str, str] = field(default_factory=dict)
@@ -93,14 +100,16 @@ class AlertRule:
 
     def document(self, links: Links, dialect: Dialect = OURS) -> dict[str, Any]:
         """Return the rule as it stands in a rule file."""
-        document: dict[str, Any] = {"alert": self.alert, "expr": dialect.expression(plain(self.expr))}
+        document: dict[str, Any] = {"alert": self.alert, "expr": printed(dialect.expression(self.expr))}
         if self.hold_seconds:
             document["for"] = format_duration(self.hold_seconds)
         if self.keep_firing_seconds:
             document["keep_firing_for"] = format_duration(self.keep_firing_seconds)
         document["labels"] = {"severity": self.severity.value}
         if is_numbered(self.severity, self.hold_seconds):
-            document["labels"][INCIDENT] = incident_label(self.alert, self.surely_labelled, dialect)
+            document["labels"][INCIDENT] = incident_label(
+                self.alert, self.surely_labelled, dialect, self.repeat_seconds
+            )
         document["labels"] |= self.labels
         runbook = self._runbook(links, dialect)
         if self.is_owned:
@@ -135,6 +144,16 @@ class AlertRule:
         return f"{links.runbook_base_url}/{self.alert}.md?{query}".removesuffix("?")
 
 
+@dataclass(frozen=True, slots=True)
+class Recorded:
+    """A recording rule before an operator's settings. *why* follows the series' meaning in the comment above the rule."""
+
+    record: Metric
+    group: Group
+    expr: str
+    why: str = ""
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class RecordingRule:
     """One recording rule, which writes the series of a catalogue entry.
@@ -145,6 +164,8 @@ class RecordingRule:
 
     record: Metric
     expr: str
+    group: Group = Group.MONITORING
+    why: str = ""
     labels: tuple[tuple[str, str], ...] = ()
     is_slow: bool = False
 
@@ -160,7 +181,7 @@ class RecordingRule:
 
     def document(self, dialect: Dialect = OURS) -> dict[str, Any]:
         """Return the rule as it stands in a rule file."""
-        document: dict[str, Any] = {"record": self.record.name, "expr": dialect.expression(plain(self.expr))}
+        document: dict[str, Any] = {"record": self.record.name, "expr": printed(dialect.expression(self.expr))}
         labels = {dialect.label(name): value for name, value in self.labels if dialect.label(name)}
         if labels:
             document["labels"] = labels

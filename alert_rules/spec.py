@@ -12,6 +12,7 @@ from dataclasses import dataclass, replace
 from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.dialect import INCIDENT
+from alert_rules.groups import Group
 from alert_rules.rule_types import AlertRule, RuleError, indented
 from alert_rules.settings import Choice, RuleSettings, Severity, Times
 from alert_rules.views import CLUSTER, Also, On, View
@@ -97,6 +98,7 @@ class VerdictForm:
 class AlertSpec:
     """One alert as it ships.
 
+    The rule stands in *group*. *why* is the comment above it: the reason for the form of its expression.
     *hold_seconds* is the least it is held; the rules lengthen it to what the causes that silence it promise.
     *hold_is_stated* says that the summary or description states the hold ("for longer than an hour"), so that it is no
     delay of detection. *counts_events* says that the expression remembers events for `windows.events`: for as long,
@@ -121,6 +123,8 @@ class AlertSpec:
     """
 
     alert: str
+    group: Group = Group.MONITORING
+    why: str = ""
     expr: str
     expr_with_both: str = ""
     verdict: VerdictForm | None = None
@@ -212,6 +216,8 @@ class AlertSpec:
         expr = self.expr_with_both if self.expr_with_both and settings.has_servers_and_clients else self.expr
         return AlertRule(
             alert=self.alert,
+            group=self.group,
+            why=self.why,
             expr=filled(expr, standard(settings) | words, self.alert),
             severity=choice.severity or self.severity,
             summary=filled(self.summary, texts, self.alert),
@@ -220,6 +226,7 @@ class AlertSpec:
             hold_seconds=hold_seconds,
             keep_firing_seconds=self.keep_firing_seconds,
             stated_seconds=hold_seconds if self.hold_is_stated else 0.0,
+            repeat_seconds=settings.times.repeat_interval_seconds,
             unit=self.unit,
             labels={**settings.alert_labels, **choice.labels},
             dashboard=self.dashboard,

@@ -2,6 +2,7 @@
 
 from alert_rules import budget
 from alert_rules.alerts.blindness import EXPORTER_DOWN as EXPORTER_DOWN  # noqa: PLC0414, a released name
+from alert_rules.groups import Group
 from alert_rules.recording.evidence import SCRAPED, current
 from alert_rules.recording.rules import own
 from alert_rules.rule_types import plain
@@ -13,9 +14,10 @@ from telemetry.catalogue.metric import Unit
 
 MISSING = AlertSpec(
     alert="NomadMetricsMissing",
-    # Prometheus has no target, or scrapes too rarely; or clients are connected to servers, none of which answers; or
-    # the series about Raft or about the leader are missing; or the leader counts more healthy voters than servers
-    # answer; or there is a leader although too few servers answer.
+    group=Group.VOTERS,
+    why="The alerts about the quorum are blind in five cases: too few scrapes; clients reach servers that Prometheus"
+    " does not; Raft series are missing; the leader counts more voters than answer; a leader exists although too"
+    " few servers answer.",
     expr=f"""
     (outrider:servers_up - outrider:servers_blind)
     and (
@@ -59,9 +61,10 @@ MISSING = AlertSpec(
 
 FROZEN = AlertSpec(
     alert="NomadMetricsFrozen",
-    # The server answers, but its values do not change or have vanished: it no longer collects them, or a cache answers.
-    # Two counters of the heap are needed, because the first one loses precision on an agent that is months old. Matched
-    # by instance, as an agent that drops its label `host` starts new series.
+    group=Group.AGENTS,
+    why="The server answers, but its values do not change or have vanished. Two heap counters are read, because the"
+    " first loses precision on an agent that is months old. Series are matched by instance, because an agent can"
+    " drop its label `host`.",
     expr="""
     outrider:server_up == 1
     and on (cluster, region, instance) (
@@ -108,6 +111,8 @@ FROZEN = AlertSpec(
 
 SCRAPE_SLOW = AlertSpec(
     alert="NomadScrapeSlow",
+    group=Group.AGENTS,
+    why="A scrape that times out looks like a dead agent, so this alert warns earlier. Failed scrapes are left out.",
     expr="""
     scrape_duration_seconds{role="server"} > $share * $scrape_seconds
     and on (cluster, region, instance) up{role="server"} == 1
@@ -158,6 +163,8 @@ or
 
 CERTIFICATE_EXPIRING = AlertSpec(
     alert="NomadCertificateExpiring",
+    group=Group.AGENTS,
+    why="An agent with an expired certificate cannot connect to the other agents.",
     oldest_nomad="1.11.3",
     works_with_exporter=True,
     expr=_EXPIRING,
@@ -189,6 +196,8 @@ CERTIFICATE_EXPIRING = AlertSpec(
 
 CERTIFICATE_ALMOST_EXPIRED = AlertSpec(
     alert="NomadCertificateAlmostExpired",
+    group=Group.AGENTS,
+    why="The same condition as NomadCertificateExpiring, with a shorter limit.",
     oldest_nomad="1.11.3",
     works_with_exporter=True,
     expr=_EXPIRING,
@@ -220,7 +229,9 @@ CERTIFICATE_ALMOST_EXPIRED = AlertSpec(
 
 DESCRIPTORS = AlertSpec(
     alert="NomadFileDescriptorsLow",
-    # There may be thousands of clients. A plain selector decodes five minutes of samples, so a short range is cheaper.
+    group=Group.AGENTS,
+    why="Clients are read over a short range. A plain selector decodes five minutes of samples, which is slow for"
+    " thousands of clients.",
     expr="""
     process_open_fds{role="server"} / process_max_fds{role="server"} > $share
     or
@@ -255,8 +266,9 @@ DESCRIPTORS = AlertSpec(
 
 VERSION_SKEW = AlertSpec(
     alert="NomadVersionSkew",
-    # Nomad does not export its version, but the exporter does. Without an exporter, the version of Go has to do: it
-    # differs between most releases.
+    group=Group.AGENTS,
+    why="Nomad does not export its version, but the exporter does. Without an exporter, the rule compares the Go"
+    " version, which differs between most releases.",
     expr="""
       count by (cluster, region) (
         count by (cluster, region, version) (outrider_agent_info{role="server"} or outrider_server_info)

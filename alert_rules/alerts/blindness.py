@@ -2,6 +2,7 @@
 
 from alert_rules import budget
 from alert_rules.budget import Onset
+from alert_rules.groups import Group
 from alert_rules.owners import BLINDNESS, DENIED, REGION_BLINDNESS, SEEING
 from alert_rules.settings import Severity
 from alert_rules.spec import AlertSpec, Number
@@ -40,7 +41,8 @@ _LIST_AGE = Number(
 
 EXPORTER_DOWN = AlertSpec(
     alert="OutriderExporterDown",
-    # An exporter that is replaced by one of another name is not missed.
+    group=Group.EXPORTER,
+    why="The alert also fires when the exporter's target disappears, unless the region has another exporter.",
     expr="""
     up{role="exporter"} == 0
     or
@@ -66,8 +68,9 @@ EXPORTER_DOWN = AlertSpec(
 
 JOBS_UNWATCHED = AlertSpec(
     alert="OutriderJobsUnwatched",
-    # Neither an election nor a restart of the exporter starts the hold again. The second line is for an exporter that
-    # has no `outrider_jobs_blind`.
+    group=Group.EXPORTER,
+    why="Neither an election nor a restart of the exporter starts `for` again. An outage of the servers has its own"
+    " page. `source_denied` covers an exporter that has no `outrider_jobs_blind`.",
     expr=f"""
     group by ({_EXPORTER}) (
       (outrider_jobs_blind and on ({_EXPORTER}) present_over_time(outrider_jobs_blind{{reason!="no leader"}}[$restart]))
@@ -104,7 +107,9 @@ JOBS_UNWATCHED = AlertSpec(
 
 BLIND = AlertSpec(
     alert="OutriderBlind",
-    # A region that stays without a leader has a page of its own. An election does not start the hold again.
+    group=Group.EXPORTER,
+    why="The region had an exporter, and none sees its jobs now. A region that stays without a leader has its own"
+    " page. An election does not start `for` again.",
     expr=f"""
     group by (cluster, region) (present_over_time(up{{role="exporter"}}[$memory]))
     unless on (cluster, region) ({SEEING})
@@ -132,6 +137,8 @@ BLIND = AlertSpec(
 
 NAMESPACES_UNWATCHED = AlertSpec(
     alert="OutriderNamespacesUnwatched",
+    group=Group.EXPORTER,
+    why="Jobs in a namespace that the token cannot read get no alerts.",
     expr=f"max by ({_EXPORTER}) (outrider_jobs_partial)",
     onset=_NOTICED,
     hold_seconds=RESTART_SECONDS,
@@ -153,7 +160,8 @@ NAMESPACES_UNWATCHED = AlertSpec(
 
 EXPORTER_DENIED = AlertSpec(
     alert="OutriderExporterDenied",
-    # OutriderJobsUnwatched reports a token that may not read the jobs either.
+    group=Group.EXPORTER,
+    why="OutriderJobsUnwatched reports a token that cannot read the jobs either.",
     expr=f"""
     count by ({_EXPORTER}) (outrider_exporter_source_denied == 1)
     unless on ({_EXPORTER}) (
@@ -178,8 +186,9 @@ EXPORTER_DENIED = AlertSpec(
 
 DISCOVERY_STALE = AlertSpec(
     alert="OutriderDiscoveryStale",
-    # `outrider serve` is an exporter too, and the exporter's alerts report its death and its token. Servers that do not
-    # answer Prometheus either have their own page.
+    group=Group.EXPORTER,
+    why="The alerts about the exporter report a dead `outrider serve` and a denied token. An outage of the servers"
+    " has its own page.",
     expr=f"""
     group by ({_EXPORTER}) (outrider_discovery_list_age_seconds > $age or up{{role="discovery"}} == 0)
     unless on ({_EXPORTER}) (

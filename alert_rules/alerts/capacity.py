@@ -2,6 +2,7 @@
 
 from alert_rules import budget
 from alert_rules.alerts.jobs import OF_A_GROUP, group_summary
+from alert_rules.groups import Group
 from alert_rules.recording.slow import SLOW_SECONDS
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, AlertSpec, Number
@@ -12,6 +13,8 @@ _RECORDED = budget.SCRAPE.plus(seconds=SLOW_SECONDS)
 
 NO_SPARE_CLIENT = AlertSpec(
     alert="NomadNoRoomForLostClient",
+    group=Group.CAPACITY,
+    why="The series exists only while the work of one client would not fit on the other clients of its node pool.",
     expr="outrider:pool_shortage_ratio",
     onset=_RECORDED,
     hold_seconds=900.0,
@@ -36,6 +39,8 @@ NO_SPARE_CLIENT = AlertSpec(
 
 DISK_FILLING = AlertSpec(
     alert="NomadClientDiskFilling",
+    group=Group.CAPACITY,
+    why="The disk must be both filling and already well used, so that a burst on an empty disk does not fire.",
     expr="outrider:disk_filling_percent > $used",
     onset=_RECORDED,
     hold_seconds=120.0,
@@ -65,6 +70,8 @@ DISK_FILLING = AlertSpec(
 
 NODE_PRESSURE = AlertSpec(
     alert="NomadClientExhausted",
+    group=Group.CAPACITY,
+    why="Tasks fail on a client without free memory or inodes, whatever Nomad has reserved for them.",
     expr="outrider:client_pressure_percent > $used",
     onset=_RECORDED,
     hold_seconds=120.0,
@@ -107,6 +114,8 @@ def _task_summary(title: str) -> str:
 
 MEMORY_FILLING = AlertSpec(
     alert="NomadTaskMemoryFilling",
+    group=Group.CAPACITY,
+    why="NomadJobOutOfMemory reports a group in which a task has been killed already.",
     expr="""
     100 * outrider:task_memory_filling_ratio > $used
     unless on (cluster, region, namespace, exported_job, task_group) (outrider_job_oom_kills or outrider:group_oom_kills)
@@ -142,7 +151,8 @@ MEMORY_FILLING = AlertSpec(
 
 THROTTLED = AlertSpec(
     alert="NomadTaskThrottled",
-    # Nomad samples the counter at its own pace, so two minutes can seem to have more than their 1,200 periods.
+    group=Group.CAPACITY,
+    why="Two minutes have 1,200 CPU periods. The share is clamped, because Nomad samples the counter at its own pace.",
     expr="clamp_max(100 * outrider:task_throttled_periods / 1200, 100) > $share",
     onset=_RECORDED,
     hold_seconds=600.0,
@@ -172,6 +182,8 @@ THROTTLED = AlertSpec(
 
 AT_MAXIMUM = AlertSpec(
     alert="NomadJobAtMaximum",
+    group=Group.CAPACITY,
+    why="The autoscaler cannot add allocations to a group at its maximum.",
     expr=f"max by ({OF_A_GROUP}) (outrider_job_at_maximum_seconds) > $patience",
     onset=budget.SCRAPE,
     hold_why="The group has been at its maximum for long enough.",

@@ -3,6 +3,7 @@
 from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.dialect import ONLY_CLIENT_ROLE
+from alert_rules.groups import Group
 from alert_rules.recording.evidence import current
 from alert_rules.recording.rules import UNLESS_OUT_OF_SERVICE
 from alert_rules.settings import Severity
@@ -17,6 +18,9 @@ _ONLY_CLIENTS_DOWN = f"count by (cluster, region) ({_ONLY_CLIENT_DOWN})"
 
 MANY_DOWN = AlertSpec(
     alert="NomadManyClientsDown",
+    group=Group.CLIENTS,
+    why="The number of clients and their share must both be reached, so that one client of a small region does not"
+    " page.",
     expr="""
     outrider:clients_down
     and outrider:clients_down >= $clients
@@ -86,7 +90,9 @@ MANY_DOWN = AlertSpec(
 
 CLIENT_DOWN = AlertSpec(
     alert="NomadClientDown",
-    # A client that an autoscaler drained and ended stays a target until the discovery notices.
+    group=Group.CLIENTS,
+    why="A client that was ineligible before it stopped is left out. A drained client stays a target until the"
+    " discovery notices.",
     expr=current('up{role="client"}') + _DOWN,
     expr_with_both=_ONLY_CLIENT_DOWN,
     onset=budget.GONE,
@@ -125,9 +131,9 @@ CLIENT_DOWN = AlertSpec(
 
 HEARTBEATS_MISSED = AlertSpec(
     alert="NomadHeartbeatsMissed",
-    # More heartbeats were missed than clients failed: NomadClientDown reports those. Restarts raise the number of failed
-    # clients without a missed heartbeat, so clients that answer scrapes but not the servers count as well.
-    # Failed clients are remembered as long as their heartbeats: a new leader misses those only after five minutes.
+    group=Group.HEARTBEATS,
+    why="Nomad's count names no client, and one dead client can raise it several times. So while a client is or was"
+    " lately down, more clients must also answer scrapes than send heartbeats.",
     expr="""
     outrider:heartbeats_missed - max_over_time(outrider:clients_gone[$recent]) > 0
     or
@@ -168,6 +174,9 @@ HEARTBEATS_MISSED = AlertSpec(
 
 HEARTBEATS_STRETCHED = AlertSpec(
     alert="NomadHeartbeatsStretched",
+    group=Group.HEARTBEATS,
+    why="The leader limits the heartbeats per second. More clients get a longer interval, so a dead client is noticed"
+    " later.",
     expr="outrider:heartbeats_active / $rate > $limit",
     onset=budget.SCRAPE,
     hold_seconds=600.0,
@@ -203,7 +212,8 @@ HEARTBEATS_STRETCHED = AlertSpec(
 
 INELIGIBLE = AlertSpec(
     alert="NomadClientIneligible",
-    # The value is the number of allocations that still run there.
+    group=Group.CLIENTS,
+    why="The value is the number of allocations that still run on the client.",
     expr="""
     max by (cluster, region, instance) (
       nomad_client_allocations_running{node_scheduling_eligibility="ineligible"}
@@ -232,6 +242,8 @@ INELIGIBLE = AlertSpec(
 
 DRAIN_STUCK = AlertSpec(
     alert="NomadDrainStuck",
+    group=Group.CLIENTS,
+    why="Nomad has no metric of drains. The count comes from Outrider's exporter or agent.",
     oldest_nomad=None,
     works_with_exporter=True,
     expr="outrider:nodes_draining > 0",

@@ -2,6 +2,7 @@
 
 from alert_rules import budget
 from alert_rules.budget import Onset
+from alert_rules.groups import Group
 from alert_rules.recording.rules import events
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number
@@ -27,11 +28,10 @@ def lists_number() -> Number:
 
 FLAPPING = AlertSpec(
     alert="NomadMemberFlapping",
-    # Two servers must have seen the flaps: a server whose own packets are lost sees all others come and go. So does one
-    # that was cut off once, and members that come back at the same time count once. Each failed scrape of a server is
-    # subtracted, because a restart is no flapping. A server that was unhealthy without a break for longer than `gone`
-    # does not flap: it is unreachable, and calls all others failed again and again. Federated regions share one
-    # gossip, so the restarts of all regions count.
+    group=Group.GOSSIP,
+    why="Two servers must see the flaps, because a server that loses packets sees all others come and go. Restarts"
+    " are subtracted, in all regions, because federated regions share one gossip. A server that stayed unhealthy"
+    " for long is unreachable, not flapping.",
     expr="(min by (cluster, region) (topk by (cluster, region) (2,"
     + events(
         "nomad_serf_member_flap", "$events", "cluster, region, instance", aggregate="max", as_moments=True
@@ -75,6 +75,10 @@ FLAPPING = AlertSpec(
 
 FAILED = AlertSpec(
     alert="NomadMemberFailed",
+    group=Group.GOSSIP,
+    why="All servers answer and are healthy, but two of them list fewer live members than before. Federated regions"
+    " share one gossip. So the lists must have lost more members than Prometheus lost servers, and be shorter than"
+    " the number of servers that answer.",
     oldest_nomad="1.4.3",
     # Other alerts report servers that do not answer, that are unhealthy, or that autopilot removed. Here all servers
     # answer, and two of them still count fewer live members than before: a restarted server is back on the lists.
@@ -134,6 +138,8 @@ def _lists(context: Context) -> Onset:
 
 DISAGREE = AlertSpec(
     alert="NomadMembersDisagree",
+    group=Group.GOSSIP,
+    why="A server exports its member count only every one to two minutes, so each count is read over a window.",
     oldest_nomad="1.4.3",
     expr="""
     max by (cluster, region) (max_over_time(nomad_memberlist_node_instances{node_state="alive"}[$lists]))

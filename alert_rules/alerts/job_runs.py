@@ -2,6 +2,7 @@
 
 from alert_rules.alerts.jobs import EVENT_SECONDS, OF_A_JOB, RESTART_SECONDS, job_summary
 from alert_rules.budget import Onset
+from alert_rules.groups import Group
 from alert_rules.owners import RUN, WAIT
 from alert_rules.settings import Severity
 from alert_rules.spec import AlertSpec, Number
@@ -16,6 +17,8 @@ _LOOK = """
 
 FAILED = AlertSpec(
     alert="NomadBatchJobFailed",
+    group=Group.BATCH,
+    why="The exporter counts failed runs under their parent job, so that each run is not a new alert.",
     expr=f"max by ({OF_A_JOB}) (outrider_job_runs_failed) > 0",
     onset=Onset(scrapes=1, seconds=EVENT_SECONDS + SETTLED_SECONDS),
     hold_why="The run is over, and Nomad does not retry it.",
@@ -34,6 +37,8 @@ FAILED = AlertSpec(
 
 MISSED = AlertSpec(
     alert="NomadPeriodicJobMissed",
+    group=Group.BATCH,
+    why="The value is how long ago the job was due to start.",
     expr=f"max by ({OF_A_JOB}) (outrider_job_late_seconds) > $patience",
     onset=Onset(scrapes=1),
     hold_why="The job is late already.",
@@ -62,6 +67,9 @@ MISSED = AlertSpec(
 
 SLOW = AlertSpec(
     alert="NomadBatchJobSlow",
+    group=Group.BATCH,
+    why="A run must exceed both a fixed time and a multiple of the job's usual duration, so that short jobs do not"
+    " fire.",
     expr=f"""
     (max by ({OF_A_JOB}) (outrider_job_run_seconds) > $least)
     > on (cluster, region, namespace, exported_job) group_left ()
@@ -101,6 +109,8 @@ SLOW = AlertSpec(
 
 NOT_STARTING = AlertSpec(
     alert="NomadBatchJobNotStarting",
+    group=Group.BATCH,
+    why="The value is how long a run of the job has waited to start.",
     expr=f"max by ({OF_A_JOB}) (outrider_job_run_waiting_seconds) > $patience",
     onset=Onset(scrapes=1, seconds=EVENT_SECONDS),
     hold_why="The run has waited long enough.",
@@ -131,7 +141,8 @@ NOT_STARTING = AlertSpec(
 
 BLOCKED = AlertSpec(
     alert="NomadPeriodicJobBlocked",
-    # Once the usual duration of a job is known, NomadBatchJobSlow judges its runs by that.
+    group=Group.BATCH,
+    why="Once the usual duration of a job is known, NomadBatchJobSlow judges its runs instead.",
     expr=f"""
     max by ({OF_A_JOB}) (outrider_job_blocked_seconds) > $patience
     unless on (cluster, region, namespace, exported_job) outrider_job_run_usual_seconds

@@ -10,6 +10,7 @@ that makes a deployment fail is not reported twice.
 from dataclasses import replace
 
 from alert_rules.budget import Onset
+from alert_rules.groups import Group
 from alert_rules.owners import CAUSE, REASON, REVERTED, SERVICE, SIDECAR, SIDECAR_OPTION, TASK_OPTION, UNPLACED, UNSEEN
 from alert_rules.recording.evidence import current
 from alert_rules.settings import Severity
@@ -85,9 +86,10 @@ def _alone(alert: str, expr: str) -> str:
 
 DOWN = AlertSpec(
     alert="NomadJobDown",
-    # The page is open while the newest view of the namespace has the outage. The exporter that opened it decides
-    # `together`, and 0 says that it has ended. The last line is for an exporter that has none of these series, and for
-    # two whose clocks differ.
+    group=Group.JOB_HEALTH,
+    why="The page is open while the newest view of the namespace has the outage. The exporter that opened the page"
+    " decides `together`, and 0 means that the outage has ended. The last operand covers an exporter without these"
+    " series, and two exporters whose clocks differ.",
     expr=f"""
     topk by ({OF_A_GROUP}) (
       1, max by ({OF_A_GROUP}, together) (last_over_time(outrider_job_paged_seconds[$memory])) > 0
@@ -133,6 +135,8 @@ DOWN = AlertSpec(
 
 CRASH_LOOPING = AlertSpec(
     alert="NomadJobCrashLooping",
+    group=Group.JOB_WARNINGS,
+    why="The exporter counts the failures, because Nomad's metrics count a restart by an operator like a crash.",
     expr=_alone("NomadJobCrashLooping", f"max by ({OF_A_GROUP}) (outrider_job_failures) >= $failures"),
     onset=_TOLD,
     hold_why="The failures have already happened. The count resets after the task has run for five minutes.",
@@ -162,6 +166,8 @@ CRASH_LOOPING = AlertSpec(
 
 OUT_OF_MEMORY = AlertSpec(
     alert="NomadJobOutOfMemory",
+    group=Group.JOB_WARNINGS,
+    why="The exporter counts the kills. Without an exporter, the rule uses Nomad's own counter.",
     expr=_alone(
         "NomadJobOutOfMemory", f"(max by ({OF_A_GROUP}) (outrider_job_oom_kills) > 0 or outrider:group_oom_kills)"
     ),
@@ -182,6 +188,8 @@ OUT_OF_MEMORY = AlertSpec(
 
 DEPLOYMENT_FAILED = AlertSpec(
     alert="NomadDeploymentFailed",
+    group=Group.JOB_WARNINGS,
+    why="Nomad has no metric of deployments. The exporter reports the last deployment of each job.",
     expr=_alone("NomadDeploymentFailed", f'max by ({OF_A_JOB}) (outrider_job_deployment_seconds{{status="failed"}})'),
     onset=_TOLD,
     hold_why="The deployment has already failed.",
@@ -204,6 +212,8 @@ DEPLOYMENT_FAILED = AlertSpec(
 
 DEPLOYMENT_STUCK = AlertSpec(
     alert="NomadDeploymentStuck",
+    group=Group.JOB_WARNINGS,
+    why="A deployment that waits for a manual promotion has its own limit.",
     expr=_alone(
         "NomadDeploymentStuck",
         f"""(
@@ -249,6 +259,8 @@ DEPLOYMENT_STUCK = AlertSpec(
 
 NOT_STARTING = AlertSpec(
     alert="NomadAllocationNotStarting",
+    group=Group.JOB_WARNINGS,
+    why="The value is how long an allocation of the group has been pending.",
     expr=_alone("NomadAllocationNotStarting", f"max by ({OF_A_GROUP}) (outrider_job_pending_seconds) > $patience"),
     onset=_TOLD,
     hold_why="The allocation has waited long enough.",
@@ -281,8 +293,9 @@ _PLACED_AGAIN = "Nomad reschedules a failed allocation after 30 s, and the next 
 
 ALLOCATIONS_MISSING = AlertSpec(
     alert="NomadJobAllocationsMissing",
-    # Of what was lost with a client, the alert about the client tells while it fires. A deployment that can place
-    # nothing is under way, so that only `outrider_job_unplaced` counts its allocations.
+    group=Group.JOB_WARNINGS,
+    why="Allocations that were lost with a client do not count while an alert about clients fires. During a"
+    " deployment, only `outrider_job_unplaced` counts the missing allocations.",
     expr=_alone(
         "NomadJobAllocationsMissing",
         f"""max by ({OF_A_GROUP}) (
@@ -314,6 +327,8 @@ ALLOCATIONS_MISSING = AlertSpec(
 
 SYSTEM_MISSING = AlertSpec(
     alert="NomadSystemJobMissing",
+    group=Group.JOB_WARNINGS,
+    why="The exporter counts the missing allocations, because Nomad's metrics do not say how many a job wants.",
     expr=_alone("NomadSystemJobMissing", f'max by ({OF_A_GROUP}) (outrider_job_missing{{type="system"}}) > 0'),
     onset=_TOLD,
     hold_seconds=60.0,
@@ -335,6 +350,8 @@ SYSTEM_MISSING = AlertSpec(
 
 SIDECAR_DOWN = AlertSpec(
     alert="NomadJobSidecarDown",
+    group=Group.JOB_HEALTH,
+    why="A job that is down or keeps failing has its own alert.",
     expr=f"""
     max by ({OF_A_GROUP}) (outrider_job_sidecars_down) > 0
     {_SAME_JOB} outrider_job_down
@@ -367,6 +384,8 @@ SIDECAR_DOWN = AlertSpec(
 
 SERVICE_FAILING = AlertSpec(
     alert="NomadJobServiceFailing",
+    group=Group.JOB_HEALTH,
+    why="NomadJobDown reports a job that is down, so this warning leaves such a job out.",
     expr=f"""
     max by ({OF_A_GROUP}) (outrider_job_service_failing) > 0
     {_SAME_JOB} outrider_job_down
@@ -393,6 +412,8 @@ SERVICE_FAILING = AlertSpec(
 
 ALLOCATIONS_UNKNOWN = AlertSpec(
     alert="NomadJobAllocationsUnknown",
+    group=Group.JOB_HEALTH,
+    why="Allocations on a disconnected client may still run. NomadJobDown reports a job that is down.",
     expr=f"""
     max by ({OF_A_GROUP}) (outrider_job_unknown) > 0
     {_SAME_JOB} outrider_job_down

@@ -1,6 +1,7 @@
 """Alerts about Prometheus and Alertmanager, and the dead-man's switch for the case that neither works."""
 
 from alert_rules import budget
+from alert_rules.groups import Group
 from alert_rules.settings import WATCHDOG, Severity
 from alert_rules.spec import AlertSpec, Number
 from alert_rules.views import CLUSTER, FLEET, TELEMETRY, Also
@@ -9,8 +10,9 @@ from telemetry.catalogue.metric import Unit
 
 RULES_FAILING = AlertSpec(
     alert="OutriderRulesFailing",
-    # First the groups with a rule that keeps failing, by the time from the first failed evaluation to the last. Then
-    # those that skip evaluations: a group younger than the window has had too few to tell a share.
+    group=Group.MONITORING,
+    why="A rule must keep failing for a while, or a group must skip a share of its evaluations. A group that is"
+    " younger than the window has too few evaluations for a share.",
     expr="""
     sum by (instance) (
       increase(prometheus_rule_evaluation_failures_total{role="prometheus"}[$recent])
@@ -56,6 +58,8 @@ RULES_FAILING = AlertSpec(
 
 CONFIG_REJECTED = AlertSpec(
     alert="OutriderConfigRejected",
+    group=Group.MONITORING,
+    why="After a failed reload, the program keeps its old configuration. It will not start with the new one.",
     expr="""
     prometheus_config_last_reload_successful{role="prometheus"} == 0
     or
@@ -79,7 +83,8 @@ CONFIG_REJECTED = AlertSpec(
 
 NOTIFICATIONS_FAILING = AlertSpec(
     alert="OutriderNotificationsFailing",
-    # For some five seconds after its start, Prometheus drops alerts because it has not found Alertmanager yet.
+    group=Group.MONITORING,
+    why="Drops do not count after a restart of Prometheus, which drops alerts until it has found Alertmanager.",
     expr="""
     sum by (instance) (increase(alertmanager_notification_requests_failed_total{role="alertmanager"}[$recent])) >= $failures
     or
@@ -127,7 +132,8 @@ NOTIFICATIONS_FAILING = AlertSpec(
 
 ALERTMANAGER_DOWN = AlertSpec(
     alert="OutriderAlertmanagerDown",
-    # Of a pair, the other Alertmanager delivers this. A single one cannot, so only Prometheus shows it.
+    group=Group.MONITORING,
+    why="In a pair, the other Alertmanager delivers this alert. With a single Alertmanager, only Prometheus shows it.",
     expr="""
     up{role="alertmanager"} == 0
     or
@@ -165,6 +171,8 @@ ALERTMANAGER_DOWN = AlertSpec(
 
 PROMETHEUS_DOWN = AlertSpec(
     alert="OutriderPrometheusDown",
+    group=Group.MONITORING,
+    why="Only a second Prometheus can fire this alert. Watchdog covers a single one.",
     expr='up{role="prometheus"} == 0',
     onset=budget.GONE,
     hold_seconds=60.0,
@@ -189,6 +197,8 @@ ALERTS = (PROMETHEUS_DOWN, ALERTMANAGER_DOWN, CONFIG_REJECTED, RULES_FAILING, NO
 
 DEAD_MANS_SWITCH = AlertSpec(
     alert=WATCHDOG,
+    group=Group.MONITORING,
+    why="Always fires, once for each cluster. Send it to a service that notifies you when it stops arriving.",
     expr="$clusters",
     onset=budget.NOTHING,
     hold_why="It always fires.",

@@ -6,6 +6,7 @@ instead. The expected number of servers comes from the settings, because any mea
 
 from alert_rules import budget
 from alert_rules.budget import Onset
+from alert_rules.groups import Group
 from alert_rules.recording.evidence import SCRAPED, UNCOUNTED_LEADER, current, nested
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number
@@ -33,10 +34,9 @@ def _leaderless(context: Context) -> Onset:
 
 QUORUM_LOST = AlertSpec(
     alert="NomadQuorumLost",
-    # Too few servers answer, and none of them has a leader: if one had, only the scrapes would fail. NomadMetricsMissing
-    # handles regions without any target, and those whose clients still reach servers that Prometheus does not. A new
-    # region gets time to form. Clusters of one or two servers lose their quorum with any restart, so a restart must be
-    # over first.
+    group=Group.QUORUM,
+    why="The exporter's verdict pages at once. Nomad's metrics must show the loss in two evaluations, so that one"
+    " failed scrape of all servers does not page.",
     expr=f"""
     outrider:servers_up < outrider:servers_quorum
     and outrider:leader_signals == 0
@@ -72,9 +72,10 @@ QUORUM_LOST = AlertSpec(
 
 NO_LEADER = AlertSpec(
     alert="NomadNoLeader",
-    # NomadMetricsMissing handles servers that export nothing about Raft, and a leader whose counters are dropped.
-    # Servers that export how long they have had no leader need less patience than counters, which may stand still for a
-    # moment.
+    group=Group.QUORUM,
+    why="No server proves a leader for longer than a failover takes. A server that exports its time without a leader"
+    " needs less patience than counters, which can stand still for a moment. NomadMetricsMissing reports servers"
+    " whose Raft series are missing.",
     expr=f"""
     outrider:leader_signals == 0
     and on (cluster, region) outrider:server_up
@@ -151,7 +152,8 @@ NO_LEADER = AlertSpec(
 
 TWO_LEADERS = AlertSpec(
     alert="NomadTwoLeaders",
-    # A deposed leader steps down within its lease, but its counters look alive for two more scrapes.
+    group=Group.QUORUM,
+    why="Two leaders at once mean that the servers have split into two clusters.",
     expr=f"count by (cluster, region) {current('outrider:leader')} > 1",
     onset=budget.SCRAPE,
     hold_seconds=20.0,
@@ -174,13 +176,11 @@ TWO_LEADERS = AlertSpec(
 
 AT_RISK = AlertSpec(
     alert="NomadQuorumAtRisk",
-    # The live leader's own count comes first: it knows of servers that answer scrapes and not each other, and of those
-    # that autopilot removed. Without a leader, how many answer. Of three healthy voters and more one may be lost once
-    # autopilot has removed the dead, so that this waits until it should have.
-    # Restarts that follow each other count one by one: the wait begins again when a server is missed as another is just
-    # back. One that comes and goes by itself is no such turn, nor is one whose process ran on: its scrape failed. For
-    # two such scrapes in a row fewer than the majority may answer and the wait goes on.
-    # One and two servers can never lose one, so they are never "at risk".
+    group=Group.VOTERS,
+    why="The leader's count comes first, because it knows of servers that autopilot removed. Without a leader, the"
+    " servers that answer count. With three or more healthy voters, the alert waits for autopilot to remove the"
+    " dead ones. A rolling restart starts the wait again for each server. One or two servers never tolerate a"
+    " failure, so they are never at risk.",
     expr="""
     outrider:servers_up
     and outrider:servers_expected > 2
@@ -239,8 +239,9 @@ AT_RISK = AlertSpec(
 
 SHRUNK = AlertSpec(
     alert="NomadClusterShrunk",
-    # Autopilot removes dead servers, and the cluster then counts as healthy with a smaller majority. Two of five servers
-    # may go on alone, and the other three may do the same if they come back with their old data.
+    group=Group.VOTERS,
+    why="Autopilot removes dead servers, and the cluster then counts as healthy with a smaller majority. The removed"
+    " servers can form a second cluster if they come back with their old data.",
     expr="""
     outrider:voters_quorum < outrider:servers_quorum
     and outrider:servers_expected > 2
@@ -268,7 +269,9 @@ SHRUNK = AlertSpec(
 
 SERVER_DOWN = AlertSpec(
     alert="NomadServerDown",
-    # A server that left the cluster properly is not down. NomadQuorumAtRisk fires if it is needed.
+    group=Group.SERVERS,
+    why="A server that left the cluster gracefully is not down. NomadQuorumAtRisk fires if the region needs that"
+    " server.",
     expr=f"""
     {current('up{role="server"}')} == 0
     unless on (cluster, region, instance) outrider:server_left
@@ -299,8 +302,9 @@ SERVER_DOWN = AlertSpec(
 
 SERVER_UNHEALTHY = AlertSpec(
     alert="NomadServerUnhealthy",
-    # All servers answer, but the leader tolerates fewer failures than this number of voters would: one of them is
-    # unhealthy or has no vote. Or autopilot itself reports it.
+    group=Group.VOTERS,
+    why="Autopilot reports an unhealthy server. Or all servers answer, but the leader tolerates fewer failures than"
+    " their number allows.",
     expr="""
     outrider:failure_tolerance
     and outrider:servers_expected > 1
@@ -344,6 +348,8 @@ SERVER_UNHEALTHY = AlertSpec(
 
 EXPECTED_OUTDATED = AlertSpec(
     alert="NomadExpectedServersOutdated",
+    group=Group.SERVERS,
+    why="The alerts about the quorum compute the majority from `expected_servers`, so that setting must be right.",
     expr="""
     outrider:servers_up > outrider:servers_expected
     """,
@@ -368,7 +374,9 @@ EXPECTED_OUTDATED = AlertSpec(
 
 COUNT_UNWISE = AlertSpec(
     alert="NomadServerCountUnwise",
-    # `and` keeps the number of servers as the value; a comparison of the remainder would give the remainder.
+    group=Group.SERVERS,
+    why="An even number of servers tolerates no more failures than one server less. `and` keeps the number of servers"
+    " as the value.",
     expr="""
     outrider:servers_expected and outrider:servers_expected % 2 == 0
     or

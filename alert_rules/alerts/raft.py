@@ -2,6 +2,7 @@
 
 from alert_rules import budget
 from alert_rules.budget import Onset
+from alert_rules.groups import Group
 from alert_rules.recording.rules import own
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number
@@ -15,7 +16,8 @@ def _mean(context: Context) -> Onset:
 
 FLAPPING = AlertSpec(
     alert="NomadLeaderFlapping",
-    # A rolling restart causes one election for each server if it always hits the leader.
+    group=Group.ELECTIONS,
+    why="A rolling restart can cause one election for each server, so the limit is at least the number of servers.",
     expr="outrider:elections > clamp_min(outrider:servers_expected, $elections)",
     onset=budget.EVENT,
     hold_seconds=90.0,
@@ -62,6 +64,8 @@ FLAPPING = AlertSpec(
 
 LEASE_LOST = AlertSpec(
     alert="NomadLeaseLost",
+    group=Group.ELECTIONS,
+    why="A leader steps down when it does not reach a majority within its lease.",
     expr="outrider:lease_losses >= $losses",
     onset=budget.EVENT,
     hold_seconds=60.0,
@@ -95,7 +99,8 @@ LEASE_LOST = AlertSpec(
 
 FOLLOWERS_SLOW = AlertSpec(
     alert="NomadFollowersSlow",
-    # The mean grows without limit while a dead follower is not removed. Other alerts report that one.
+    group=Group.RAFT,
+    why="The mean grows without limit while a follower is dead. The upper bound leaves that case to other alerts.",
     expr="outrider:contact_milliseconds > $limit < $away * $limit",
     onset=_mean,
     hold_seconds=150.0,
@@ -142,6 +147,8 @@ FOLLOWERS_SLOW = AlertSpec(
 
 COMMIT_SLOW = AlertSpec(
     alert="NomadCommitSlow",
+    group=Group.RAFT,
+    why="Every change in Nomad waits for a Raft commit.",
     expr="outrider:commit_milliseconds > $limit",
     onset=_mean,
     hold_seconds=120.0,
@@ -178,9 +185,10 @@ COMMIT_SLOW = AlertSpec(
 
 LOG_GROWING = AlertSpec(
     alert="NomadRaftLogGrowing",
-    # Outrider's agent exports the length of its log. Nomad exports the index of its log and when it takes a snapshot, so
-    # the index must not grow by this much without one. Each minute counts for at most a quarter of the limit: when a
-    # snapshot is restored, or sent to a new server, the index jumps.
+    group=Group.RAFT,
+    why="Outrider's agent exports the length of its log. Nomad exports only its index, which must not grow this much"
+    " without a snapshot. Each minute counts for at most a quarter of the limit, because the index jumps when a"
+    " snapshot is restored.",
     expr=own("outrider_raft_log_entries").strip()
     + """ > $entries
     or on (cluster, region, instance)
@@ -233,6 +241,8 @@ LOG_GROWING = AlertSpec(
 
 LAGGING = AlertSpec(
     alert="NomadFollowerLagging",
+    group=Group.RAFT,
+    why="Only servers that answer count. NomadServerDown reports the others.",
     expr="""
     outrider:raft_lag_entries > $entries
     and on (cluster, region, instance) outrider:server_up == 1
@@ -270,6 +280,8 @@ LAGGING = AlertSpec(
 
 SATURATED = AlertSpec(
     alert="NomadRaftSaturated",
+    group=Group.RAFT,
+    why="A Raft thread that is always busy delays every write.",
     expr="outrider:raft_busy_ratio > $share",
     onset=_mean,
     hold_seconds=120.0,

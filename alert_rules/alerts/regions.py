@@ -2,6 +2,7 @@
 
 from alert_rules import budget
 from alert_rules.alerts.gossip import LISTS_SECONDS, lists_number
+from alert_rules.groups import Group
 from alert_rules.recording.evidence import current
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number
@@ -9,17 +10,20 @@ from alert_rules.views import CLIENTS, CLUSTER, FLEET, RAFT, TELEMETRY, On
 from telemetry.catalogue.metric import Unit
 
 _ZONE = "cluster, region, datacenter"
+_ANSWERING = "max by (cluster, region, instance) " + current('up{role="server"}') + " == 1"
+"""Not `outrider:servers_up`, which another group records."""
 
 ZONE_DOWN = AlertSpec(
     alert="NomadZoneDown",
-    # Needs the target label `datacenter`. One agent that is server and client is no zone. Without a majority,
-    # NomadQuorumLost says more; but an alert that already fires goes on, because its zone is still down.
+    group=Group.CLIENTS,
+    why="Every server and client with this `datacenter` label is down. A single agent is not a zone. Without a"
+    " majority of servers, NomadQuorumLost pages instead. An alert that already fires stays open.",
     expr=f"""
     count by ({_ZONE}) (up{{role="server", datacenter!=""}} or outrider:client_target_down{{datacenter!=""}}) > 1
     and max by ({_ZONE}) (up{{role="server"}}) == 0
     and count by ({_ZONE}) {current("outrider:client_target_down")} == outrider:zone_clients
     and on (cluster, region) (
-      outrider:servers_up >= outrider:servers_quorum
+      count by (cluster, region) ({_ANSWERING}) >= outrider:servers_quorum
       or ALERTS{{alertname="NomadZoneDown", alertstate="firing"}}
     )
     """,
@@ -43,6 +47,9 @@ ZONE_DOWN = AlertSpec(
 
 CUT_OFF = AlertSpec(
     alert="NomadRegionCutOff",
+    group=Group.REGIONS,
+    why="The servers list only their own region as alive. They listed more members before, and those failed instead"
+    " of leaving. Another region has a leader, so the other servers are not dead.",
     oldest_nomad="1.4.3",
     # The servers list only themselves as alive. Before, they listed more than this region ever had, so it was federated,
     # and members failed instead of leaving. Another region has a leader, so the others are not simply dead.
@@ -79,6 +86,8 @@ CUT_OFF = AlertSpec(
 
 REPLICATION_STALLED = AlertSpec(
     alert="NomadAclReplicationStalled",
+    group=Group.REGIONS,
+    why="An outage in any region of the cluster explains a stall, so this alert does not begin during one.",
     oldest_nomad=None,
     # The cause may be in any region of the cluster, so `silenced_by` cannot name it.
     expr="""
@@ -108,7 +117,8 @@ REPLICATION_STALLED = AlertSpec(
 
 CONSUL_FAILING = AlertSpec(
     alert="NomadConsulSyncFailing",
-    # The counter exists for 60 s after each failure, and an agent tries again within 30 s.
+    group=Group.REGIONS,
+    why="Nomad exports the counter for 60 s after each failure, and an agent tries again within 30 s.",
     expr="count by (cluster, region) (max by (cluster, region, instance) (changes(nomad_client_consul_sync_failure[$retries])) > 0)",
     onset=budget.SCRAPE.plus(seconds=40.0),
     hold_seconds=120.0,

@@ -5,6 +5,7 @@ Only the leader's gauges have a value; those of other servers are 0. So the reco
 
 from alert_rules import budget
 from alert_rules.budget import Onset
+from alert_rules.groups import Group
 from alert_rules.recording.rules import events
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, AlertSpec, Context, Number
@@ -22,6 +23,8 @@ def _patience(context: Context) -> Onset:
 
 SCHEDULING_SLOW = AlertSpec(
     alert="NomadSchedulingSlow",
+    group=Group.SCHEDULER,
+    why="A worker handles one evaluation at a time, so slow scheduling delays every job.",
     expr="outrider:scheduling_milliseconds > $limit",
     onset=_mean,
     hold_seconds=120.0,
@@ -58,7 +61,9 @@ SCHEDULING_SLOW = AlertSpec(
 
 STUCK = AlertSpec(
     alert="NomadEvaluationsStuck",
-    # An evaluation is taken from a worker that hangs after a minute, and the next worker hangs on it.
+    group=Group.SCHEDULER,
+    why="Workers hold evaluations and finish none. Nomad takes an evaluation from a hung worker after a minute, and"
+    " the next worker hangs on it too.",
     expr="""
     outrider:evaluations_unacked > 0
     unless sum by (cluster, region) (increase(nomad_nomad_eval_ack_count[$patience])) > 0
@@ -95,6 +100,8 @@ STUCK = AlertSpec(
 
 PLAN_QUEUE = AlertSpec(
     alert="NomadPlanQueueBacklog",
+    group=Group.SCHEDULER,
+    why="The leader applies plans one after the other, so a queue delays every placement.",
     expr="outrider:plan_queue > $plans",
     onset=budget.SCRAPE,
     hold_seconds=190.0,
@@ -129,6 +136,8 @@ PLAN_QUEUE = AlertSpec(
 
 BACKLOG = AlertSpec(
     alert="NomadEvaluationBacklog",
+    group=Group.SCHEDULER,
+    why="Evaluations arrive faster than the workers finish them.",
     expr="outrider:evaluations_ready > $evaluations",
     onset=budget.SCRAPE,
     hold_seconds=200.0,
@@ -169,7 +178,8 @@ BACKLOG = AlertSpec(
 
 BLOCKED = AlertSpec(
     alert="NomadEvaluationsBlocked",
-    # After a fail-over the count is 0 for a moment. The maximum over a while keeps the hold from starting over.
+    group=Group.SCHEDULER,
+    why="The count is 0 for a moment after a failover. The maximum over a window keeps `for` from starting again.",
     expr="max_over_time(outrider:evaluations_blocked[$mean]) > 0",
     onset=budget.SCRAPE,
     hold_seconds=900.0,
@@ -196,6 +206,9 @@ BLOCKED = AlertSpec(
 
 REJECTED = AlertSpec(
     alert="NomadPlanRejections",
+    group=Group.SCHEDULER,
+    why="Single rejections are normal. Many for one client mean that the scheduler and the leader disagree about that"
+    " client.",
     expr=events("nomad_nomad_plan_node_rejected", "$events", "cluster, region, node_id").rstrip() + " >= $rejections",
     onset=budget.EVENT,
     hold_seconds=0.0,
@@ -226,6 +239,8 @@ _FOLLOW_UPS = 'nomad_nomad_broker_wait_time_count{triggered_by="failed-follow-up
 
 FAILING = AlertSpec(
     alert="NomadEvaluationsFailing",
+    group=Group.SCHEDULER,
+    why="Outrider's agent counts failed evaluations. Nomad counts only the evaluation that follows a failed one.",
     oldest_nomad="1.8",
     # Outrider's agent counts failed evaluations. Nomad exports the evaluation that follows a failed one.
     expr="sum by (cluster, region) (increase(outrider_evaluations_failed_total[$events])) >= $evaluations\nor\n"

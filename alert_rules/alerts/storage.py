@@ -1,6 +1,7 @@
 """Alerts about volumes, from what `outrider exporter` says of CSI plugins: Nomad has no metrics of them."""
 
 from alert_rules.budget import Onset
+from alert_rules.groups import Group
 from alert_rules.owners import VOLUMES
 from alert_rules.settings import Severity
 from alert_rules.spec import AlertSpec
@@ -9,7 +10,8 @@ from telemetry.exporting.source import LIST_SECONDS
 
 CSI_UNHEALTHY = AlertSpec(
     alert="NomadCsiUnhealthy",
-    # No job asks for a plugin that is gone altogether: nothing of it is missing but its volumes.
+    group=Group.CAPACITY,
+    why="No job asks for a plugin that is gone altogether. Only its unschedulable volumes show the loss.",
     expr="""
     max by (cluster, region, plugin) (outrider_csi_plugin_missing)
     or

@@ -29,3 +29,12 @@ unless on (cluster, region, instance) present_over_time(nomad_raft_leader_lastCo
 unless on (cluster, region, instance) present_over_time(nomad_nomad_eval_dequeue_count[$window])
 unless on (cluster, region, instance) present_over_time(outrider:own_has_leader[$window])"""
 """Servers with a leader's gauges and without its counters. Nomad lets both expire together, so a filter drops these."""
+
+
+def lesser(one: str, other: str) -> str:
+    """Return PromQL for the lesser of two values of each region; where one is missing, the other."""
+    return f"""
+    ({one}) <= ({other})
+    or ({other})
+    or ({one})
+    """

@@ -1,17 +1,20 @@
 """Recording rules: what the alerts and dashboards ask of the series, computed once, in the order it is needed.
 
-They stand in one group with the alerts that use them, so that an alert sees values of its own evaluation.
 Every region that is expected has a value even when nothing is scraped at all: a comparison with an empty set is never
 true, and an alert that rests on one is silent when everything is gone.
 """
 
+from alert_rules.groups import Group
 from alert_rules.recording import series as recorded
 from alert_rules.recording.evidence import OF_THE_LEADER, UNCOUNTED_LEADER, current, nested
 from alert_rules.recording.slow import OF_A_GROUP, SLOW_RULES
-from alert_rules.rule_types import RecordingRule
+from alert_rules.recording.voters import VOTER_RULES
+from alert_rules.rule_types import Recorded, RecordingRule
 from alert_rules.settings import RuleSettings
 from alert_rules.spec import filled, standard
-from telemetry.catalogue.metric import Metric
+from telemetry.former_names import attributes_of
+
+__getattr__ = attributes_of("alert_rules.recording.evidence")
 
 
 def recording_rules(settings: RuleSettings) -> list[RecordingRule]:
@@ -19,8 +22,16 @@ def recording_rules(settings: RuleSettings) -> list[RecordingRule]:
     words = standard(settings)
     return [
         *_sizes(settings),
-        *(RecordingRule(record=record, expr=filled(expr, words, record.name)) for record, expr in _RULES),
-        *(RecordingRule(record=record, expr=expr, is_slow=True) for record, expr in SLOW_RULES),
+        *(
+            RecordingRule(
+                record=each.record,
+                group=each.group,
+                expr=filled(each.expr, words, each.record.name),
+                why=each.why,
+                is_slow=each.group is Group.USAGE,
+            )
+            for each in (*_RULES, *SLOW_RULES)
+        ),
     ]
 
 
@@ -28,6 +39,7 @@ def _sizes(settings: RuleSettings) -> list[RecordingRule]:
     return [
         RecordingRule(
             record=recorded.SERVERS_EXPECTED,
+            group=Group.EXPECTED,
             expr=f"vector({region.expected_servers})",
             labels=(("cluster", region.cluster or settings.cluster), ("region", region.name)),
         )
@@ -85,29 +97,22 @@ def own(series: str) -> str:
     """
 
 
-def lesser(one: str, other: str) -> str:
-    """Return PromQL for the lesser of two values of each region; where one is missing, the other."""
-    return f"""
-    ({one}) <= ({other})
-    or ({other})
-    or ({one})
-    """
-
-
-_SIZES: list[tuple[Metric, str]] = [
-    (recorded.SERVERS_QUORUM, "floor(outrider:servers_expected / 2) + 1"),
-    # A target that was removed together with its whole job leaves no marker of staleness: its last `up` would stand for
-    # five minutes.
-    (
+_SIZES: list[Recorded] = [
+    Recorded(recorded.SERVERS_QUORUM, Group.EXPECTED, "floor(outrider:servers_expected / 2) + 1"),
+    Recorded(
         recorded.SERVER_UP,
+        Group.QUORUM,
         """
         max by (cluster, region, instance) (
           up{role="server"} and present_over_time(up{role="server"}[$window])
         )
         """,
+        why="When a scrape job is removed, the last `up` of its targets stays for five minutes. The range leaves"
+        " those out.",
     ),
-    (
+    Recorded(
         recorded.SERVERS_UP,
+        Group.QUORUM,
         f"""
           count by (cluster, region) ({current("outrider:server_up")} == 1)
         or
@@ -116,19 +121,20 @@ _SIZES: list[tuple[Metric, str]] = [
     ),
 ]
 
-_OWN: list[tuple[Metric, str]] = [
-    # "No leader" overrules the counters, so it must expire before NomadNoLeader runs out of patience.
-    (
+_OWN: list[Recorded] = [
+    Recorded(
         recorded.OWN_HAS_LEADER,
+        Group.QUORUM,
         own(current("outrider_server_has_leader", "$bridge")),
+        why="A 0 overrules Nomad's counters, so it must expire before NomadNoLeader fires.",
     ),
-    (recorded.OWN_IS_LEADER, own(current("outrider_server_is_leader"))),
-    (recorded.OWN_CONTACT, own("outrider_raft_last_contact_seconds")),
-    (recorded.OWN_VOTERS, own("outrider_raft_voters")),
-    (recorded.OWN_VOTERS_HEALTHY, own(current("outrider_raft_voters_healthy"))),
-    # appliedIndex is on every server of a real Nomad, with and without a leader.
-    (
+    Recorded(recorded.OWN_IS_LEADER, Group.QUORUM, own(current("outrider_server_is_leader"))),
+    Recorded(recorded.OWN_CONTACT, Group.QUORUM, own("outrider_raft_last_contact_seconds")),
+    Recorded(recorded.OWN_VOTERS, Group.VOTERS, own("outrider_raft_voters")),
+    Recorded(recorded.OWN_VOTERS_HEALTHY, Group.VOTERS, own(current("outrider_raft_voters_healthy"))),
+    Recorded(
         recorded.SERVERS_BLIND,
+        Group.QUORUM,
         f"""
           count by (cluster, region) (
             {current("outrider:server_up")} == 1
@@ -142,18 +148,15 @@ _OWN: list[tuple[Metric, str]] = [
         or
           0 * outrider:servers_expected
         """,
+        why="Every Nomad server exports `appliedIndex`, with and without a leader. A leader's gauges and counters"
+        " expire together, so gauges alone mean that a filter drops the counters.",
     ),
 ]
 
-# Signs of a live leader, taken from servers that answer now. A follower counts heartbeats, a leader counts contacts and
-# evaluations handed out, all of them several times a second; all three freeze within a second of the loss, and freeze
-# without vanishing. So two scrapes tell: irate() looks at the last two in its window. What our own agent says of
-# itself goes before. Who leads, and was not seen to before, needs one scrape: the count is born with the lead.
-# An exporter may hear a server that Prometheus does not reach, and its word counts: an agent's own is gone with its
-# scrape. It is no older than a poll and a scrape; one that is cut off or hangs says nothing.
-_LEADERSHIP: list[tuple[Metric, str]] = [
-    (
+_LEADERSHIP: list[Recorded] = [
+    Recorded(
         recorded.LEADER_HEARD,
+        Group.QUORUM,
         f"""
         group by (cluster, region, instance) (
           (
@@ -171,9 +174,12 @@ _LEADERSHIP: list[tuple[Metric, str]] = [
             ({current("outrider:own_has_leader")} == 1 and on (cluster, region, instance) outrider:server_up)
         )
         """,
+        why="These counters grow several times a second, and stop within a second when the leader is lost. So two"
+        " scrapes are enough for irate(). A report from Outrider's agent or exporter overrules the counters.",
     ),
-    (
+    Recorded(
         recorded.LEADER,
+        Group.QUORUM,
         f"""
         group by (cluster, region, instance) (
           (
@@ -194,28 +200,31 @@ _LEADERSHIP: list[tuple[Metric, str]] = [
             outrider:server_up == 1
         )
         """,
+        why="A new leader is detected in one scrape, because its counter first appears when it is elected.",
     ),
-    (
+    Recorded(
         recorded.LEADER_SIGNALS,
+        Group.QUORUM,
         f"""
           count by (cluster, region) {current("outrider:leader_heard")}
         or
           0 * outrider:servers_expected
         """,
     ),
-    # The hour is for a Prometheus that was away itself: the leader may have been lost meanwhile, and a gap two
-    # minutes ago must not resolve an open page.
-    (
+    Recorded(
         recorded.REGION_FORMS,
+        Group.QUORUM,
         """
         group by (cluster, region) (
           max_over_time(outrider:leader_signals[1h]) == 0
           unless present_over_time(outrider:leader_signals[1h] offset $forming)
         )
         """,
+        why="The range of an hour covers an outage of Prometheus: a gap must not resolve an open page.",
     ),
-    (
+    Recorded(
         recorded.LEADERLESS_SECONDS,
+        Group.QUORUM,
         """
         min by (cluster, region) (
           outrider:own_contact_seconds
@@ -224,126 +233,31 @@ _LEADERSHIP: list[tuple[Metric, str]] = [
         )
         """,
     ),
-    (recorded.ELECTIONS, events("nomad_raft_state_leader", "$events")),
-    (recorded.LEASE_LOSSES, events("nomad_raft_transition_leader_lease_timeout", "$events")),
+    Recorded(
+        recorded.ELECTIONS,
+        Group.ELECTIONS,
+        events("nomad_raft_state_leader", "$events"),
+        why="increase() misses the first event, because the series starts at 1. So the subquery adds up the growth of"
+        " each step.",
+    ),
+    Recorded(recorded.LEASE_LOSSES, Group.ELECTIONS, events("nomad_raft_transition_leader_lease_timeout", "$events")),
 ]
 
-# The live leader's own count; a deposed leader's gauges freeze for 60 s at what they said when all was well.
-_VOTERS: list[tuple[Metric, str]] = [
-    # A server with a full disk still answers heartbeats. Autopilot calls it healthy until it is 250 entries behind.
-    # What any server has applied is committed, unlike the end of a deposed leader's log.
-    (
-        recorded.VOTERS_STUCK,
-        """
-          count by (cluster, region) (
-            max by (cluster, region, instance) (nomad_raft_appliedIndex)
-            < on (cluster, region) group_left ()
-            max by (cluster, region) (nomad_raft_appliedIndex offset $index_age)
-            and on (cluster, region, instance) changes(nomad_raft_appliedIndex[$window]) == 0
-            and on (cluster, region, instance) outrider:leader_heard
-          )
-        or
-          0 * outrider:servers_expected
-        """,
-    ),
-    # A leader counts each answered heartbeat by peer. That count stops with the peer, while autopilot, which an exporter
-    # reads, goes on calling it healthy until gossip gives it up: 37 to 66 s on a real Nomad.
-    (
-        recorded.VOTERS_HEALTHY,
-        lesser(
-            f"max by (cluster, region) ({current('outrider:own_voters_healthy')} {OF_THE_LEADER})",
-            f"""
-            1 + count by (cluster, region) (
-              irate(nomad_raft_replication_heartbeat_count[$window]) > 0
-              {OF_THE_LEADER}
-            )
-            - on (cluster, region) outrider:voters_stuck
-            """,
-        ),
-    ),
-    # The voters that are heard beyond a majority, or fewer by autopilot's word: it knows who has no vote or lags. A real
-    # Nomad says how many peers it has for a minute after each change. Later those that are heard are all.
-    (
-        recorded.FAILURE_TOLERANCE,
-        lesser(
-            f"""
-            clamp_min(
-              outrider:voters_healthy
-              - floor(
-                (
-                    max by (cluster, region) (outrider:own_voters {OF_THE_LEADER})
-                  or
-                    max by (cluster, region) (nomad_raft_peers {OF_THE_LEADER})
-                  or
-                    1 + count by (cluster, region) (
-                      nomad_raft_replication_heartbeat_count {OF_THE_LEADER}
-                    )
-                ) / 2
-              )
-              - 1,
-              0
-            )
-            """,
-            f"""
-            max by (cluster, region) (
-              nomad_nomad_autopilot_failure_tolerance {OF_THE_LEADER}
-            )
-            """,
-        ),
-    ),
-    # A real Nomad does not say how many voters it has. Those that may be lost are the healthy ones beyond its majority.
-    (
-        recorded.VOTERS_QUORUM,
-        f"""
-          floor(
-            max by (cluster, region) (
-              outrider:own_voters {OF_THE_LEADER}
-            ) / 2
-          ) + 1
-        or
-          outrider:voters_healthy - outrider:failure_tolerance
-        """,
-    ),
-    (
-        recorded.AUTOPILOT_HEALTHY,
-        f"""
-        max by (cluster, region) (
-          nomad_nomad_autopilot_healthy {OF_THE_LEADER}
-        )
-        """,
-    ),
-    # Nomad says for 60 s that a member left, and not which. The rule remembers it for as long as the server is gone:
-    # it reads its own last value. A server that dies in the minute in which another leaves is taken for one that left.
-    (
-        recorded.SERVER_LEFT,
-        """
-        group by (cluster, region, instance) (
-          (
-            (outrider:server_up == 0)
-            and on (cluster, region, instance) (max_over_time(outrider:server_up[1m]) == 1)
-            and on (cluster, region) (nomad_serf_member_left > 0)
-          )
-          or on (cluster, region, instance) (
-            (outrider:server_up == 0) and on (cluster, region, instance) outrider:server_left
-          )
-        )
-        """,
-    ),
-]
-
-_RAFT: list[tuple[Metric, str]] = [
-    # Sums and counts, never quantiles: those are NaN after ten idle seconds, and a comparison with NaN is never true.
-    (
+_RAFT: list[Recorded] = [
+    Recorded(
         recorded.COMMIT_MILLISECONDS,
+        Group.RAFT,
         f"""
         max by (cluster, region) (
           rate(nomad_raft_commitTime_sum[$mean]) / (rate(nomad_raft_commitTime_count[$mean]) > 0)
           {OF_THE_LEADER}
         )
         """,
+        why="Computed from sums and counts, because Nomad's quantiles are NaN after ten idle seconds.",
     ),
-    (
+    Recorded(
         recorded.CONTACT_MILLISECONDS,
+        Group.RAFT,
         f"""
         max by (cluster, region) (
           rate(nomad_raft_leader_lastContact_sum[$mean]) / (rate(nomad_raft_leader_lastContact_count[$mean]) > 0)
@@ -351,8 +265,9 @@ _RAFT: list[tuple[Metric, str]] = [
         )
         """,
     ),
-    (
+    Recorded(
         recorded.RAFT_BUSY_RATIO,
+        Group.RAFT,
         """
         max by (cluster, region, instance) (
             label_replace(
@@ -369,10 +284,9 @@ _RAFT: list[tuple[Metric, str]] = [
         )
         """,
     ),
-    # Against the log as it was a while ago: a real Nomad refreshes both gauges every 10 s, agents are not scraped at one
-    # moment, and a busy cluster appends thousands of entries between two scrapes.
-    (
+    Recorded(
         recorded.RAFT_LAG_ENTRIES,
+        Group.RAFT,
         """
         clamp_min(
           max by (cluster, region) (nomad_raft_lastIndex offset $index_age)
@@ -381,12 +295,15 @@ _RAFT: list[tuple[Metric, str]] = [
           0
         )
         """,
+        why="The offset is needed because Nomad refreshes both gauges every 10 s, and servers are scraped at"
+        " different moments.",
     ),
 ]
 
-_GOSSIP: list[tuple[Metric, str]] = [
-    (
+_GOSSIP: list[Recorded] = [
+    Recorded(
         recorded.SERVERS_GONE,
+        Group.GOSSIP,
         """
           sum by (cluster, region) (resets(up{role="server"}[$events]))
         or
@@ -399,32 +316,39 @@ UNLESS_OUT_OF_SERVICE = """unless on (cluster, region, instance)
       last_over_time(nomad_client_allocations_running{node_scheduling_eligibility="ineligible"}[$recent])"""
 """Leaves out clients that took no work any more when they ended: somebody had drained them, and nothing is lost."""
 
-_CLIENTS: list[tuple[Metric, str]] = [
-    # Prometheus loads every series that a selector matches, even if a filter drops it. So rules and panels read the
-    # next three series, which are few, instead of `up` of all clients.
-    (recorded.CLIENT_TARGET_DOWN, current('up{role="client"}') + " == 0"),
-    (recorded.ZONE_CLIENTS, 'count by (cluster, region, datacenter) (up{role="client"})'),
-    (recorded.CLIENT_SILENT, "group by (cluster, region, instance) (outrider:client_target_down)"),
-    (
+_CLIENTS: list[Recorded] = [
+    Recorded(
+        recorded.CLIENT_TARGET_DOWN,
+        Group.CLIENTS,
+        current('up{role="client"}') + " == 0",
+        why="Prometheus loads every series that a selector matches. Other rules read these few series instead of `up`"
+        " of all clients.",
+    ),
+    Recorded(recorded.ZONE_CLIENTS, Group.CLIENTS, 'count by (cluster, region, datacenter) (up{role="client"})'),
+    Recorded(
+        recorded.CLIENT_SILENT, Group.CLIENTS, "group by (cluster, region, instance) (outrider:client_target_down)"
+    ),
+    Recorded(
         recorded.CLIENTS_TARGETED,
+        Group.CLIENTS,
         """
           sum by (cluster, region) (outrider:zone_clients)
         or
           0 * outrider:servers_expected
         """,
     ),
-    (
+    Recorded(
         recorded.CLIENTS_DOWN,
+        Group.CLIENTS,
         f"""
           count by (cluster, region) ({current("outrider:client_target_down")} {UNLESS_OUT_OF_SERVICE})
         or
           0 * outrider:servers_expected
         """,
     ),
-    # A client may miss a heartbeat each time it fails, so each failure counts. The window is longer than that of missed
-    # heartbeats, because the failure comes first. A removed target counts too, although none of its scrapes failed.
-    (
+    Recorded(
         recorded.CLIENTS_GONE,
+        Group.HEARTBEATS,
         """
           sum by (cluster, region) (
               resets(up{role="client"}[$events]) > 0
@@ -439,18 +363,20 @@ _CLIENTS: list[tuple[Metric, str]] = [
         or
           0 * outrider:servers_expected
         """,
+        why="A client can miss a heartbeat each time it fails, so each failure counts.",
     ),
-    (
+    Recorded(
         recorded.HEARTBEATS_ACTIVE,
+        Group.HEARTBEATS,
         f"""
         max by (cluster, region) (
           nomad_nomad_heartbeat_active {OF_THE_LEADER}
         )
         """,
     ),
-    # 0 without a leader, and not absent: a window that reaches back over an outage would hold its last sample alone.
-    (
+    Recorded(
         recorded.CLIENTS_UNHEARD,
+        Group.HEARTBEATS,
         """
           (
             (
@@ -462,11 +388,11 @@ _CLIENTS: list[tuple[Metric, str]] = [
         or
           0 * outrider:servers_expected
         """,
+        why="The series is never absent, because a range across an outage would then hold only its last sample.",
     ),
-    # A leader that was frozen finds all its timers expired when it continues. Its clients were heard by its successor, so
-    # that only the leader's own count is taken, once it has been scraped without a break.
-    (
+    Recorded(
         recorded.HEARTBEATS_MISSED,
+        Group.HEARTBEATS,
         "sum by (cluster, region) ("
         + events(
             "nomad_nomad_heartbeat_invalidate_count", "$recent", "cluster, region, instance", step="$fine"
@@ -476,19 +402,22 @@ _CLIENTS: list[tuple[Metric, str]] = [
           unless on (cluster, region, instance) min_over_time(outrider:server_up[$window]) == 0
         )
         """,
+        why="A frozen leader finds all its timers expired when it continues. So only a leader that was scraped"
+        " without a break counts.",
     ),
-    (
+    Recorded(
         recorded.CLIENTS_CONNECTED,
+        Group.QUORUM,
         """
           count by (cluster, region) (
             outrider_client_servers_connected > 0
-            unless on (cluster, region, instance) outrider:client_silent
+            unless on (cluster, region, instance) up{role="client"} == 0
           )
         or
           0 * outrider:servers_expected
         """,
     ),
-    (recorded.NODES_DRAINING, "max by (cluster, region) (outrider_nodes_draining)"),
+    Recorded(recorded.NODES_DRAINING, Group.CLIENTS, "max by (cluster, region) (outrider_nodes_draining)"),
 ]
 
 
@@ -502,14 +431,19 @@ def _run_milliseconds(scheduler: str) -> str:
         )"""
 
 
-# Every server exports the gauges; all but the leader say 0. Workers run on every server.
-_SCHEDULER: list[tuple[Metric, str]] = [
-    (recorded.EVALUATIONS_READY, "max by (cluster, region) (nomad_nomad_broker_total_ready)"),
-    (recorded.EVALUATIONS_UNACKED, "max by (cluster, region) (nomad_nomad_broker_total_unacked)"),
-    # Nomad's gauge of blocked evaluations drifts, also below zero (Nomad issue 17722). It is read only where series of
-    # single jobs are dropped, or left out by our agent, whose gauge is exact.
-    (
+_SCHEDULER: list[Recorded] = [
+    Recorded(
+        recorded.EVALUATIONS_READY,
+        Group.SCHEDULER,
+        "max by (cluster, region) (nomad_nomad_broker_total_ready)",
+        why="Every server exports this gauge, and all but the leader report 0.",
+    ),
+    Recorded(
+        recorded.EVALUATIONS_UNACKED, Group.SCHEDULER, "max by (cluster, region) (nomad_nomad_broker_total_unacked)"
+    ),
+    Recorded(
         recorded.EVALUATIONS_BLOCKED,
+        Group.SCHEDULER,
         """
           max by (cluster, region) (outrider_evaluations{status="blocked"})
         or
@@ -520,12 +454,13 @@ _SCHEDULER: list[tuple[Metric, str]] = [
         or
           clamp_min(max by (cluster, region) (nomad_nomad_blocked_evals_total_blocked), 0)
         """,
+        why="Nomad's gauge of blocked evaluations drifts, also below zero (Nomad issue 17722). It is read only where"
+        " the series of single jobs are missing.",
     ),
-    (recorded.PLAN_QUEUE, "max by (cluster, region) (nomad_nomad_plan_queue_depth)"),
-    # For dashboards: of thousands of jobs they ask only for those that lack something.
-    # Every run of a periodic or parameterized job is starting for a moment, so only queued runs count.
-    (
+    Recorded(recorded.PLAN_QUEUE, Group.SCHEDULER, "max by (cluster, region) (nomad_nomad_plan_queue_depth)"),
+    Recorded(
         recorded.JOB_MISSING,
+        Group.JOB_HEALTH,
         f"""
         sum by (cluster, region, namespace, exported_job) (
           (
@@ -537,22 +472,25 @@ _SCHEDULER: list[tuple[Metric, str]] = [
           ) > 0
         )
         """,
+        why="Dashboards read this series instead of those of all jobs.",
     ),
-    # The counter expires a minute after the last kill and restarts at 1, so its highest value is a lower bound.
-    # Runs of periodic and dispatched jobs are left out: each run has a new name, and would be another alert.
-    # Only the exporter knows which owners turned alerts off. So a region that had one within the hour has no series.
-    (
+    Recorded(
         recorded.GROUP_OOM_KILLS,
+        Group.JOB_WARNINGS,
         f"""
         sum by ({OF_A_GROUP}) (max_over_time(nomad_client_allocs_oom_killed{{parent_id=""}}[1h]))
         unless on (cluster, region) present_over_time(outrider_jobs_left_out[1h])
         """,
+        why="Nomad's counter expires a minute after the last kill and restarts at 1. Runs of periodic and dispatched"
+        " jobs are left out, because each run has a new name. Only the exporter knows which owners turned alerts"
+        " off.",
     ),
-    (
+    Recorded(
         recorded.SCHEDULING_MILLISECONDS,
+        Group.SCHEDULER,
         "\n        or".join(_run_milliseconds(scheduler) for scheduler in ("service", "batch", "system", "sysbatch")),
     ),
 ]
 
 
-_RULES = [*_SIZES, *_OWN, *_LEADERSHIP, *_VOTERS, *_RAFT, *_GOSSIP, *_CLIENTS, *_SCHEDULER]
+_RULES = [*_SIZES, *_OWN, *_LEADERSHIP, *VOTER_RULES, *_RAFT, *_GOSSIP, *_CLIENTS, *_SCHEDULER]

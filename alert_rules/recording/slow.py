@@ -1,7 +1,8 @@
 """Rules that read every allocation or client, for what changes over minutes or hours. They run once a minute."""
 
+from alert_rules.groups import Group
 from alert_rules.recording import series as recorded
-from telemetry.catalogue.metric import Metric
+from alert_rules.rule_types import Recorded
 
 SLOW_SECONDS = 60.0
 """How often they are evaluated."""
@@ -17,40 +18,43 @@ def _of_allocations(metric: str) -> str:
 _HELD = recorded.TASK_MEMORY_RATIO.name
 _OF_A_TASK = "max by (cluster, region, namespace, exported_job, task_group, task)"
 
-# Reading the series of all allocations is most of what the rules cost. So each metric is read once, and reduced to one
-# series for each task of a group before anything is compared.
-_TASKS: list[tuple[Metric, str]] = [
-    # Under cgroup v2, Nomad before 1.10.1 reports no RSS, or 0.
-    (
+_TASKS: list[Recorded] = [
+    Recorded(
         recorded.TASK_MEMORY,
+        Group.USAGE,
         f"""
         {_OF_A_TASK} ({_of_allocations("memory_rss")}) > 0
         or
         {_OF_A_TASK} ({_of_allocations("memory_usage")})
         """,
+        why="Under cgroup v2, Nomad before 1.10.1 reports no RSS, or 0. Each metric is reduced to one series for each"
+        " task first, because reading all allocations is most of the rules' cost.",
     ),
-    (recorded.TASK_MEMORY_RESERVED, f"{_OF_A_TASK} ({_of_allocations('memory_allocated')})"),
-    # Without cgroups there is no limit, and no `usage`. Drivers that know nothing more say the same of both, the cache of
-    # files included.
-    (
+    Recorded(recorded.TASK_MEMORY_RESERVED, Group.USAGE, f"{_OF_A_TASK} ({_of_allocations('memory_allocated')})"),
+    Recorded(
         recorded.TASK_MEMORY_RATIO,
+        Group.USAGE,
         f"""
         (outrider:task_memory_bytes < {_OF_A_TASK} ({_of_allocations("memory_usage")}))
         / ({_OF_A_TASK} ({_of_allocations("memory_max_allocated")}) or outrider:task_memory_reserved_bytes)
         > 0.5
         """,
+        why="A driver that reports the same value for RSS and usage includes the file cache, so its tasks are left"
+        " out.",
     ),
-    # Four hours are eight half hours: now + 8 * (now - before) > 1, solved for now to read it once.
-    # What a task held at this time yesterday, it may hold again: a daily peak, or a cache that fills after each deployment.
-    (
+    Recorded(
         recorded.TASK_MEMORY_FILLING,
+        Group.USAGE,
         f"""
         ({_HELD} < 1) > (1 + 8 * {_HELD} offset 30m) / 9
         unless {_HELD} offset 1d > 0.95 * {_HELD}
         """,
+        why="Four hours are eight half hours: now + 8 * (now - before) > 1, solved for now. A task that held as much"
+        " a day ago has a daily peak.",
     ),
-    (
+    Recorded(
         recorded.TASK_THROTTLED_PERIODS,
+        Group.USAGE,
         f"{_OF_A_TASK} (delta(nomad_client_allocs_cpu_throttled_periods[2m])) > 0",
     ),
 ]
@@ -69,9 +73,10 @@ def _largest(what: str) -> str:
           > 1"""
 
 
-_HOSTS: list[tuple[Metric, str]] = [
-    (
+_HOSTS: list[Recorded] = [
+    Recorded(
         recorded.POOL_SHORTAGE,
+        Group.USAGE,
         f"""
         ({_largest("memory")}
           or{_largest("cpu")}
@@ -79,20 +84,21 @@ _HOSTS: list[tuple[Metric, str]] = [
         and count by ({_POOL}) (nomad_client_allocated_memory) > 1
         """,
     ),
-    # Two samples say as much as a regression over half an hour of them, at a fraction of the cost.
-    # Four hours are eight half hours: now + 8 * (now - before) < 0.
-    (
+    Recorded(
         recorded.DISK_FILLING,
+        Group.USAGE,
         f"""
         max by (cluster, region, instance, disk) (
           nomad_client_host_disk_used_percent
           and 9 * {_FREE} < 8 * {_FREE} offset 30m
         )
         """,
+        why="Four hours are eight half hours: now + 8 * (now - before) < 0. Two samples cost far less than a"
+        " regression.",
     ),
-    # A read-only image, such as a snap, has no free inode and no free space.
-    (
+    Recorded(
         recorded.CLIENT_PRESSURE,
+        Group.USAGE,
         f"""
         max by (cluster, region, instance) (
           100 * (1 - nomad_client_host_memory_available / nomad_client_host_memory_total)
@@ -100,6 +106,7 @@ _HOSTS: list[tuple[Metric, str]] = [
           nomad_client_host_disk_inodes_percent and {_FREE} > 0
         )
         """,
+        why="A read-only image, such as a snap, has no free inode and no free space, and is left out.",
     ),
 ]
 

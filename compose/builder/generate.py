@@ -13,9 +13,9 @@ from alert_rules.alertmanager.fragment import FRAGMENT_FILE, fragment, fragment_
 from alert_rules.alertmanager.routes import equal_labels
 from alert_rules.alertmanager.templates import TEMPLATES_FILE, message_templates
 from alert_rules.output.kubernetes import prometheus_rule
-from alert_rules.output.yaml_files import to_yaml
+from alert_rules.output.yaml_files import commented, to_yaml
 from alert_rules.receivers import Existing
-from alert_rules.rule_set import rule_files, rule_set
+from alert_rules.rule_set import rule_comments, rule_files, rule_set
 from alert_rules.runbooks import runbook_pages
 from alert_rules.settings import NOTIFYING
 from alert_rules.versions import parse_version
@@ -81,11 +81,14 @@ def artefacts(settings: Settings) -> dict[str, str]:
         files["alertmanager.yml"] = to_yaml(
             marked(alertmanager_config(settings.rules), mark_in(parts)), _pair_comment(settings)
         )
+    comments = rule_comments(settings.rules)
     for name, content in rule_files(settings.rules).items():
-        files[name] = to_yaml(content)
+        files[name] = commented(to_yaml(content), comments)
     files |= nomad_templates(files)
     # For a Prometheus that its Operator runs, and for one whose configuration is somebody else's.
-    files["kubernetes/prometheusrule.yml"] = to_yaml(prometheus_rule(settings.rules, settings.manifest))
+    files["kubernetes/prometheusrule.yml"] = commented(
+        to_yaml(prometheus_rule(settings.rules, settings.manifest)), comments
+    )
     scrapes = relabelled(fragment_scrape_configs(settings.description), settings.description, settings.rules.dialect)
     # Most configurations have jobs with these two names, and Prometheus refuses a name that stands twice.
     common = (JOB_PROMETHEUS, JOB_ALERTMANAGER)

@@ -14,6 +14,7 @@ import yaml
 
 from alert_rules.alertmanager.fragment import MARK_LABEL, prefix_of
 from alert_rules.dialect import CLIENT_ROLE, CLUSTER, SERVER_ROLE
+from alert_rules.groups import Group
 from alert_rules.rule_set import GROUP, NOMAD_FILE
 from alert_rules.settings import PREFIX
 from compose.builder.merged import PROMETHEUS, Merged
@@ -125,7 +126,9 @@ def _refuse_same_rules(files: Mapping[Path, yaml.Node | None], settings: Setting
     for path, document in files.items():
         for group in items_at(document, "groups"):
             clusters = {text_at(rule, "labels", label) for rule in items_at(group, "rules")} - {""}
-            if text_at(group, "name") == GROUP and (not clusters or clusters & set(settings.rules.clusters)):
+            if text_at(group, "name") in {GROUP, Group.EXPECTED.title} and (
+                not clusters or clusters & set(settings.rules.clusters)
+            ):
                 raise SettingsError(
                     f"{theirs}: rule_files already loads Outrider's rules from {path}; "
                     "remove that file or its entry in rule_files. The merge then adds the rules again"

@@ -6,6 +6,7 @@ Contents are compared, not times: a reload of an old file is newer than outrider
 from collections.abc import Iterator, Sequence
 
 from alert_rules.alertmanager.fragment import prefix_of
+from alert_rules.groups import Group
 from alert_rules.promql import canonical
 from alert_rules.rule_set import NOMAD_FILE, rule_files
 from compose.check.check import Check, Seen, some
@@ -32,8 +33,9 @@ def _alerts(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     alerts = [rule for rule in prometheus.rules if rule.details is not None]
     current = {(rule.name, rule.expr) for rule in alerts if written.get((rule.name, rule.expr)) == rule.details}
     changed = {rule.name for rule in alerts if (rule.name, rule.expr) in written.keys() - current}
-    # The rules of another cluster can have the same group in another file.
-    ours = {rule.group for rule in alerts if (rule.name, rule.expr) in written and rule.name == "NomadQuorumLost"}
+    # The rules of another cluster can have the same groups in another file.
+    files = {rule.group[0] for rule in alerts if (rule.name, rule.expr) in written and rule.name == "NomadQuorumLost"}
+    ours = {(file, group.title) for file in files for group in Group}
     changed |= {rule.name for rule in alerts if rule.group in ours and rule.name not in facts.rules}
     if changed:
         yield Seen(

@@ -39,6 +39,11 @@ class Question:
     at: float
 
 
+def rules_in(file: dict[str, Any]) -> list[dict[str, Any]]:
+    """Return the rules of all groups of a rule file."""
+    return [rule for group in file["groups"] for rule in group["rules"]]
+
+
 class RulesFailed(Exception):
     """Rules that Prometheus could not evaluate; *errors* has for each its first error."""
 

@@ -7,7 +7,7 @@ import pytest
 
 from alert_rules.rule_set import rule_files
 from alert_rules.settings import ExpectedRegion, RuleSettings, Times
-from tests.alert_rules.asking import Question, ask
+from tests.alert_rules.asking import Question, ask, rules_in
 from tests.alert_rules.gaps import WRITTEN_NOW, recorded_until, started_at
 from tests.tools import find_or_explain
 
@@ -33,12 +33,11 @@ def promtool(request):
 def rules_about(condition, alert, settings):
     """Return the shipped rules that number the incidents of *alert*, which fires while *condition* is above 0."""
     [file] = rule_files(settings).values()
-    group, _ = file["groups"]
     names = {"outrider:servers_expected", "outrider:incident", alert}
-    documents = [each for each in group["rules"] if names & {each.get("record"), each.get("alert")}]
+    documents = [each for each in rules_in(file) if names & {each.get("record"), each.get("alert")}]
     documents[-1] |= {"expr": f"{condition} > 0", "for": f"{HOLD}s"}
     documents[-1].pop("keep_firing_for", None)
-    return {"groups": [group | {"rules": documents}]}
+    return {"groups": [{"name": "all", "rules": documents}]}
 
 
 def labels_seen(promtool, spans, moments, *, alert="NomadServerDown", place=PLACE, settings=SETTINGS):
@@ -101,9 +100,9 @@ def test_a_short_interruption_is_the_same_incident(promtool):
     assert [1] * 6 == [len(answer) for answer in seen]
 
 
-@pytest.mark.parametrize("away", [30, 290, 900])
+@pytest.mark.parametrize(("away", "numbers_first"), [(30, False), (290, True), (900, True), (900, False)])
 @pytest.mark.parametrize(("alert", "hold"), [("NomadServerDown", "20s"), ("NomadJobDown", "0s")])
-def test_an_incident_keeps_its_number_when_prometheus_restarts(alert, hold, away):
+def test_an_incident_keeps_its_number_when_prometheus_restarts(alert, hold, away, numbers_first):
     """Another label would be another alert, and the open one would be notified as resolved."""
     stop, back = 400, 400 + away
     place = PLACE if alert == "NomadServerDown" else JOB
@@ -112,6 +111,8 @@ def test_an_incident_keeps_its_number_when_prometheus_restarts(alert, hold, away
     series = {f"broken{{{labels}}}": f"0x11 1x11 0x35 1x19 _x{away // STEP + 2} 1x80"}
     rules = rules_about("broken", alert, SETTINGS)
     rules["groups"][0]["rules"][-1]["for"] = hold
+    if not numbers_first:
+        rules["groups"][0]["rules"].reverse()
     series |= recorded_until(PROMTOOLS[0], rules, series, {"global": stop})
     questions = [Question(f"ALERTS and {WRITTEN_NOW}", at) for at in range(back, back + 360, STEP)]
 
@@ -158,7 +159,7 @@ def test_an_operators_own_label_of_that_name_wins():
     """`alert_labels` may say `incident`; then Alertmanager's memory is as it is without ours."""
     [file] = rule_files(replace(SETTINGS, alert_labels={"incident": "mine"})).values()
 
-    labels = {each["alert"]: each["labels"] for each in file["groups"][0]["rules"] if "alert" in each}
+    labels = {each["alert"]: each["labels"] for each in rules_in(file) if "alert" in each}
 
     assert {"severity": "critical", "incident": "mine"} == labels["NomadQuorumLost"]
 
@@ -167,7 +168,7 @@ def test_what_never_notifies_has_no_number():
     """Neither has what is held so long that the hold must survive a restart of Prometheus."""
     [file] = rule_files(SETTINGS).values()
 
-    rules = [each for each in file["groups"][0]["rules"] if "alert" in each]
+    rules = [each for each in rules_in(file) if "alert" in each]
 
     unnumbered = {each["alert"] for each in rules if "incident" not in each["labels"]}
     assert {"Watchdog", "NomadServerCountUnwise"} < unnumbered

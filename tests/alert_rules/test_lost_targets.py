@@ -6,7 +6,7 @@ import pytest
 
 from alert_rules.rule_set import NOMAD_FILE, rule_files
 from compose.settings.file import parse_settings
-from tests.alert_rules.asking import Question, ask
+from tests.alert_rules.asking import Question, ask, rules_in
 from tests.tools import find_or_explain
 
 PROMTOOLS, ABSENT = find_or_explain("promtool")
@@ -33,13 +33,13 @@ def test_lost_targets_resolve_nothing_and_removed_clients_do():
         series[f'up{{{where},role="server",instance="s1"}}'] = "1x60"
         series[f'outrider_discovery_targets{{{where},instance="serve"}}'] = f"7x16 {listed} stale"
         series |= {f'up{{{where},role="client",instance="c{n}"}}': LOST if n < down else "1x60" for n in range(6)}
-    group = rule_files(rules)[NOMAD_FILE]["groups"][0]
-    needed = [rule for rule in group["rules"] if re.search(NEEDED, rule.get("record") or rule["alert"])]
+    file = rule_files(rules)[NOMAD_FILE]
+    needed = [rule for rule in rules_in(file) if re.search(NEEDED, rule.get("record") or rule["alert"])]
     firing = 'ALERTS{alertname=~"NomadClientDown|NomadManyClientsDown", alertstate="firing"}'
 
     answers = ask(
         PROMTOOLS[0],
-        [{"groups": [group | {"rules": needed}]}],
+        [{"groups": [{"name": "all", "rules": needed}]}],
         series,
         5,
         [Question(firing, at) for at in (90, 180, 260)],

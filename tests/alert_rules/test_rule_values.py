@@ -157,7 +157,7 @@ def test_each_region_has_its_own_expected_size():
     """Two regions of different size are judged by their own majority."""
     regions = (ExpectedRegion(name="eu", expected_servers=3), ExpectedRegion(name="us", expected_servers=5))
 
-    group, _ = rule_files(RuleSettings(cluster="demo", regions=regions))["rules/nomad.yml"]["groups"]
+    group, *_ = rule_files(RuleSettings(cluster="demo", regions=regions))["rules/nomad.yml"]["groups"]
 
     sizes = [rule for rule in group["rules"] if rule.get("record") == "outrider:servers_expected"]
     assert [("eu", "vector(3)"), ("us", "vector(5)")] == [(rule["labels"]["region"], rule["expr"]) for rule in sizes]

@@ -9,7 +9,7 @@ from pathlib import Path
 from alert_rules.alerts import silenced_by
 from alert_rules.rule_set import rule_files
 from alert_rules.settings import ExpectedRegion, RuleSettings, Severity, Times
-from tests.alert_rules.asking import Question, ask
+from tests.alert_rules.asking import Question, ask, rules_in
 from tests.alert_rules.nomad_series import CLUSTER, REGION, Samples, values_text
 from tests.tools import Program
 
@@ -85,5 +85,5 @@ def evaluate(
 def severity_of(alert: str, rules: RuleSettings) -> Severity:
     """Return the severity of *alert*, as its rule file says it."""
     [(_, content)] = rule_files(rules).items()
-    [word] = [rule["labels"]["severity"] for rule in content["groups"][0]["rules"] if rule.get("alert") == alert]
+    [word] = [rule["labels"]["severity"] for rule in rules_in(content) if rule.get("alert") == alert]
     return Severity(word)

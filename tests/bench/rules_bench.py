@@ -22,7 +22,7 @@ from collections import defaultdict
 from pathlib import Path
 
 from alert_rules.recording.slow import SLOW_SECONDS
-from alert_rules.rule_set import GROUP, SLOW_GROUP
+from alert_rules.rule_set import SLOW_GROUP
 from compose.builder import generate
 from compose.settings.file import parse_settings
 from tests.bench.figures import figure
@@ -191,7 +191,8 @@ def measure(prometheus: str, folder: Path, name: str, clients: int, warm_up: flo
     print(figure(f"{name}.targets_up", float(up["value"][1]), "count"))
     for group, seconds in groups.items():
         print(figure(f"{name}.{group}", seconds, "s"))
-    fast, slow = groups[GROUP], groups[SLOW_GROUP]
+    slow = groups.pop(SLOW_GROUP)
+    fast = sum(groups.values())
     print(
         figure(
             f"{name}.per_interval", fast + slow * INTERVAL_SECONDS / SLOW_SECONDS, "s", PROMISED_SECONDS.get(clients)

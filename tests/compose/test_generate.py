@@ -112,7 +112,7 @@ def test_another_prometheus_keeps_our_pace(promtool, tmp_path):
     assert 0 == said.returncode, said.stdout + said.stderr
     times = {(job["scrape_interval"], job["scrape_timeout"]) for job in fragment["scrape_configs"]}
     assert {("10s", "10s")} == times
-    group, _ = yaml.safe_load((tmp_path / "rules/nomad.yml").read_text())["groups"]
+    group, *_ = yaml.safe_load((tmp_path / "rules/nomad.yml").read_text())["groups"]
     assert "15s" == group["interval"]
 
 

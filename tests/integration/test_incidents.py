@@ -15,6 +15,7 @@ import yaml
 
 from compose.builder import generate
 from compose.settings.file import parse_settings
+from tests.alert_rules.asking import rules_in
 from tests.integration.alertmanagers import get, running
 from tests.integration.notification_fakes import fakes
 from tests.integration.watch import free_ports, wait_until
@@ -110,11 +111,11 @@ class World:
         A scrape that fails on a busy machine is no end of a fault.
         """
         rules = yaml.safe_load((self.home(self.alertmanagers[0]) / "rules" / "nomad.yml").read_text())
-        group, _ = rules["groups"]
         names = {name for name, _, _ in (CAUSE, *AGAIN)}
         names |= {"outrider:incident", "outrider:servers_expected"}  # the numbering reads gaps from the second
-        group["rules"] = [each for each in group["rules"] if each.get("record", each.get("alert")) in names]
-        for rule in group["rules"]:
+        for group in rules["groups"]:
+            group["rules"] = [each for each in group["rules"] if each.get("record", each.get("alert")) in names]
+        for rule in rules_in(rules):
             if "alert" in rule:
                 fault = f'last_over_time(fault{{alert="{rule["alert"]}"}}[1m])'
                 rule |= {"expr": f"sum without (alert, job) ({fault}) > 0", "for": "1s"}

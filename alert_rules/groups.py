@@ -1,0 +1,41 @@
+"""The groups of the rule file, one for each subject.
+
+Prometheus evaluates the rules of a group in order and at one timestamp, but each group at its own offset. So a rule
+sees another group's series up to one evaluation late. The invariant: a page, and every recording rule under it, reads
+only scraped series, rules of its own group, and the constants of `Group.EXPECTED`.
+"""
+
+from enum import Enum
+
+RULES_MAX = 20
+"""The most rules that Mimir and Grafana Cloud accept in one group by default."""
+
+
+class Group(Enum):
+    """A group, with the comment above it. The file has the groups in this order."""
+
+    EXPECTED = "The number of servers in outrider.yaml. These constants are the only series that a page reads from another group."
+    INCIDENTS = "The numbers behind the label `incident`."
+    QUORUM = "The leader and the quorum of each region."
+    CLIENTS = "Clients and zones that are down or accept no work."
+    HEARTBEATS = "Heartbeats from the clients to the leader."
+    VOTERS = "The voters that the leader counts, and the failures that a region tolerates."
+    SERVERS = "Single servers that are down, and the number of servers."
+    ELECTIONS = "Elections and the leader's lease."
+    RAFT = "The speed of Raft, and its log."
+    SCHEDULER = "Evaluations, plans and the scheduler's workers."
+    REGIONS = "Connections to other regions and to Consul."
+    GOSSIP = "Gossip between the servers."
+    AGENTS = "Scrapes, certificates, resources and versions of the agents."
+    EXPORTER = "Whether `outrider serve` can see the jobs and the agents."
+    JOB_HEALTH = "Jobs that are down, or that run with a broken part."
+    JOB_WARNINGS = "Jobs that fail, stall or lack allocations. A job has one of these warnings at a time."
+    BATCH = "Batch and periodic jobs."
+    USAGE = "Resource usage. These rules read every allocation or client, so they run once a minute."
+    CAPACITY = "Room for work: clients, disks, memory, CPU and volumes."
+    MONITORING = "Prometheus and Alertmanager."
+
+    @property
+    def title(self) -> str:
+        """The group's name in the rule file."""
+        return "outrider-" + self.name.lower().replace("_", "-")
