@@ -176,6 +176,11 @@ def matchers_of(selector: str) -> list[tuple[str, str, str]]:
     return [(name, operator, _unquoted(value)) for name, operator, value in _split(list(_tokens(selector)))]
 
 
+def token_texts(expr: str) -> list[str]:
+    """Return the tokens of *expr*, which together are its text. A range with its brackets is one, and so is a string."""
+    return [token.text for token in _tokens(expr)]
+
+
 def holds(operator: str, pattern: str, value: str) -> bool:
     """Say whether a label of *value* passes the matcher with *operator* and *pattern*."""
     match operator:

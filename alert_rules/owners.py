@@ -71,6 +71,7 @@ _BLIND = (
     "".join(f'{{{{ if eq .Labels.reason "{reason}" }}}}{remedy} {{{{ end }}}}' for reason, remedy in _REMEDIES.items())
     + "Reason: {{ .Labels.reason }}. "
 )
+_ASK_CHECK = "Run `outrider check`, and read the exporter's log."
 _BLIND_REASONS = (
     f"max by (reason) ({workload.BLIND.name}{{@}} or label_replace("
     f"{exporter.SOURCE_DENIED.name}{{@, source='workload'}} == 1, 'reason', 'denied', '', ''))"
@@ -82,7 +83,8 @@ class _Detail:
     """Sentences that Prometheus looks up when it writes a description.
 
     `@` in *query* stands for the matchers of the *shared* labels, with the alert's values. *said* is written for each
-    series found, and *otherwise* where there is none. ALERTS.md shows *shown* in their place.
+    series found, and *otherwise* where there is none. ALERTS.md shows *shown* in their place. The portable form
+    cannot look anything up, and has *portable*.
     """
 
     query: str
@@ -90,6 +92,7 @@ class _Detail:
     said: str
     shown: str
     otherwise: str = ""
+    portable: str = ""
 
     def template(self, dialect: Dialect) -> str:
         """Return the template that asks a Prometheus with the labels of *dialect*."""
@@ -148,7 +151,12 @@ _DETAILS = {
         "services",
     ),
     BLINDNESS: _Detail(
-        _BLIND_REASONS, _EXPORTER, _BLIND, "remedy and reason", otherwise="Check why the exporter is restarting."
+        _BLIND_REASONS,
+        _EXPORTER,
+        _BLIND,
+        "remedy and reason",
+        otherwise="Check why the exporter is restarting.",
+        portable=_ASK_CHECK,
     ),
     REGION_BLINDNESS: _Detail(
         _BLIND_REASONS,
@@ -156,6 +164,7 @@ _DETAILS = {
         _BLIND,
         "remedy and reason",
         otherwise="Check that the exporter runs, is a target of Prometheus and can reach Nomad.",
+        portable=_ASK_CHECK,
     ),
     DENIED: _Detail(
         f"{exporter.SOURCE_DENIED.name}{{@}} == 1", _EXPORTER, "Denied: {{ .Labels.source }}. ", "denied sources"
@@ -198,6 +207,13 @@ def with_details(text: str, dialect: Dialect) -> str:
     """Return *text* with `REASON` and the other details as the templates that ask for them."""
     for word, detail in _DETAILS.items():
         text = text.replace(word, detail.template(dialect))
+    return text
+
+
+def without_details(text: str) -> str:
+    """Return *text* for a ruler whose templates have no `query`."""
+    for word, detail in _DETAILS.items():
+        text = text.replace(word, detail.portable)
     return text
 
 

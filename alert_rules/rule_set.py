@@ -5,15 +5,16 @@ from dataclasses import dataclass
 from typing import Any
 
 from alert_rules import budget
-from alert_rules.alerts import BY_NAME, SPECS, causes_first
+from alert_rules.alerts import BY_NAME, causes_first
 from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH
 from alert_rules.groups import RULES_MAX, Group
 from alert_rules.incidents import WHY, incident_number
+from alert_rules.portable import portable, recording_for, slowed, specs_for
 from alert_rules.recording.rules import recording_rules
 from alert_rules.recording.series import INCIDENT_NUMBER
 from alert_rules.recording.slow import SLOW_SECONDS
 from alert_rules.rule_types import AlertRule, RecordingRule, RuleError
-from alert_rules.settings import Choice, RuleSettings, Severity, Times
+from alert_rules.settings import Choice, RuleSettings, Severity
 from alert_rules.sight import outlasting, outlasting_targets
 from alert_rules.spec import AlertSpec, yielding
 from telemetry.scrape.duration import format_duration
@@ -42,18 +43,31 @@ class RuleSet:
 
 def rule_set(settings: RuleSettings) -> RuleSet:
     """Return the rules that *settings* give; raise RuleError when a chosen number or hold cannot be."""
-    alerts: dict[str, AlertRule] = {}
-    for spec in causes_first(spec for spec in SPECS if settings.choices.get(spec.alert, Choice()).enabled):
-        rule = spec.rule(settings, _hold_seconds(spec, alerts, settings))
-        causes = tuple(cause for cause in spec.silenced_by if cause in alerts)
-        fresh = budget.window_seconds(settings.times) if rule.severity is Severity.CRITICAL else 0.0
-        rule = yielding(rule, causes, settings.windows.events_seconds if spec.counts_events else 0.0, fresh)
-        if spec.needs_client_targets and settings.has_discovery:
-            rule = outlasting_targets(rule, budget.window_seconds(settings.times))
-        alerts[spec.alert] = outlasting(rule) if spec.is_owned and not spec.is_portable else rule
-    alerts[DEAD_MANS_SWITCH.alert] = DEAD_MANS_SWITCH.rule(settings, 0.0)
     incident = RecordingRule(record=INCIDENT_NUMBER, group=Group.INCIDENTS, expr=incident_number(settings), why=WHY)
-    return RuleSet(recording=(*recording_rules(settings), incident), alerts=tuple(alerts.values()))
+    recording = recording_for([*recording_rules(settings), *([] if settings.is_portable else [incident])], settings)
+    alerts: dict[str, AlertRule] = {}
+    for spec in causes_first(
+        spec for spec in specs_for(settings) if settings.choices.get(spec.alert, Choice()).enabled
+    ):
+        rule = spec.rule(settings, _hold_seconds(spec, alerts, settings))
+        rule = slowed(rule, settings) if settings.needs_verdicts else rule
+        alerts[spec.alert] = (
+            portable(spec, rule, recording, settings)
+            if settings.is_portable
+            else _stateful(spec, rule, alerts, settings)
+        )
+    alerts[DEAD_MANS_SWITCH.alert] = DEAD_MANS_SWITCH.rule(settings, 0.0)
+    return RuleSet(recording=tuple(recording), alerts=tuple(alerts.values()))
+
+
+def _stateful(spec: AlertSpec, rule: AlertRule, earlier: dict[str, AlertRule], settings: RuleSettings) -> AlertRule:
+    """Return *rule* with the clauses that read `ALERTS`: it yields to its causes, and outlasts blindness."""
+    causes = tuple(cause for cause in spec.silenced_by if cause in earlier)
+    fresh = budget.window_seconds(settings.times) if rule.severity is Severity.CRITICAL else 0.0
+    rule = yielding(rule, causes, settings.windows.events_seconds if spec.counts_events else 0.0, fresh)
+    if spec.needs_client_targets and settings.has_discovery:
+        rule = outlasting_targets(rule, budget.window_seconds(settings.times))
+    return outlasting(rule) if spec.is_owned and not spec.is_portable else rule
 
 
 def rule_groups(rules: RuleSet) -> dict[str, list[RecordingRule | AlertRule]]:
@@ -111,7 +125,7 @@ def _hold_seconds(spec: AlertSpec, causes: dict[str, AlertRule], settings: RuleS
 
     A consequence that fires before its cause is notified unless its cause fires within group_wait.
     """
-    least, because = _least_hold(spec, causes, settings.times)
+    least, because = _least_hold(spec, causes, settings)
     chosen = settings.choices.get(spec.alert, Choice()).hold_seconds
     if chosen is None:
         return max(spec.hold_seconds, least)
@@ -123,13 +137,16 @@ def _hold_seconds(spec: AlertSpec, causes: dict[str, AlertRule], settings: RuleS
     return chosen
 
 
-def _least_hold(spec: AlertSpec, causes: dict[str, AlertRule], times: Times) -> tuple[float, str]:
+def _least_hold(spec: AlertSpec, causes: dict[str, AlertRule], settings: RuleSettings) -> tuple[float, str]:
     """Return the least hold of *spec*, and the one of *causes* that demands it."""
-    least, because = 0.0, ""
+    least, because, times = 0.0, "", settings.times
     for cause in (causes[name] for name in spec.silenced_by if name in causes and BY_NAME[name].lengthens_holds):
         fires = budget.firing_seconds(cause.onset, cause.hold_seconds, times)
         if cause.alert == spec.same_onset_as:
             fires -= budget.onset_seconds(cause.onset, times) + times.evaluation_interval_seconds
+        elif settings.needs_verdicts and spec.verdict and BY_NAME[cause.alert].verdict:
+            # One target has both verdicts, so only the difference between their waits counts.
+            fires -= budget.firing_seconds(spec.rule(settings, 0.0).onset, 0.0, times)
         needed = math.ceil((fires - times.group_wait_seconds) / _HOLD_STEP_SECONDS) * _HOLD_STEP_SECONDS
         if needed > least:
             least, because = needed, cause.alert

@@ -66,6 +66,8 @@ class AlertRule:
     """Whether the owner of a job may choose severity, team and runbook."""
     is_about_serve: bool = False
     """Whether it fires while `outrider serve` is down, so that a link to the runbooks there would be dead."""
+    has_incidents: bool = True
+    """Whether the ruler can number its incidents, which takes `query` and `ALERTS`."""
 
     def __post_init__(self) -> None:
         query = _resolved(self.alert, self.condition or self.expr)
@@ -106,7 +108,7 @@ class AlertRule:
         if self.keep_firing_seconds:
             document["keep_firing_for"] = format_duration(self.keep_firing_seconds)
         document["labels"] = {"severity": self.severity.value}
-        if is_numbered(self.severity, self.hold_seconds):
+        if self.has_incidents and is_numbered(self.severity, self.hold_seconds):
             document["labels"][INCIDENT] = incident_label(
                 self.alert, self.surely_labelled, dialect, self.repeat_seconds
             )

@@ -6,11 +6,12 @@ Understood by the Alertmanager that the settings name and by all later ones.
 from typing import Any
 
 from alert_rules.alertmanager.integrations import receiver_entry
-from alert_rules.alertmanager.routes import equal_labels, route_of
+from alert_rules.alertmanager.routes import JOB_LABELS, equal_labels, route_of
 from alert_rules.alertmanager.templates import TEMPLATES_FILE
 from alert_rules.alerts import inhibitions
 from alert_rules.dialect import INCIDENT
 from alert_rules.matchers import OUR_ALERTS, equal, one_of
+from alert_rules.portable import job_inhibitions, specs_for
 from alert_rules.receivers import Existing, MuteInterval, MuteTime
 from alert_rules.recording.series import INCIDENT_NUMBER
 from alert_rules.settings import NOBODY, RuleSettings
@@ -43,10 +44,11 @@ def receiver_entries(settings: RuleSettings, prefix: str = "") -> list[dict[str,
 def inhibit_rules(settings: RuleSettings, mark: str | None = None) -> list[dict[str, Any]]:
     """Return what stands under `inhibit_rules`; *mark* is a matcher that each gets on top."""
     marks = [] if mark is None else [mark]
-    return [
-        *(_inhibit_rule(settings, cause, silenced, marks) for cause, silenced in inhibitions().items()),
-        *(_earlier_incident(settings, number, marks) for number in (1, 2, 3)),
-    ]
+    region = equal_labels(settings)
+    rules = [_inhibit_rule(*pair, region, marks) for pair in inhibitions(specs_for(settings)).items()]
+    if settings.is_portable:
+        return [*rules, *(_inhibit_rule(*pair, [*region, *JOB_LABELS], marks) for pair in job_inhibitions().items())]
+    return [*rules, *(_earlier_incident(settings, number, marks) for number in (1, 2, 3))]
 
 
 def time_intervals(settings: RuleSettings, prefix: str = "") -> list[dict[str, Any]]:
@@ -54,11 +56,11 @@ def time_intervals(settings: RuleSettings, prefix: str = "") -> list[dict[str, A
     return [_time_interval(mute, prefix) for mute in settings.mute_times]
 
 
-def _inhibit_rule(settings: RuleSettings, cause: str, silenced: tuple[str, ...], marks: list[str]) -> dict[str, Any]:
+def _inhibit_rule(cause: str, silenced: tuple[str, ...], same: list[str], marks: list[str]) -> dict[str, Any]:
     return {
         "source_matchers": [equal("alertname", cause), *marks],
         "target_matchers": [one_of("alertname", silenced)],
-        "equal": equal_labels(settings),
+        "equal": same,
     }
 
 

@@ -44,10 +44,10 @@ def silenced_by(alert: str) -> tuple[str, ...]:
     return BY_NAME[alert].silenced_by
 
 
-def inhibitions() -> dict[str, tuple[str, ...]]:
-    """Return each alert that silences others, with those that it silences."""
+def inhibitions(specs: Iterable[AlertSpec] = SPECS) -> dict[str, tuple[str, ...]]:
+    """Return each alert that silences others, with those of *specs* that it silences."""
     found: dict[str, list[str]] = {}
-    for spec in SPECS:
+    for spec in specs:
         for cause in spec.silenced_by:
             found.setdefault(cause, []).append(spec.alert)
     return {cause: tuple(silenced) for cause, silenced in found.items()}

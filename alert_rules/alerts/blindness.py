@@ -5,7 +5,7 @@ from alert_rules.budget import Onset
 from alert_rules.groups import Group
 from alert_rules.owners import BLINDNESS, DENIED, REGION_BLINDNESS, SEEING
 from alert_rules.settings import Severity
-from alert_rules.spec import AlertSpec, Number
+from alert_rules.spec import AlertSpec, Number, VerdictForm
 from alert_rules.views import TELEMETRY
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
@@ -48,6 +48,19 @@ EXPORTER_DOWN = AlertSpec(
     or
     (0 * present_over_time(up{role="exporter"}[$memory]) unless on (cluster, region) up{role="exporter"})
     """,
+    # A scraper that dies with the exporter's host reports no failure, and its last `up` stays for five minutes.
+    verdict=VerdictForm(
+        expr="""
+        up{role="exporter"} == 0
+        or
+        (
+          0 * present_over_time(up{role="exporter"}[$memory])
+          unless on (cluster, region) present_over_time(up{role="exporter"}[$window])
+        )
+        """,
+        onset=lambda context: budget.WINDOW if context.times.gap_seconds else budget.GONE,
+        hold_seconds=RESTART_SECONDS,
+    ),
     onset=budget.GONE,
     hold_seconds=RESTART_SECONDS,
     hold_why="Longer than a restart.",

@@ -43,7 +43,7 @@ WARNINGS = (
 )
 """Those of which a job has one at a time."""
 
-_PRECISE = ("NomadJobSidecarDown", "NomadJobServiceFailing", "NomadJobAllocationsUnknown")
+PRECISE = ("NomadJobSidecarDown", "NomadJobServiceFailing", "NomadJobAllocationsUnknown")
 """Warnings that name a cause. `WARNINGS` do not begin beside them; they themselves yield to the exporter's series alone."""
 
 _JOB = "-namespace {{ $labels.namespace }} {{ $labels.exported_job }}"
@@ -73,7 +73,7 @@ def job_summary(title: str) -> str:
 def _alone(alert: str, expr: str) -> str:
     """Return *expr* for the jobs that have no other alert. Neither an outage nor a precise warning that comes later ends it."""
     others = "|".join(name for name in WARNINGS if name != alert)
-    precise = "|".join(_PRECISE)
+    precise = "|".join(PRECISE)
     return f"""
     {expr.strip()}
     {_SAME_JOB} ALERTS{{alertname=~"{others}", alertstate="firing"}}

@@ -9,7 +9,7 @@ from alert_rules.budget import Onset
 from alert_rules.groups import Group
 from alert_rules.recording.evidence import SCRAPED, UNCOUNTED_LEADER, current, nested
 from alert_rules.settings import Severity
-from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number
+from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, VerdictForm
 from alert_rules.views import CLUSTER, FLEET, RAFT, TELEMETRY, Also, On
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
@@ -155,6 +155,20 @@ TWO_LEADERS = AlertSpec(
     group=Group.QUORUM,
     why="Two leaders at once mean that the servers have split into two clusters.",
     expr=f"count by (cluster, region) {current('outrider:leader')} > 1",
+    # Each exporter counts for itself: the last samples of a dead one name a former leader.
+    verdict=VerdictForm(
+        expr="""
+        max by (cluster, region) (
+          count by (cluster, region, instance) (
+            outrider_server_is_leader{role="exporter"} == 1
+            and min_over_time(outrider_server_is_leader{role="exporter"}[$window]) == 1
+          )
+        ) > 1
+        """,
+        onset=budget.WINDOW,
+        hold_seconds=20.0,
+        unit=Unit.COUNT,
+    ),
     onset=budget.SCRAPE,
     hold_seconds=20.0,
     hold_why="After a failover, the former leader can still look like a leader for two scrapes.",

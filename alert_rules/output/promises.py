@@ -25,6 +25,9 @@ _EXPIRY_MINUTES = 3
 _TEXT = f"""\
 ## Promises
 
+The times are for a Prometheus that scrapes every 5 s. [BACKENDS.md](../compose/BACKENDS.md) has the times and limits of other
+back ends and intervals.
+
 The promises about jobs need `outrider serve` or `outrider exporter`. They use these terms:
 
 - An allocation *serves* while all its main tasks run, which are those without `lifecycle`.

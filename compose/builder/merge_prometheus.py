@@ -13,6 +13,7 @@ from urllib.parse import quote
 import yaml
 
 from alert_rules.alertmanager.fragment import MARK_LABEL, prefix_of
+from alert_rules.backend import FAST_SECONDS, SLOWEST_SECONDS, Kind
 from alert_rules.dialect import CLIENT_ROLE, CLUSTER, SERVER_ROLE
 from alert_rules.groups import Group
 from alert_rules.rule_set import GROUP, NOMAD_FILE
@@ -36,6 +37,12 @@ _DEFAULT_INTERVAL = "1m"
 
 def merged_prometheus(settings: Settings, theirs: Path, built: Mapping[str, str]) -> Merged:
     """Return the file *theirs* with our parts; *built* are the artefacts of *settings*. Raises SettingsError."""
+    backend = settings.rules.backend
+    if backend.kind is not Kind.PROMETHEUS:
+        raise SettingsError(
+            f"{theirs}: `backend` is {backend.kind.value}, so the rules do not belong into this file. Leave out "
+            "--merge-prometheus, and copy the jobs of fragments/scrape_configs.yml to your scraper."
+        )
     text = read_text(theirs)
     top = _configuration(text, theirs)
     listed = [TheirJob(node) for node in items_at(top, "scrape_configs")]
@@ -51,7 +58,9 @@ def merged_prometheus(settings: Settings, theirs: Path, built: Mapping[str, str]
     }
     description = settings.description
     ours = relabelled(fragment_scrape_configs(description), description, settings.rules.dialect)
-    added = [_job(job, prefixes[0]) for job in ours if not taken[roles[job["job_name"]]]]
+    covered = {role for role, found in taken.items() if found}
+    covered |= {SERVER_ROLE, CLIENT_ROLE} if backend.remote_write else set()
+    added = [_job(job, prefixes[0]) for job in ours if roles[job["job_name"]] not in covered]
     rules = folders[0] + NOMAD_FILE
 
     text = _put(text, ("rule_files",), [rules], lambda node: text_at(node).startswith(folders))
@@ -176,7 +185,9 @@ def _notes(
 ) -> Iterator[str]:
     for former in prefixes[1:]:
         yield f"{file}: the parts named {former}… were replaced, because they were for the same servers"
-    if agents:
+    if settings.rules.backend.remote_write:
+        yield f"{file}: no job for Nomad's agents was added, because their series arrive by remote write"
+    elif agents:
         yield f"{file}: the rules use your job {', '.join(job.name for job in agents)} for Nomad's agents"
     elif others := [job.name for job in jobs if job.scrapes_nomad and not job.name.startswith(PREFIX)]:
         yield (
@@ -212,8 +223,10 @@ def _too_slow(agents: Sequence[TheirJob], top: yaml.Node, settings: Settings, fi
                 f"{file}: job {job.name}: {interval!r} is not a valid scrape_interval; write one like 15s"
             ) from None
         if seconds > expected:
+            serve = "" if seconds <= FAST_SECONDS or settings.serve else " and add `serve`"
+            accept = f", or set `scrape_interval: {interval}` in outrider.yaml{serve}" * (seconds <= SLOWEST_SECONDS)
             yield (
                 f"{file}: your job {job.name} scrapes Nomad every {interval}, but the rules need "
                 f"{format_duration(expected)} and would send false pages; set `scrape_interval: "
-                f"{format_duration(expected)}` in that job"
+                f"{format_duration(expected)}` in that job{accept}"
             )

@@ -12,12 +12,14 @@ import click
 
 from agent.cli.session import fail
 from alert_rules.alertmanager.fragment import prefix_of
+from alert_rules.backend import Kind
 from alert_rules.dialect import INSTANCE
 from alert_rules.receivers import Channel, Webhook
-from alert_rules.rule_set import rule_set
+from alert_rules.rule_set import NOMAD_FILE, rule_set
 from alert_rules.settings import Links
 from compose.builder import generate
 from compose.builder.apply import NotApplied, apply, wait_for_scrapes
+from compose.builder.fitness import form_notes, form_warnings, refusal
 from compose.builder.merge_prometheus import merged_prometheus
 from compose.builder.merged import ALERTMANAGER, FOLDER, PROMETHEUS, Merged
 from compose.builder.yaml_lists import lost_comments
@@ -95,6 +97,8 @@ def build_command(
         )
     with errors_as_sentences(SettingsError):
         settings = load_settings(file)
+        if reason := refusal(settings):
+            raise SettingsError(f"{file}: {reason}")
         files = generate.artefacts(settings)
         # Alertmanager first: it has our routes before the first alert arrives.
         merges = [generate.alertmanager_merge(settings, existing, to_teams=not no_team_routes)] if existing else []
@@ -114,7 +118,7 @@ def build_command(
         sys.exit(1)
     if applies:
         _apply(settings, merges)
-    say(f"next: {_next_step(file, out, merges, applies=applies)}")
+    say(f"next: {_next_step(file, out, merges, settings.rules.backend.kind, applies=applies)}")
 
 
 def _check_current(settings: Settings, out: Path) -> int:
@@ -139,7 +143,12 @@ def _report(checks: Sequence[generate.Check]) -> bool:
 def _advice(settings: Settings, out: Path, merges: Sequence[Merged], *, applies: bool) -> Iterator[str]:
     """Yield the warnings and notes of a build."""
     of_merges = (warning for merged in merges for warning in (*merged.dangers, *merged.warnings))
-    for warning in (*of_merges, *receiver_warnings(settings.rules), *build_warnings(settings)):
+    for warning in (
+        *of_merges,
+        *form_warnings(settings.rules),
+        *receiver_warnings(settings.rules),
+        *build_warnings(settings),
+    ):
         yield f"WARNING: {warning}"
     for merged in merges:
         path = out / merged.name
@@ -158,7 +167,7 @@ def _advice(settings: Settings, out: Path, merges: Sequence[Merged], *, applies:
         yield f"note: nobody is notified of {severity} alerts of cluster {settings.cluster}; add a receiver under `receivers`"
     if settings.rules.has_existing_receivers and not any(merged.program == ALERTMANAGER for merged in merges):
         yield "note: alertmanager.yml was not written, because the settings use receivers of your own Alertmanager: add --merge-alertmanager YOURS.yml"
-    yield from (f"note: {note}" for note in notes(settings))
+    yield from (f"note: {note}" for note in (*form_notes(settings.rules), *notes(settings)))
 
 
 def _apply(settings: Settings, merges: Sequence[Merged]) -> None:
@@ -190,8 +199,10 @@ def _progress(merged: Merged, *, is_loaded: bool) -> str:
     return "not changed"
 
 
-def _next_step(file: Path, out: Path, merges: Sequence[Merged], *, applies: bool) -> str:
+def _next_step(file: Path, out: Path, merges: Sequence[Merged], kind: Kind, *, applies: bool) -> str:
     check = shlex.join(["outrider", "check", *([] if file == DEFAULT_FILE else ["-f", str(file)])])
+    if kind is not Kind.PROMETHEUS:
+        return f"load {out / NOMAD_FILE} into {kind.title}, as compose/BACKENDS.md shows; then {check}"
     if applies:
         return check
     if merges:

@@ -74,7 +74,7 @@ def written(folder, name, urls, prometheus):
         for word in ("server", "client")
     ]
     # Nothing waits for the rules, and evaluating all of them each few seconds takes half a processor.
-    times = [f"scrape_interval: {INTERVAL_SECONDS}s", "evaluation_interval: 30s"]
+    times = [f"scrape_interval: {INTERVAL_SECONDS}s", "evaluation_interval: 30s", "backend: {form: standard}"]
     file = folder / f"{name}.yaml"
     file.write_text("\n".join([f"cluster: {name}", f'prometheus: "{prometheus}"', *lists, *times, SETTINGS[name], ""]))
     rules = folder / f"{name}.rules.yml"

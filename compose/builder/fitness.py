@@ -1,0 +1,86 @@
+"""Whether the rules can be right on the back end and at the intervals of the settings, and what their form gives up."""
+
+from collections.abc import Iterator
+
+from alert_rules.backend import FAST_SECONDS, SLOWEST_SECONDS, Form
+from alert_rules.portable import LEFT_OUT
+from alert_rules.rule_set import rule_set
+from alert_rules.settings import RuleSettings
+from compose.settings.file import Settings
+from compose.settings.serve import DEFAULT_ADDRESS
+from telemetry.scrape.description import AgentRole, Region
+from telemetry.scrape.duration import format_duration
+
+_ADD_SERVE = f'add `serve: {{address: "{DEFAULT_ADDRESS}"}}` and run `outrider serve`'
+_PAGES = ("NomadQuorumLost", "NomadJobDown")
+
+
+def refusal(settings: Settings) -> str:
+    """Return why the rules would miss outages, with the remedy; empty if they would not."""
+    rules = settings.rules
+    if not rules.needs_verdicts:
+        return ""
+    if rules.times.evaluation_interval_seconds > SLOWEST_SECONDS:
+        return (
+            f"{_interval(rules)}, so the rules would miss outages. Set it to {format_duration(SLOWEST_SECONDS)} or less. "
+            "Your other rules keep their interval, because each of Outrider's groups sets its own."
+        )
+    unserved = [region for region in settings.description.regions if not _has_exporter(region)]
+    if not unserved:
+        return ""
+    region = unserved[0]
+    reason, otherwise = _reason(rules)
+    return (
+        f"{reason}, so Nomad's own metrics cannot show an outage reliably. The rules need the verdicts of `outrider serve`, "
+        f"and region {region.name} of cluster {region.cluster or rules.cluster} has none. To fix this, {_ADD_SERVE}.{otherwise}"
+    )
+
+
+def form_warnings(rules: RuleSettings) -> Iterator[str]:
+    """Yield a sentence for each setting that has no effect in this form, or lets the rules miss outages."""
+    if rules.form is Form.STANDARD and rules.times.evaluation_interval_seconds > FAST_SECONDS:
+        yield (
+            f"{_interval(rules)} and `backend.form` is standard, so the rules can miss an outage of several minutes. "
+            f"Remove `backend.form`, {_ADD_SERVE}."
+        )
+    for alert, instead in LEFT_OUT.items():
+        if rules.needs_verdicts and alert in rules.choices and rules.choices[alert].enabled:
+            yield f"`rules.{alert}` has no effect, because the form {rules.form.value} lacks that alert. {instead}"
+
+
+def form_notes(rules: RuleSettings) -> Iterator[str]:
+    """Yield the form of the rules and how soon they page, unless both are the usual ones."""
+    if not rules.needs_verdicts:
+        return
+    times = [
+        f"{rule.alert} within {rule.promised_seconds(rules.times):.0f} s"
+        for rule in rule_set(rules).alerts
+        if rule.alert in _PAGES
+    ]
+    promise = f" Pages arrive: {', '.join(times)}." if times else ""
+    yield (
+        f"the rules have the form `{rules.form.value}`, for {rules.backend.kind.title}.{promise} "
+        "compose/BACKENDS.md says what this form gives up."
+    )
+
+
+def _has_exporter(region: Region) -> bool:
+    return bool(region.exporters) or (region.lookup is not None and region.lookup.finds(AgentRole.EXPORTER.value))
+
+
+def _interval(rules: RuleSettings) -> str:
+    return f"`evaluation_interval` is {format_duration(rules.times.evaluation_interval_seconds)}"
+
+
+def _reason(rules: RuleSettings) -> tuple[str, str]:
+    """Return the setting that calls for verdicts, and the remedy without `serve` if there is one."""
+    backend, faster = rules.backend, f" Or set that interval to {FAST_SECONDS:g}s or less."
+    if backend.remote_write:
+        return f"the series reach {backend.kind.title} by remote write", ""
+    if not backend.is_plain_prometheus:
+        return f"{backend.kind.title} can evaluate a rule before its inputs", ""
+    if backend.form is not None:
+        return f"`backend.form` is {backend.form.value}", " Or remove `backend.form`."
+    if rules.times.scrape_interval_seconds > FAST_SECONDS:
+        return f"`scrape_interval` is {format_duration(rules.times.scrape_interval_seconds)}", faster
+    return _interval(rules), faster

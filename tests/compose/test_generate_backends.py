@@ -1,0 +1,116 @@
+"""`outrider build` for other back ends and slow intervals: what it refuses, and what it says."""
+
+import re
+
+import pytest
+import yaml
+from click.testing import CliRunner
+
+from compose.builder.fitness import form_notes, form_warnings, refusal
+from compose.builder.generate import artefacts
+from compose.builder.merge_prometheus import merged_prometheus
+from compose.commands.build import build_command
+from compose.settings.file import parse_settings
+from compose.settings.yaml_reader import SettingsError
+from tests.compose.test_backend_settings import SERVERS
+
+SERVE = 'serve: {address: "127.0.0.1:4650"}\n'
+THEIRS = """\
+scrape_configs:
+  - job_name: nomad
+    metrics_path: /v1/metrics
+    static_configs:
+      - {targets: ["127.0.0.1:4646"], labels: {cluster: demo, role: server}}
+"""
+
+
+@pytest.mark.parametrize(
+    ("text", "reason"),
+    [
+        ("backend: victoriametrics", "the series reach VictoriaMetrics by remote write"),
+        ("backend: {remote_write: true}", "the series reach Prometheus by remote write"),
+        ("backend: {kind: grafana, remote_write: false}", "Grafana can evaluate a rule before its inputs"),
+        ("backend: {form: portable}", "`backend.form` is portable"),
+        ("scrape_interval: 30s", "`scrape_interval` is 30s"),
+        ("evaluation_interval: 1m", "`evaluation_interval` is 1m"),
+    ],
+)
+def test_rules_that_need_verdicts_are_refused_without_serve(tmp_path, text, reason):
+    """The error names the setting and the remedy, and nothing is written."""
+    (tmp_path / "o.yaml").write_text(SERVERS + text)
+
+    said = CliRunner().invoke(build_command, ["-f", str(tmp_path / "o.yaml"), "-o", str(tmp_path / "out")])
+
+    assert (1, False) == (said.exit_code, (tmp_path / "out").exists())
+    assert reason in said.output
+    assert "add `serve: " in said.output
+    assert "" == refusal(parse_settings(SERVERS + SERVE + text))
+
+
+def test_evaluations_slower_than_a_minute_are_refused_also_with_serve():
+    """Recorded series would expire between two of them."""
+    assert "Set it to 1m or less" in refusal(parse_settings(SERVERS + SERVE + "evaluation_interval: 5m"))
+
+
+def test_the_standard_form_can_be_forced_and_then_warns():
+    """Slow evaluations without `serve` stay possible for an operator who accepts missed outages."""
+    settings = parse_settings(SERVERS + "evaluation_interval: 1m\nbackend: {form: standard}")
+
+    [warning] = form_warnings(settings.rules)
+
+    assert ("", True) == (refusal(settings), "can miss an outage" in warning)
+
+
+def test_a_choice_for_an_alert_that_the_form_lacks_is_reported():
+    """The operator would rely on an alert that never fires."""
+    [warning] = form_warnings(parse_settings(SERVERS + "backend: mimir\nrules: {NomadZoneDown: {for: 1m}}").rules)
+
+    assert warning.startswith("`rules.NomadZoneDown` has no effect")
+
+
+def test_the_note_gives_the_promise_with_the_delay():
+    """NomadJobDown takes 46 s on Prometheus, and vmalert adds 30 s."""
+    [note] = form_notes(parse_settings(SERVERS + "backend: victoriametrics").rules)
+
+    assert "NomadJobDown within 76 s" in note
+
+
+def merged(tmp_path, text, theirs=THEIRS):
+    (tmp_path / "prometheus.yml").write_text(theirs)
+    built = {"rules/nomad.yml": ""}
+    return merged_prometheus(parse_settings(SERVERS + text), tmp_path / "prometheus.yml", built)
+
+
+def test_a_job_that_scrapes_every_minute_is_used_once_the_settings_say_so(tmp_path):
+    """Until then, the warning names both remedies."""
+    [danger] = merged(tmp_path, "").dangers
+
+    assert danger.endswith("in that job, or set `scrape_interval: 1m` in outrider.yaml and add `serve`")
+    assert () == merged(tmp_path, SERVE + "scrape_interval: 1m").dangers
+
+
+def test_a_prometheus_that_receives_the_agents_series_gets_no_job_for_them(tmp_path):
+    """Each series would be collected twice."""
+    text = merged(tmp_path, SERVE + "backend: {remote_write: true}", "global: {}\n").text
+
+    jobs = [job["job_name"].rpartition("/")[2] for job in yaml.safe_load(text)["scrape_configs"]]
+
+    assert ["outrider-exporter", "prometheus", "alertmanager"] == jobs
+
+
+def test_rules_for_another_back_end_are_not_merged_into_a_scraper(tmp_path):
+    """That Prometheus would evaluate them a second time."""
+    with pytest.raises(SettingsError, match="`backend` is mimir, so the rules do not belong into this file"):
+        merged(tmp_path, SERVE + "backend: mimir")
+
+
+def test_the_dashboards_find_every_recorded_series_in_the_portable_form():
+    """Only series that are made of `ALERTS` are left out, and no panel reads those."""
+    files = artefacts(parse_settings(SERVERS + SERVE + "backend: grafana"))
+
+    panels = "".join(text for name, text in files.items() if name.startswith("dashboards/"))
+    groups = yaml.safe_load(files["rules/nomad.yml"])["groups"]
+
+    read = set(re.findall(r"outrider:\w+", panels))
+    assert read
+    assert set() == read - {rule.get("record") for group in groups for rule in group["rules"]}
