@@ -48,6 +48,8 @@ class DataDir:
         try:
             if configured is not None:
                 self._take(configured, "data_dir", MODES)
+            else:
+                self.path.chmod(0o711)  # a task of another user reaches its files through it
             if serves and server is not None:
                 self._take_server(server)
             elif serves and configured is not None:

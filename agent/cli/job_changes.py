@@ -79,7 +79,7 @@ def scale(api: NomadApi, world: World, *, job_id: str, wanted: tuple[str, ...], 
     if not named and len(groups) != 1:
         fail(f"Error scaling job: name one of its groups: {', '.join(groups)}")
     group, count = (named or groups)[0], int(text)
-    body = {"Target": {"Group": group}, "Count": count, "Message": "submitted using the Outrider CLI"}
+    body = {"Target": {"Group": group}, "Count": count}
     _ask(api, world, found, "scale", body, "Error scaling job", detach=detach)
 
 

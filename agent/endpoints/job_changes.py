@@ -16,16 +16,13 @@ from agent.errors import RequestRefused
 from agent.model import limits
 from agent.model.command import MarkJobStable, RegisterJob, UpdateAllocDesiredTransition, UpdateEvals
 from agent.model.evaluation import Trigger
-from agent.model.job import Job, JobType, TaskGroup
+from agent.model.job import Job, TaskGroup
 from agent.rpc import job_changes as changes
 from agent.rpc import methods as m
 from agent.scheduler.job_diff import job_diff
 from agent.scheduler.process import process
 from agent.state import fsm
 from agent.state.store import State
-
-_SCALED = frozenset({JobType.SERVICE, JobType.BATCH})
-"""Types of jobs whose groups have a count that means something."""
 
 
 class JobChangesEndpoint:
@@ -106,8 +103,13 @@ class JobChangesEndpoint:
     async def scale(self, request: changes.JobScaleRequest) -> m.JobRegisterResponse:
         """Change the count of a job's group; raises RequestRefused if that is not possible."""
         current = self._current(request)
-        if current.type not in _SCALED:
-            raise RequestRefused(f'cannot scale jobs of type "{current.type}"', 400)
+        if request.job_modify_index not in {0, current.job_modify_index}:
+            raise RequestRefused(
+                f"Enforcing job modify index {request.job_modify_index}: job exists with conflicting job modify index: "
+                f"{current.job_modify_index}"
+            )
+        if current.is_on_each_node and request.count > 1:
+            raise RequestRefused(f'jobs of type "{current.type}" can only be scaled between 0 and 1', 400)
         if current.stop:
             raise RequestRefused(f'job "{request.job_id}" is stopped; run it before it is scaled', 400)
         group = current.group(request.group)
@@ -125,6 +127,8 @@ class JobChangesEndpoint:
     async def evaluate(self, request: m.JobSpecificRequest) -> m.JobRegisterResponse:
         """Create a new evaluation of a job."""
         context, job = self._context, self._current(request)
+        if job.is_template:
+            raise RequestRefused(f"can't evaluate {'periodic' if job.periodic else 'parameterized'} job")
         now_ns = context.now_ns()
         evaluation = msgspec.structs.replace(
             self._jobs.new_evaluation(job, Trigger.JOB_REGISTER, now_ns), job_modify_index=job.job_modify_index
@@ -158,7 +162,7 @@ class JobChangesEndpoint:
                 region=request.region,
                 auth_token=request.auth_token,
                 namespace=job.namespace,
-                job=msgspec.structs.replace(job, stop=False, version_tag=None),
+                job=msgspec.structs.replace(job, version_tag=None),
                 enforce_index=True,
                 job_modify_index=current.job_modify_index,
             )

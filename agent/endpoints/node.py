@@ -181,7 +181,10 @@ class NodeEndpoint:
             request,
             (Table.NODES,),
             lambda state: m.NodeListResponse(
-                nodes=[NodeStub.of(node, resources=request.resources) for node in state.nodes(request.prefix)]
+                nodes=[
+                    NodeStub.of(node, resources=request.resources, os=request.os)
+                    for node in state.nodes(request.prefix)
+                ]
             ),
         )
 

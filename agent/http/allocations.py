@@ -29,7 +29,10 @@ async def allocations(api: AgentApi, request: web.Request) -> Reply:
             api, ALLOC_GET_ALLOCS, replace(query, min_query_index=0), alloc_ids=ids[at : at + _WHOLE_AT_ONCE]
         )
         more |= {alloc.id: {"AllocatedResources": allocated_resources(alloc)} for alloc in whole.allocs}
-    return by_age(response, response.allocs, query, lambda stub: alloc_stub_body(stub) | more.get(stub.id, {}))
+    less = (
+        {"TaskStates": None} if request.query.get("task_states") and not boolean(request.query, "task_states") else {}
+    )
+    return by_age(response, response.allocs, query, lambda stub: alloc_stub_body(stub) | more.get(stub.id, {}) | less)
 
 
 async def allocation(api: AgentApi, request: web.Request) -> Reply:

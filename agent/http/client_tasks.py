@@ -14,6 +14,7 @@ from agent.http.decode import decode_body, read_body
 from agent.http.failures import id_in_path
 from agent.http.relay import relay, relay_to_node
 from agent.http.reply import Handler, Reply, get, json_reply, write
+from agent.model.alloc import Allocation, TaskState
 from agent.model.base import AllocID, Model
 
 
@@ -36,7 +37,17 @@ def restart(tasks: AllocTasks, body: bytes) -> None:
     posted = decode_body(body, RestartBody) if body.strip() else RestartBody()
     if posted.all_tasks and posted.task_name:
         raise RequestRefused("name a task or ask for all of them, not both", 400)
+    if posted.all_tasks and (ended := _ended_hooks(tasks.alloc)):
+        raise RequestRefused(
+            f'the task "{ended[0]}" has ended and cannot run again; use `alloc stop` for a new allocation', 501
+        )
     tasks.restart(posted.task_name)
+
+
+def _ended_hooks(alloc: Allocation) -> list[str]:
+    group, states = alloc.job.group(alloc.task_group) if alloc.job else None, alloc.task_states or {}
+    hooks = [task.name for task in group.tasks if task.lifecycle] if group else []
+    return [name for name in hooks if name in states and states[name].state == TaskState.DEAD]
 
 
 def signal(tasks: AllocTasks, body: bytes) -> None:
@@ -49,6 +60,10 @@ async def stats(api: AgentApi, request: web.Request) -> Reply:
     """Answer with what the tasks of an allocation use now."""
     alloc_id = AllocID(id_in_path(request, "alloc"))
     found = await api.alloc_stats(alloc_id)
+    if found is not None and (task := request.query.get("task")):
+        if task not in found["Tasks"]:
+            raise RequestRefused(f'task "{task}" does not run in the allocation', 404)
+        found = found | {"ResourceUsage": found["Tasks"][task]["ResourceUsage"], "Tasks": {task: found["Tasks"][task]}}
     return await relay(api, request, alloc_id) if found is None else json_reply(found)
 
 

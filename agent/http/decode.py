@@ -19,6 +19,10 @@ T = TypeVar("T", bound=msgspec.Struct)
 BODY_TIMEOUT_SECONDS = 30.0
 """For a body to arrive whole; a job is a few kilobytes."""
 
+RESPELT: Any = web.RequestKey("respelt", bytes) if hasattr(web, "RequestKey") else "respelt"
+"""The body of a request, once `http.unread` has corrected the case of its fields. Older versions of aiohttp take text
+as a key."""
+
 DEPTH_MAX = 200
 """Levels of nesting in a body; a job has about ten."""
 
@@ -40,6 +44,8 @@ _CARRIED_UNREAD = frozenset({"Config", "Meta", "Env"})
 
 async def read_body(request: web.Request) -> bytes:
     """Return the whole body; a sender that trickles is refused with 408."""
+    if RESPELT in request:
+        return bytes(request[RESPELT])
     if request.content.is_eof():  # it came with its header, as nearly all do
         return await request.read()
     try:
@@ -57,7 +63,7 @@ async def optional_body(request: web.Request, kind: type[T]) -> T:
 
 
 def decode_body(body: bytes, kind: type[T]) -> T:
-    """Return *body* as a *kind*; null means the zero value, unknown fields are ignored, as in Go.
+    """Return *body* as a *kind*; null means the zero value, as in Go. `http.unread` warns of unknown fields.
 
     Raises RequestRefused with status 400 that names the field.
     """

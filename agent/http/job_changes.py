@@ -40,6 +40,7 @@ class ScaleBody(Model, frozen=True):
 
     count: int | None = None
     target: dict[str, str] | None = None
+    job_modify_index: int = 0
 
 
 class EvaluateBody(Model, frozen=True):
@@ -110,7 +111,7 @@ async def plan(api: AgentApi, request: web.Request) -> Reply:
     job = posted_job(body)
     if job.id != request.match_info["job_id"]:
         raise RequestRefused("Job ID does not match", 400)
-    job = placed(job, posted.job, query, request)
+    job = placed(job, posted.job, query, request, body)
     asked = changes.JobPlanRequest(region=job.region, namespace=job.namespace, job=job, diff=posted.diff)
     response = await api.caller.call(changes.JOB_PLAN, asked, CALL_TIMEOUT_SECONDS)
     answer = {
@@ -142,7 +143,9 @@ async def scale(api: AgentApi, request: web.Request) -> Reply:
         raise RequestRefused("missing task group name for scaling action", 400)
     if posted.count is None:
         raise RequestRefused("the count is missing; events about scaling are not kept by this version of Outrider", 400)
-    asked = changes.JobScaleRequest(group=group, count=posted.count, **_named(api, request, ""))
+    asked = changes.JobScaleRequest(
+        group=group, count=posted.count, job_modify_index=posted.job_modify_index, **_named(api, request, "")
+    )
     response = await api.caller.call(changes.JOB_SCALE, asked, CALL_TIMEOUT_SECONDS)
     return write_reply(response, register_body(response))
 

@@ -74,6 +74,13 @@ class RegisterBody(Model, frozen=True):
     eval_priority: int = 0
 
 
+class Destination(Model, frozen=True):
+    """Where the job in the same body goes."""
+
+    region: str = ""
+    namespace: str = ""
+
+
 class PostedJob(Model, frozen=True):
     """A job inside a posted body, so that errors name it from the root of the body."""
 
@@ -89,18 +96,24 @@ class ParseBody(Model, frozen=True):
 
 
 async def jobs(api: AgentApi, request: web.Request) -> Reply:
-    """Answer with the jobs and the counts of their allocations, by id."""
-    query = read_query(api, request, filters=True)
-    response = await ask(api, m.JOB_LIST, query)
+    """Answer with the jobs and the counts of their allocations, by id; only those of the node pool in the path."""
+    query, pool = read_query(api, request, filters=True), request.match_info.get("key")
+    response, with_meta = await ask(api, m.JOB_LIST, query), boolean(request.query, "meta")
+    found = [entry for entry in response.jobs if pool in {None, entry.job.node_pool}]
+
+    def body(entry: m.JobWithSummary) -> dict[str, Any]:
+        return job_stub_body(entry) | ({"Meta": entry.job.meta} if with_meta else {})
+
     page = paged(
-        response.jobs,
+        found[::-1] if query.reverse else found,
         lambda entry: f"{entry.job.namespace}.{quote(entry.job.id)}",
         query,
-        job_stub_body,
+        lambda entry: job_stub_body(entry) | {"Meta": entry.job.meta},
         place=by_namespace,
+        descending=query.reverse,
     )
     headers = {**read_headers(response), **page.headers()}
-    return json_reply([job_stub_body(entry) for entry in page.items], headers=headers)
+    return json_reply(list(map(body, page.items)), headers=headers)
 
 
 async def register(api: AgentApi, request: web.Request) -> Reply:
@@ -116,7 +129,7 @@ async def register(api: AgentApi, request: web.Request) -> Reply:
     named = request.match_info.get("job_id")
     if named is not None and named != job.id:
         raise RequestRefused("Job ID does not match", 400)
-    job = placed(job, posted.job, query, request)
+    job = placed(job, posted.job, query, request, body)
     asked = m.JobRegisterRequest(
         region=job.region,
         namespace=job.namespace,
@@ -199,13 +212,20 @@ async def evaluations(api: AgentApi, request: web.Request) -> Reply:
 
 
 async def versions(api: AgentApi, request: web.Request) -> Reply:
-    """Answer with the kept versions of a job, newest first, and with `?diffs=true` the changes of each."""
+    """Answer with the kept versions of a job, newest first, and with `?diffs=true` the changes of each.
+
+    With `?diff_version=N`, the changes are those since version N.
+    """
     response = await _ask(api, request, m.JOB_GET_JOB_VERSIONS)
     if not response.versions:
         return one_reply(response, None, "job versions not found")
     diffs = None
     if boolean(request.query, "diffs"):
-        pairs = itertools.pairwise(response.versions)
+        pairs = list(itertools.pairwise(response.versions))
+        if (since := number(request.query, "diff_version")) is not None:
+            pairs = [(new, old) for old in response.versions if old.version == since for new in response.versions]
+            if not pairs:
+                raise RequestRefused(f"version {since} not found", 404)
         diffs = await _DIFFS.run(0, lambda is_wanted: [job_diff(old, new, {}) for new, old in pairs if is_wanted()])
     return read_reply(response, {"Versions": response.versions, "Diffs": diffs, **meta(response)})
 
@@ -222,7 +242,7 @@ async def validate(api: AgentApi, request: web.Request) -> Reply:
     body = read_json(await read_body(request))
     if not read_as(body, RegisterBody).job:
         raise RequestRefused("Job must be specified", 400)
-    job = placed(posted_job(body), body["Job"], query, request)
+    job = placed(posted_job(body), body["Job"], query, request, body)
     response = await api.caller.call(
         m.JOB_VALIDATE, m.JobValidateRequest(region=job.region, namespace=job.namespace, job=job), CALL_TIMEOUT_SECONDS
     )
@@ -249,11 +269,16 @@ def posted_job(body: Any) -> Job:
     return job
 
 
-def placed(job: Job, posted: dict[str, Any], query: Query, request: web.Request) -> Job:
-    """Return *job* with its region and namespace. As in Nomad, the query's region wins, and the job's namespace."""
-    names_region = not request.query.get("region") and job.region not in {"", "global"}
-    namespace = one_namespace(job.namespace if posted.get("Namespace") else query.namespace)
-    return msgspec.structs.replace(job, region=job.region if names_region else query.region, namespace=namespace)
+def placed(job: Job, posted: dict[str, Any], query: Query, request: web.Request, body: Any = None) -> Job:
+    """Return *job* with its region and namespace. As in Nomad, the query's region wins, and the job's namespace.
+
+    The *body* around the job can name both too.
+    """
+    around = read_as(body or {}, Destination)
+    named = next((each for each in (around.region, job.region) if each not in {"", "global"}), query.region)
+    asked = request.query.get("namespace") or around.namespace or query.namespace
+    namespace = one_namespace(job.namespace if posted.get("Namespace") else asked)
+    return msgspec.structs.replace(job, region=request.query.get("region") or named, namespace=namespace)
 
 
 def one_namespace(namespace: str) -> str:

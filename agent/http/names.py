@@ -9,8 +9,10 @@ from aiohttp import web
 from agent.errors import RequestRefused
 from agent.http.access import in_region
 from agent.http.api import AgentApi
-from agent.http.bodies import job_stub_body, meta
+from agent.http.bodies import meta
 from agent.http.decode import decode_body, read_body
+from agent.http.jobs import jobs
+from agent.http.nodes import nodes
 from agent.http.query import ask, read_query
 from agent.http.records import listing, removing, showing
 from agent.http.reply import Handler, Reply, Route, get, read_reply, write, write_reply
@@ -45,18 +47,12 @@ def putting(kind: type[Named], method: m.Method[r.Put[Any], m.Response]) -> dict
 
 async def pool_nodes(api: AgentApi, request: web.Request) -> Reply:
     """Answer with the nodes of a pool."""
-    response = await ask(api, m.NODE_LIST, read_query(api, request))
-    return read_reply(
-        response, [node for node in response.nodes if request.match_info["key"] in {"all", node.node_pool}]
-    )
+    return await nodes(api, request)
 
 
 async def pool_jobs(api: AgentApi, request: web.Request) -> Reply:
     """Answer with the jobs of a pool."""
-    response = await ask(api, m.JOB_LIST, read_query(api, request))
-    return read_reply(
-        response, [job_stub_body(each) for each in response.jobs if each.job.node_pool == request.match_info["key"]]
-    )
+    return await jobs(api, request)
 
 
 async def search(api: AgentApi, request: web.Request) -> Reply:

@@ -34,10 +34,12 @@ DEADLINE_LIMIT_NS = 2**63
 
 
 async def nodes(api: AgentApi, request: web.Request) -> Reply:
-    """Answer with the nodes, by id."""
-    query = read_query(api, request, filters=True)
-    response = await ask(api, m.NODE_LIST, query, resources=boolean(request.query, "resources"))
-    page = paged(response.nodes, lambda node: node.id, query)
+    """Answer with the nodes, by id; only those of the node pool in the path."""
+    query, pool = read_query(api, request, filters=True), request.match_info.get("key", "all")
+    response = await ask(
+        api, m.NODE_LIST, query, resources=boolean(request.query, "resources"), os=boolean(request.query, "os")
+    )
+    page = paged([node for node in response.nodes if pool in {"all", node.node_pool}], lambda node: node.id, query)
     return json_reply(page.items, headers={**read_headers(response), **page.headers()})
 
 

@@ -22,9 +22,17 @@ async def about(api: AgentApi, request: web.Request, method: Method[Asked, R]) -
 
 
 def listing(
-    method: Finds, body: Body = lambda record: record, *, by_age: bool = False, newest_first: bool = False
+    method: Finds,
+    body: Body = lambda record: record,
+    *,
+    by_age: bool = False,
+    newest_first: bool = False,
+    equal: tuple[str, ...] = (),
 ) -> Handler:
-    """Return a handler that answers with a page of the records; *by_age* puts the oldest first, unless *newest_first*."""
+    """Return a handler that answers with a page of the records; *by_age* puts the oldest first, unless *newest_first*.
+
+    A query parameter in *equal* keeps the records that have its value in the field of that name.
+    """
     place: Callable[[str], Any] = by_index if by_age else unquote
 
     def token(record: Any) -> str:
@@ -34,7 +42,9 @@ def listing(
         query = read_query(api, request, filters=True)
         response = await ask(api, method, query, key=request.match_info.get("key", ""))
         descending = query.reverse != newest_first
-        records = sorted(response.records, key=lambda record: place(token(record)), reverse=descending)
+        wanted = {name: value for name in equal if (value := request.query.get(name))}
+        kept = (each for each in response.records if all(getattr(each, name) == wanted[name] for name in wanted))
+        records = sorted(kept, key=lambda record: place(token(record)), reverse=descending)
         page = paged(records, token, query, body, place=place, descending=descending)
         return json_reply(list(map(body, page.items)), headers=read_headers(response) | page.headers())
 

@@ -5,6 +5,7 @@ import errno
 import logging
 import sys
 from collections.abc import Awaitable, Callable
+from functools import partial
 from typing import Any
 from urllib.parse import urlsplit
 
@@ -43,6 +44,7 @@ from agent.http.api import AgentApi
 from agent.http.failures import INVALID_METHOD, failure_reply
 from agent.http.guard import Door, HttpLimits
 from agent.http.reply import JSON, Handler, Reply, Route, indented, takes_gzip, text_reply, wants_indented
+from agent.http.unread import reviewed, with_warnings
 from agent.pauses import forget_frames
 from agent.tls.contexts import TlsKeeper
 from agent.tls.refusals import Refusals
@@ -90,6 +92,7 @@ class HttpServer:
         self._wanted_port = port
         self._recorder = recorder
         self._logger = logger
+        self._ignored = Refusals("http: ignored a part of a request from", logger)
         self._limits = limits or HttpLimits()
         self._tls = tls
         self._runner: web.AppRunner | None = None
@@ -185,10 +188,19 @@ class HttpServer:
                 raise RequestRefused(INVALID_METHOD, 405)
             _refuse_foreign_page(request)
             run = self._read if request.method == "GET" or route.only_computes else self._write
-            reply = await run(handler, await admitted(self._api, route, request), request)
+            reply = await run(partial(self._review, route, handler), await admitted(self._api, route, request), request)
             return _response(request, reply) if reply.socket is None else reply.socket
 
         return endpoint
+
+    async def _review(self, route: Route, handler: Handler, api: AgentApi, request: web.Request) -> Reply:
+        """Run *handler* unless the request asks for something unsupported, and add the warnings about the request."""
+        warnings = await reviewed(route.path, request)
+        reply = await handler(api, request)
+        if not warnings:
+            return reply
+        self._ignored.tell(asyncio.get_running_loop().time(), f"{request.remote}:*", warnings[0])
+        return with_warnings(reply, warnings)
 
     async def _write(self, handler: Handler, api: AgentApi, request: web.Request) -> Reply:
         """Run a write. It continues when its sender disconnects, because its outcome is already on the way."""

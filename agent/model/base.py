@@ -33,6 +33,6 @@ def nomad_name(field: str) -> str:
 class Model(msgspec.Struct, frozen=True, kw_only=True, rename=nomad_name, gc=False):
     """The base of every value in the state: immutable, decoded and encoded under Nomad's names.
 
-    Unknown fields in a body are ignored, as in Nomad. Values never change, so none is part of a cycle, and the garbage
+    Unknown fields are dropped; the HTTP server warns of them. Values never change, so none is part of a cycle, and the garbage
     collector need not look at them.
     """

@@ -90,6 +90,8 @@ def of_group(group: TaskGroup) -> Iterator[str]:
     ports = blocks.network_of(group).ports
     yield from _ports(ports)
     labels = {port.label for port in ports}
+    for provider in sorted({service.provider for _, service in blocks.services_of(group)}):
+        yield from _one_of("service.provider", provider, blocks.NOMAD_PROVIDER, "consul")
     for _, service in blocks.registered_services(group):
         yield from (f'Service "{service.name}": {text}' for text in _service(service, labels, group))
     for name, volume in blocks.volumes_of(group).items():
@@ -169,7 +171,6 @@ def _service(service: blocks.Service, labels: set[str], group: TaskGroup) -> Ite
     for label in sorted({service.port_label, *(check.port_label for check in checks)} - {""} - labels):
         if not label.isdecimal():
             yield f'port "{label}" is not in the network block of the group'
-    yield from _one_of("provider", service.provider, blocks.NOMAD_PROVIDER, "consul")
     types = ("tcp", "http") if service.provider == blocks.NOMAD_PROVIDER else ("tcp", "http", "grpc", "script")
     for value in sorted({service.on_update, *(check.on_update for check in checks)} - {""}):
         yield from _one_of("on_update", value, *_ON_UPDATE)

@@ -148,6 +148,10 @@ def _task(task: Task, restart: RestartPolicy, names: dict[str, str]) -> Task:
     for each in artifacts or ():
         file = each["GetterSource"].partition("?")[0].rpartition("/")[2] if each["GetterMode"] == "file" else ""
         each["RelativeDest"] = each["RelativeDest"] or f"local/{file}"
+    templates = completed_all(blocks.Template, task.templates, "template")
+    for each in templates or ():
+        if each["ChangeMode"] == "signal":
+            each["ChangeSignal"] = each["ChangeSignal"] or "SIGHUP"
     return msgspec.structs.replace(
         task,
         resources=resources,
@@ -155,7 +159,7 @@ def _task(task: Task, restart: RestartPolicy, names: dict[str, str]) -> Task:
         log_config=task.log_config or LogConfig(),
         artifacts=artifacts,
         services=_services(task.services, names),
-        templates=completed_all(blocks.Template, task.templates, "template"),
+        templates=templates,
         lifecycle=completed(blocks.Lifecycle, task.lifecycle, "lifecycle"),
         dispatch_payload=completed(blocks.DispatchPayload, task.dispatch_payload, "dispatch_payload"),
         volume_mounts=completed_all(blocks.VolumeMount, task.volume_mounts, "volume_mount"),

@@ -73,7 +73,11 @@ def warnings(job: Job, *more: str) -> str:
         found.append("multiregion has no effect: the job runs in this region alone")
     if job.all_at_once:
         found.append("all_at_once has no effect: what fits is placed")
-    found += more
+    return listed([*found, *more])
+
+
+def listed(found: list[str]) -> str:
+    """Return the warnings *found* as Nomad lists them; an empty text for none."""
     if not found:
         return ""
     head = "1 warning:" if len(found) == 1 else f"{len(found)} warnings:"
@@ -89,12 +93,13 @@ def _of_group(job: Job, group: TaskGroup) -> Iterator[str]:
         if policy.attempts > RESCHEDULE_ATTEMPTS_MAX and not policy.unlimited:
             yield f"reschedule.attempts is above {RESCHEDULE_ATTEMPTS_MAX}, so the attempts are unlimited"
     idle = [name for name in _IDLE_IN_GROUP if getattr(group, name)]
+    if job.type == JobType.SYSBATCH and group.count > 1:
+        yield f"count = {group.count} has no effect: a sysbatch job runs once on each node"
     if job.type != JobType.SERVICE:
         update = blocks.read(blocks.Update, group.update)
         idle += [f"update.{name}" for name in ("canary", "auto_revert", "auto_promote") if getattr(update, name)]
     disk = group.ephemeral_disk or EphemeralDisk()
-    if disk.sticky or disk.migrate:
-        idle.append("ephemeral_disk.sticky")
+    idle += [f"ephemeral_disk.{name}" for name in ("sticky", "migrate") if getattr(disk, name)]
     network = blocks.network_of(group)
     idle += [f"network.{name}" for name in ("hostname", "dns") if getattr(network, name)]
     idle += [f"{task.name}.{name}" for task in group.tasks for name in _idle_of_task(task)]

@@ -231,9 +231,10 @@ class NodeStub(Model, frozen=True, omit_defaults=True):
     modify_index: int
     node_resources: NodeResources | None = None
     reserved_resources: ReservedResources | None = None
+    attributes: dict[str, str] | None = None
 
     @classmethod
-    def of(cls, node: Node, *, resources: bool = False) -> "NodeStub":
+    def of(cls, node: Node, *, resources: bool = False, os: bool = False) -> "NodeStub":
         """Return what a list shows of *node*."""
         return cls(
             address=node.http_addr.rpartition(":")[0], id=node.id, name=node.name, datacenter=node.datacenter,
@@ -243,4 +244,5 @@ class NodeStub(Model, frozen=True, omit_defaults=True):
             status_description=node.status_description, create_index=node.create_index, modify_index=node.modify_index,
             node_resources=node.node_resources if resources else None,
             reserved_resources=node.reserved_resources if resources else None,
+            attributes={"os.name": node.attributes.get("os.name", "")} if os else None,
         )  # fmt: skip

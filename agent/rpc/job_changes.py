@@ -46,6 +46,8 @@ class JobScaleRequest(JobSpecificRequest, frozen=True, kw_only=True):
 
     group: str
     count: int
+    job_modify_index: int = 0
+    """Unless it is 0, the job must have this index."""
 
 
 class JobStableRequest(JobSpecificRequest, frozen=True, kw_only=True):

@@ -95,6 +95,7 @@ class NodeListRequest(Request, frozen=True, kw_only=True):
     """A list of nodes, with or without what each has."""
 
     resources: bool = False
+    os: bool = False
 
 
 class NodeListResponse(Response, frozen=True, kw_only=True):

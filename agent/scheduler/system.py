@@ -57,7 +57,7 @@ def _group(
     comparison = updates.Comparison(state, job, group)
     for alloc in sorted(allocs, key=lambda alloc: (alloc.terminal, alloc.create_index, alloc.id)):
         if alloc.terminal:
-            if _holds_its_node(alloc, evaluation, job):
+            if _holds_its_node(alloc, evaluation, job, comparison):
                 served.add(alloc.node_id)
                 changes.ignore += 1
                 unsettled += alloc.client_status == ClientStatus.FAILED
@@ -81,10 +81,10 @@ def _group(
     return changes
 
 
-def _holds_its_node(alloc: Allocation, evaluation: Evaluation, job: Job) -> bool:
+def _holds_its_node(alloc: Allocation, evaluation: Evaluation, job: Job, comparison: updates.Comparison) -> bool:
     """Return whether an ended allocation still counts for its node, so that no other one is placed there.
 
-    An ended sysbatch allocation has done its work for this version. A failed system allocation is not replaced because
+    An ended sysbatch allocation has done its work until its tasks change. A failed system allocation is not replaced because
     of the failure, or a broken task would be placed again and again; a new version or a change of nodes tries again.
     One that was drained or evicted was killed, so its work is not done.
     """
@@ -93,12 +93,13 @@ def _holds_its_node(alloc: Allocation, evaluation: Evaluation, job: Job) -> bool
     ):
         return False
     same_version = alloc.job is not None and alloc.job.job_modify_index == job.job_modify_index
-    if alloc.client_status not in {ClientStatus.COMPLETE, ClientStatus.FAILED} or not same_version:
+    if alloc.client_status not in {ClientStatus.COMPLETE, ClientStatus.FAILED}:
         return False
     if job.type == JobType.SYSBATCH:
-        return True
+        has_finished = alloc.desired_status == DesiredStatus.RUN and alloc.create_index >= job.create_index
+        return same_version or (has_finished and comparison.needed(alloc) is updates.Update.IN_PLACE)
     failed = alloc.client_status == ClientStatus.FAILED and alloc.desired_status == "run"
-    return failed and evaluation.triggered_by == Trigger.ALLOC_FAILURE
+    return same_version and failed and evaluation.triggered_by == Trigger.ALLOC_FAILURE
 
 
 def _may_stay(state: State, alloc: Allocation, wanted: Mapping[str, Node]) -> bool:

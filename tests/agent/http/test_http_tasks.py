@@ -5,6 +5,7 @@ import json
 import pytest
 
 from agent.errors import RequestRefused
+from agent.model.alloc import Allocation
 from agent.rpc import job_changes as changes
 from agent.rpc import methods as rpc
 
@@ -13,6 +14,8 @@ ALLOC_ID = "54624495-1c36-932a-c986-29d011b39632"
 
 class Tasks:
     """The tasks of an allocation; notes what is asked of them."""
+
+    alloc = Allocation(ALLOC_ID, "web.app[0]", "e", "n", "n", "web", "app")
 
     def __init__(self):
         self.asked = []

@@ -64,7 +64,7 @@ def test_register(agent, ask, body, method):
     agent.answer(rpc.JOB_REGISTER, REGISTERED)
     job = {**body("job-web"), "Namespace": None, "Priority": None}
     job["TaskGroups"][0]["Tasks"][0]["Config"]["auth"] = None
-    posted = {"Job": job, "EnforceIndex": True, "JobModifyIndex": 16, "Unknown": 1}
+    posted = {"Job": job, "EnforceIndex": True, "JobModifyIndex": 16, "Unknown": None}
 
     answer = ask(method, "/v1/jobs?namespace=ops", data=json.dumps(posted))
 

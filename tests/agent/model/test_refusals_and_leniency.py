@@ -7,6 +7,8 @@ from agent.endpoints.job import checked
 from agent.errors import RequestRefused
 from agent.http.jobs import posted_job
 from agent.model import leniency
+from agent.model.canonical import canonicalize
+from agent.model.job import Job, Task, TaskGroup
 from agent.state.store import State
 
 
@@ -27,6 +29,7 @@ def registered(group="", task="", kind="service"):
         ('migrate { health_check = "manual" }', "", 'migrate.health_check is "manual"'),
         ('constraint { operator = "~" }', "", 'affinity is "~"'),
         ('constraint { version = "new" }', "", 'The version "new" is invalid'),
+        ('service { provider = "nomda" }', "", 'service.provider is "nomda"'),
         ("", 'kill_signal = "SIGTREM"', 'kill_signal is "SIGTREM"'),
     ],
 )
@@ -34,6 +37,15 @@ def test_a_value_without_a_meaning_is_refused(group, task, text):
     """The refusal names the value."""
     with pytest.raises(RequestRefused, match=text):
         registered(group, task)
+
+
+def test_a_template_signals_with_sighup_by_default():
+    """As in Nomad."""
+    task = Task(name="t", templates=[{"ChangeMode": "signal"}])
+
+    job = canonicalize(Job(id="j", task_groups=[TaskGroup(name="g", tasks=[task])]))
+
+    assert "SIGHUP" == job.task_groups[0].tasks[0].templates[0]["ChangeSignal"]
 
 
 def test_count_and_the_minimum_of_scaling_default_to_each_other():

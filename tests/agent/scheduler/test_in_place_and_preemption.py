@@ -118,3 +118,15 @@ def test_a_host_network_can_be_named_by_the_meta_of_the_node():
     world.register(job(count=1, networks=[{"DynamicPorts": [{"Label": "p", "HostNetwork": "${meta.net}"}]}]))
 
     assert ["10.0.0.9"] == [port.host_ip for port in world.live()[0].ports]
+
+
+@pytest.mark.parametrize(("task", "runs"), [({"kill_signal": "SIGHUP"}, 1), ({"env": {"A": "b"}}, 2)])
+def test_finished_sysbatch_work_is_repeated_only_if_its_tasks_change(task, runs):
+    """A change that needs no restart needs no second run."""
+    world, first = World(nodes=1), job(count=1, kind=JobType.SYSBATCH)
+    world.register(first)
+    world.report(world.allocs()[0].id, "complete")
+
+    world.register(changed(first, task))
+
+    assert runs == len(world.allocs())

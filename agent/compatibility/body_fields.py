@@ -1,0 +1,97 @@
+"""The fields of each request body in Nomad's API, by the names of Nomad's types."""
+
+from agent.compatibility.job_fields import JOB_TYPES
+from agent.compatibility.statuses import Names, refused
+
+_INDEXES = "CreateIndex ModifyIndex"
+_STAMPS = f"{_INDEXES} CreateTime ModifyTime"
+_JOB = "Job:Job Region Namespace"
+
+TYPES = JOB_TYPES | {
+    "ACLAuthMethod": Names(
+        "Name Type TokenLocality TokenNameFormat MaxTokenTTL Default Config:ACLAuthMethodConfig", f"Hash {_STAMPS}"
+    ),
+    "ACLAuthMethodConfig": Names(
+        "JWTValidationPubKeys JWKSURL JWKSCACert OIDCDiscoveryURL OIDCClientID OIDCClientSecret OIDCEnablePKCE "
+        "OIDCDisableUserInfo OIDCScopes BoundAudiences BoundIssuer AllowedRedirectURIs DiscoveryCaPem SigningAlgs "
+        "ExpirationLeeway NotBeforeLeeway ClockSkewLeeway ClaimMappings ListClaimMappings",
+        warned="VerboseLogging",
+        checked={"OIDCClientAssertion": refused()},
+    ),
+    "ACLBindingRule": Names("ID Description AuthMethod Selector BindType BindName", f"Hash {_STAMPS}"),
+    "ACLLoginRequest": Names("AuthMethodName LoginToken"),
+    "ACLOIDCAuthURLRequest": Names("AuthMethodName RedirectURI ClientNonce"),
+    # The issuer is checked in the ID token.
+    "ACLOIDCCompleteAuthRequest": Names("AuthMethodName ClientNonce State Code RedirectURI", "Iss"),
+    "ACLPolicy": Names("Name Description Rules JobACL:JobACL", f"RulesJSON Hash {_INDEXES}"),
+    "ACLRole": Names("ID Name Description Policies:ACLRolePolicyLink", f"Hash {_INDEXES}"),
+    "ACLRolePolicyLink": Names("Name"),
+    "ACLToken": Names(
+        "AccessorID SecretID Name Type Policies Roles:ACLTokenRoleLink Global ExpirationTime ExpirationTTL",
+        f"Hash CreateTime {_INDEXES}",
+    ),
+    "ACLTokenBootstrapRequest": Names("BootstrapSecret", "Token ResetIndex"),
+    "ACLTokenRoleLink": Names("ID Name"),
+    "AllocSignalRequest": Names("Task Signal", "AllocID"),
+    "AllocationRestartRequest": Names(
+        "TaskName", checked={"AllTasks": refused("if a task with a `lifecycle` block has ended")}
+    ),
+    "AutopilotConfiguration": Names(
+        "CleanupDeadServers LastContactThreshold MaxTrailingLogs MinQuorum ServerStabilizationTime",
+        _INDEXES,
+        checked=dict.fromkeys(("EnableRedundancyZones", "DisableUpgradeMigration", "EnableCustomUpgrades"), refused()),
+    ),
+    "DeploymentAllocHealthRequest": Names("HealthyAllocationIDs UnhealthyAllocationIDs", "DeploymentID"),
+    "DeploymentFailRequest": Names(inert="DeploymentID"),
+    "DeploymentPauseRequest": Names("Pause", "DeploymentID"),
+    "DeploymentPromoteRequest": Names("All Groups", "DeploymentID PromotedAt"),
+    "DrainSpec": Names("Deadline IgnoreSystemJobs"),
+    "EvalOptions": Names(checked={"ForceReschedule": refused()}),
+    "FuzzySearchRequest": Names("Text Context"),
+    "HostVolume": Names(
+        "Namespace Name NodePool NodeID Constraints:Constraint Parameters",
+        f"CapacityBytes HostPath State Allocations {_STAMPS}",
+        warned="RequestedCapacityMinBytes RequestedCapacityMaxBytes RequestedCapabilities",
+        checked={"ID": refused(), "PluginID": refused("other than `mkdir`")},
+    ),
+    "HostVolumeCreateRequest": Names("Volume:HostVolume", "PolicyOverride"),
+    "JobACL": Names("Namespace JobID Group Task"),
+    "JobDispatchRequest": Names("JobID Payload Meta IdPrefixTemplate Priority"),
+    "JobEvaluateRequest": Names("JobID EvalOptions:EvalOptions"),
+    "JobPlanRequest": Names(f"{_JOB} Diff", "PolicyOverride"),
+    "JobRegisterRequest": Names(
+        f"{_JOB} Submission:JobSubmission EnforceIndex JobModifyIndex PreserveCounts PreserveResources EvalPriority",
+        "PolicyOverride",
+    ),
+    "JobRevertRequest": Names("JobID JobVersion EnforcePriorVersion"),
+    "JobStabilityRequest": Names("JobID JobVersion Stable"),
+    "JobSubmission": Names("Source VariableFlags Variables", "Format"),
+    "JobValidateRequest": Names(_JOB),
+    "JobsParseRequest": Names("JobHCL Variables Canonicalize"),
+    "KeyringRequest": Names("Key"),
+    "Namespace": Names(
+        "Name Description Capabilities:NamespaceCapabilities Meta",
+        f"Hash {_INDEXES}",
+        refused="NodePoolConfiguration VaultConfiguration ConsulConfiguration",
+        checked={"Quota": refused()},
+    ),
+    "NamespaceCapabilities": Names("EnabledTaskDrivers DisabledTaskDrivers EnabledNetworkModes DisabledNetworkModes"),
+    "NodePool": Names(
+        "Name Description Meta", f"Hash {_INDEXES}", warned="NodeIdentityTTL", refused="SchedulerConfiguration"
+    ),
+    "NodeUpdateDrainRequest": Names("DrainSpec:DrainSpec MarkEligible Meta", "NodeID"),
+    "NodeUpdateEligibilityRequest": Names("Eligibility", "NodeID NodeEvent UpdatedAt"),
+    "PreemptionConfig": Names(
+        "SystemSchedulerEnabled SysBatchSchedulerEnabled",
+        checked={"BatchSchedulerEnabled": refused(), "ServiceSchedulerEnabled": refused()},
+    ),
+    "ScalingRequest": Names("Count Target JobModifyIndex", "PolicyOverride", warned="Message Error Meta"),
+    "SchedulerConfiguration": Names(
+        "SchedulerAlgorithm PreemptionConfig:PreemptionConfig RejectJobRegistration PauseEvalBroker",
+        _INDEXES,
+        checked={"MemoryOversubscriptionEnabled": refused()},
+    ),
+    "SearchRequest": Names("Prefix Context"),
+    "VariableDecrypted": Names("Namespace Lock:VariableLock Items", f"Path {_STAMPS}"),
+    "VariableLock": Names("ID TTL LockDelay"),
+}

@@ -1,0 +1,102 @@
+"""The differences that JOBS.md lists, and how each shows in a sequence. Each text is part of that page."""
+
+import json
+import re
+
+from agent.model.leniency import NOMAD_REFUSES
+
+STEPS = {
+    "A stopped job cannot be scaled": lambda step, job, _: step.kind == "scale" and job["Stop"],
+    "A sysbatch group runs once on each node, whatever its count": lambda step, job, _: (
+        step.kind == "scale" and job["Type"] == "sysbatch" and step.arguments["count"] > 1
+    ),
+    "Scaling to the current count makes no new version": lambda step, _, state: (
+        step.kind == "scale" and state.get(f"job0/groups/{step.arguments['group']}/0") == step.arguments["count"]
+    ),
+    "An unknown signal is refused": lambda step, *_: step.kind == "signal" and step.arguments["name"] == "SIGNONE",
+    "System jobs have no deployment": lambda step, job, _: step.kind == "promote" and job["Type"] == "system",
+    "`alloc stop` replaces a batch, sysbatch or system allocation at once": lambda step, job, _: (
+        step.kind == "stop_allocation" and job["Type"] != "service"
+    ),
+}
+"""Steps that are left out."""
+
+KEYS = {
+    "Tasks get no `NOMAD_CPU_CORES`, `NOMAD_PARENT_CGROUP`": lambda key, _: re.search(
+        r"/env/NOMAD_(CPU_CORES|PARENT_CGROUP)$", key
+    ),
+    "A meta key with a dot or a reference gives one more variable": lambda key, _: re.search(
+        r"/env/NOMAD_META_(a_b|A_B|R1|__META.RACK_)$", key
+    ),
+    "A dispatched job begins at version 0": lambda key, _: re.search(
+        r"^job[1-9]/(job/Version|.*/dispatch.*/version)$", key
+    ),
+    "A service job whose counts are all 0 stays `running`": lambda key, state: (
+        key == "job0/job/Status"
+        and not any(count for at, count in state.items() if re.fullmatch(r"job0/groups/./0", at))
+    ),
+    "A daemon of a `raw_exec` task also ends when the task restarts": lambda key, state: (
+        key.endswith("/workers") and state.get(key, 0) > 1
+    ),
+}
+"""Parts of the state that are not compared."""
+
+ENDS = {
+    "A new version of a service job replaces its failed allocations": lambda _, state, nomad, ours: (
+        state.get("job0/job/Type") == "service"
+        and "failed" in state.values()
+        and _placed(ours) > _placed(nomad)
+        and state["job0/job/Version"] < nomad.get("job0/job/Version", 0)
+    ),
+    "A running sysbatch allocation is updated in place": lambda _, state, nomad, ours: (
+        state.get("job0/job/Type") == "sysbatch"
+        and _running(state)
+        and _placed(nomad) > _placed(ours) == _placed(state)
+    ),
+    "A stopped sysbatch job that is run again repeats the work that was killed": lambda _, state, nomad, ours: (
+        state.get("job0/job/Type") == "sysbatch" and _placed(ours) > _placed(nomad) and state["job0/job/Stop"]
+    ),
+    "Registering an unchanged job makes no new version": lambda step, state, nomad, ours: (
+        re.search("Preserve|'Scaling': {", str(step.arguments))
+        and nomad.get("job0/job/Version") != ours.get("job0/job/Version") == state.get("job0/job/Version")
+    ),
+    "An evicted allocation is placed again also while canaries wait": lambda _, state, nomad, __: (
+        "evict" in nomad.values() and any(re.fullmatch(r"\[\d+, 1, \d+, False\]", str(each)) for each in state.values())
+    ),
+}
+"""Differences after which a sequence cannot go on. Each gets the step, Nomad's state before it, and both states after it."""
+
+ONE_DEPLOYMENT = "A version gets only one deployment"
+PURGED = "The allocations of a purged job stay until garbage collection"
+PROMOTES = "A deployment without canaries cannot be promoted"
+LENIENT = "Some jobs that Nomad refuses are accepted"
+SCALES = "A group can be scaled during a deployment"
+TEXTS = (*STEPS, *KEYS, *ENDS, ONE_DEPLOYMENT, PURGED, PROMOTES, LENIENT, SCALES)
+
+
+def _placed(state):
+    return sum(key.endswith("/status") for key in state)
+
+
+def _running(state):
+    return sum(key.endswith("/status") and value == "running" for key, value in state.items())
+
+
+def before(step, state):
+    """Return the listed difference for which *step* is left out in Nomad's *state*, or ""."""
+    job = {key.removeprefix("job0/job/"): value for key, value in state.items() if key.startswith("job0/job/")}
+    return next((text for text, applies in STEPS.items() if job and applies(step, job, state)), "")
+
+
+def refused_by_nomad(step, text, ours):
+    """Return the listed reason why this agent would accept *step*, which Nomad refused with *text*; or ""."""
+    if step.kind == "run":
+        status, answer = ours.ask("PUT", "/v1/validate/job", {"Job": step.arguments["job"]})
+        return LENIENT if status == 200 and NOMAD_REFUSES in json.loads(answer)["Warnings"] else ""
+    return SCALES if "active deployment" in text else ""
+
+
+def unlisted(nomad, ours):
+    """Return the keys in which two states differ."""
+    keys = (key for key in nomad.keys() | ours.keys() if nomad.get(key) != ours.get(key))
+    return sorted(key for key in keys if not any(applies(key, nomad) for applies in KEYS.values()))
