@@ -21,7 +21,7 @@ export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help venv tools up up-docker up-local down ps test test-slow programs unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus acl-matrix install-deploy install-existing regions-sim production bench rules-test rules-gaps runbooks runbooks-samples replay catalogue main-job drill drill-nomad drill-random drill-stacks nomad churn dashboards-live dashboards-shots dashboards-scene dashboards-grafana rule-check build generated lock
+.PHONY: help venv tools up up-docker up-local down ps test test-slow programs unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus sequences acl-matrix install-deploy install-existing regions-sim production bench rules-test rules-gaps runbooks runbooks-samples replay catalogue main-job drill drill-nomad drill-random drill-stacks nomad churn dashboards-live dashboards-shots dashboards-scene dashboards-grafana rule-check build generated lock
 
 help: ## List the commands.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -126,6 +126,9 @@ upgrade: $(TESTS) ## Upgrade a running cluster of the release, one agent at a ti
 corpus: $(TESTS) nomad ## Run the job files of tests/jobs/corpus on this agent and on a real Nomad, and compare.
 	@$(BIN)/pytest -rs tests/jobs/test_corpus.py
 
+sequences: $(TESTS) ## Run 500 generated sequences of jobs and commands on this agent and on a real Nomad, as root, and compare. Ten minutes.
+	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.sequences.compare "$$program" --seed $(SEED) $(ARGS)
+
 install-deploy: $(TESTS) tools ## Follow the README's `outrider deploy`, as root, and take the servers away. An hour. One driver: make install-deploy DRIVERS=exec
 	@program=$$(compose/fetch-nomad $(VERSION)) && for driver in $(DRIVERS); do \
 		$(BIN)/python -m tests.install.deployed --driver $$driver --nomad "$$program" $(ARGS) && \
@@ -194,7 +197,7 @@ build: $(RUNS) ## Write compose/generated from compose/outrider.yaml.
 	@$(BIN)/outrider build -f compose/outrider.yaml -o compose/generated
 
 generated: $(RUNS) build ## Write every generated file.
-	@for page in telemetry.render agent.config.telemetry_page alert_rules.output.alerts_page alert_rules.output.receivers_page compose.check.checks; do \
+	@for page in telemetry.render agent.config.telemetry_page alert_rules.output.alerts_page alert_rules.output.receivers_page compose.check.checks tests.compatibility.pages; do \
 		$(BIN)/python -m $$page || exit 1; done
 
 lock: $(TESTS) ## Choose the newest allowed versions anew and write the locks.
