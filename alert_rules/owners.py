@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from alert_rules.dialect import CLUSTER, INSTANCE, REGION, Dialect
-from telemetry.catalogue import exporter, workload
+from telemetry.catalogue import exporter, verdicts, workload
 
 SEES_NO_JOB = "starting|denied|unreachable|no leader|unreadable"
 """The reasons of `outrider_jobs_blind` with which an exporter has no current view of any job."""
@@ -51,6 +51,10 @@ RUN = "{{ run }}"
 WAIT = "{{ wait }}"
 """Stands for the run of a batch job that has waited longest to start, and what it waits for."""
 
+GONE_SERVERS, UNHEARD_SERVERS = "{{ gone servers }}", "{{ unheard servers }}"
+"""Stand for the servers that do not answer, and for those that are down or have no leader, a sentence each."""
+
+_UNSCRAPED_SERVERS = "{{ unscraped servers }}"
 _REGION = (CLUSTER, REGION)
 _EXPORTER = (*_REGION, INSTANCE)
 _JOB = (*_REGION, "namespace", "exported_job")
@@ -100,10 +104,28 @@ class _Detail:
         query = self.query.replace("@", ", ".join(f"{name}=%q" for name in names)).replace("{, ", "{")
         values = "".join(f" $labels.{name}" for name in names) * self.query.count("@")
         otherwise = f"{{{{ else }}}}{self.otherwise}" if self.otherwise else ""
-        return f'{{{{ range query (printf "{query}"{values}) }}}}{self.said}{otherwise}{{{{ end }}}}'
+        said = self.said.replace(".Labels.instance", f".Labels.{dialect.label(INSTANCE)}")
+        return f'{{{{ range query (printf "{query}"{values}) }}}}{said}{otherwise}{{{{ end }}}}'
 
 
 _DETAILS = {
+    # The verdict can come before Prometheus has tried each server again.
+    GONE_SERVERS: _Detail(
+        f"max by (server) ({exporter.SERVER_REACHABLE.name}{{@}} == 0 and on () {verdicts.QUORUM_LOST.name}{{@}} == 1)",
+        _REGION,
+        "Server {{ .Labels.server }} does not answer. ",
+        "servers that do not answer",
+        otherwise=_UNSCRAPED_SERVERS,
+    ),
+    _UNSCRAPED_SERVERS: _Detail(
+        "outrider:server_up{@} == 0", _REGION, "Server {{ .Labels.instance }} does not answer. ", "servers"
+    ),
+    UNHEARD_SERVERS: _Detail(
+        "outrider:server_up{@} unless outrider:leader_heard{@}",
+        _REGION,
+        "Server {{ .Labels.instance }} {{ if .Value }}has no leader{{ else }}does not answer{{ end }}. ",
+        "servers that do not answer or have no leader",
+    ),
     CAUSE: _Detail(
         # The newest: a restart of Prometheus leaves the cause of an earlier outage without a stale marker.
         f"topk(1, timestamp({workload.STATE_SECONDS.name}{{@}}))",

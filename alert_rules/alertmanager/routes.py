@@ -111,11 +111,13 @@ def _routes(settings: RuleSettings, receiver: Receiver, prefix: str) -> Iterator
             continue
         matchers = [one_of("severity", (each.value for each in severities)), *_scope(settings, receiver)]
         route: dict[str, Any] = {"receiver": _target(receiver, prefix), "matchers": matchers, "continue": True}
-        about_jobs = list(_job_routes(settings, receiver))
+        # group_wait gives a cause the time to inhibit its consequences, and a lost quorum has no cause among the alerts.
+        at_once = {"matchers": [equal("alertname", "NomadQuorumLost")], "group_wait": "0s"}
+        children = [*_job_routes(settings, receiver), at_once]
         if mute:
-            for each in (route, *about_jobs):  # A route inherits its receiver, but no mute times.
+            for each in (route, *children):  # A route inherits its receiver, but no mute times.
                 each["mute_time_intervals"] = [prefix + name for name in mute]
-        yield route | {"routes": about_jobs}
+        yield route | {"routes": children}
 
 
 def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str, Any]]:

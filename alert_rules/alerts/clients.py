@@ -7,14 +7,18 @@ from alert_rules.groups import Group
 from alert_rules.recording.evidence import current
 from alert_rules.recording.rules import UNLESS_OUT_OF_SERVICE
 from alert_rules.settings import Severity
-from alert_rules.spec import KEPT_SECONDS, AlertSpec, Number
+from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, VerdictForm
+from alert_rules.verdicts import last_known, warned
 from alert_rules.views import CLIENTS, CLUSTER, REVIEW, SCHEDULER, Also, On
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
+from telemetry.exporting.source import LIST_SECONDS
 
 _DOWN = f" == 0 {UNLESS_OUT_OF_SERVICE}"
 _ONLY_CLIENT_DOWN = current(f'up{{role="{ONLY_CLIENT_ROLE}"}}') + _DOWN
 _ONLY_CLIENTS_DOWN = f"count by (cluster, region) ({_ONLY_CLIENT_DOWN})"
+_LISTED = Onset(scrapes=1, seconds=30.0 + LIST_SECONDS)
+"""Nomad marks a client down after up to 30 s, and the exporter reads the list."""
 
 MANY_DOWN = AlertSpec(
     alert="NomadManyClientsDown",
@@ -31,6 +35,14 @@ MANY_DOWN = AlertSpec(
     {_ONLY_CLIENTS_DOWN} >= $clients
     and {_ONLY_CLIENTS_DOWN} / outrider:clients_targeted >= $share
     """,
+    verdict=VerdictForm(
+        expr=f"""
+        {last_known("outrider_verdict_clients_down")}
+        >= clamp_min($share * {last_known("outrider_verdict_clients")}, $clients)
+        """,
+        onset=_LISTED,
+        unit=Unit.COUNT,
+    ),
     onset=budget.GONE,
     hold_seconds=20.0,
     hold_why="Longer than a restart of many agents at once, such as for a new configuration.",
@@ -95,6 +107,16 @@ CLIENT_DOWN = AlertSpec(
     " discovery notices.",
     expr=current('up{role="client"}') + _DOWN,
     expr_with_both=_ONLY_CLIENT_DOWN,
+    verdict=VerdictForm(
+        expr=warned("outrider_verdict_client_down", "client"),
+        onset=_LISTED,
+        # Clients that fail together can be in two lists. NomadManyClientsDown then comes with the second one.
+        hold_seconds=LIST_SECONDS,
+        description="""
+        Check this client's host, its Nomad agent and its network. The servers of region {{ $labels.region }} get no
+        heartbeats from the client, so Nomad reschedules its allocations. The old tasks may still be running.
+        """,
+    ),
     onset=budget.GONE,
     hold_seconds=25.0,
     hold_why="Longer than a restart of 15 s. The warning still arrives within 20 s after the servers mark the client down.",
@@ -129,17 +151,61 @@ CLIENT_DOWN = AlertSpec(
     fault="kill-client",
 )
 
+_NOT_REGISTERED = current('nomad_client_allocations_running{node_status="initializing"}')
+_LISTED_DOWN = "last_over_time(outrider_verdict_client_down[15m]) == 1"
+
+NOT_READY = AlertSpec(
+    alert="NomadClientNotReady",
+    group=Group.CLIENTS,
+    why="A client exports `initializing` until it has registered. After that, only the servers know that the client is"
+    " down. Clients are matched by ID, because a target may have another name than its node.",
+    expr=f"""
+    group by (cluster, region, instance) (
+      {_NOT_REGISTERED}
+      or (last_over_time(nomad_client_allocations_running[$window]) and on (cluster, region, node_id) {_LISTED_DOWN})
+    )
+    """,
+    # In this form, NomadClientDown reports every client that Nomad lists as down.
+    verdict=VerdictForm(
+        expr=f"group by (cluster, region, instance) ({_NOT_REGISTERED} unless on (cluster, region, node_id) {_LISTED_DOWN})",
+        onset=budget.SCRAPE,
+        hold_seconds=120.0,
+    ),
+    onset=_LISTED,
+    hold_seconds=120.0,
+    hold_why="A client that has registered keeps exporting `initializing` for a minute.",
+    # Until NomadClientDown has taken over, or the restarted agent exports its status again.
+    keep_firing_seconds=60.0,
+    severity=Severity.WARNING,
+    unit=Unit.BOOLEAN,
+    summary="Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} runs, but is not ready.",
+    description="""
+    Check that this client can reach the servers of region {{ $labels.region }} on port 4647. The client's agent runs.
+    Either Nomad lists the client as down, or the agent has not registered. Nomad places no work on this client.
+    """,
+    dashboard=CLIENTS,
+    panels=("Client availability", On(SCHEDULER, "Clients up without heartbeat")),
+    silenced_by=OUTAGE,
+    fault="cut-client-served",
+)
+
 HEARTBEATS_MISSED = AlertSpec(
     alert="NomadHeartbeatsMissed",
     group=Group.HEARTBEATS,
     why="Nomad's count names no client, and one dead client can raise it several times. So while a client is or was"
     " lately down, more clients must also answer scrapes than send heartbeats.",
     expr="""
-    outrider:heartbeats_missed - max_over_time(outrider:clients_gone[$recent]) > 0
-    or
-    (
-      min_over_time(outrider:clients_unheard[$restart]) > 0
-      and outrider:heartbeats_missed > 0
+    outrider:heartbeats_missed > 0
+    and (
+        (
+          max_over_time(outrider:clients_gone[$recent]) == 0
+          unless on (cluster, region) ALERTS{alertname=~"NomadClientDown|NomadManyClientsDown|NomadZoneDown"}
+        )
+      or
+        (
+          min_over_time(outrider:clients_unheard[$restart]) > 0
+          unless on (cluster, region) ALERTS{alertname="NomadClientNotReady", alertstate="firing"}
+        )
     )
     """,
     onset=Onset(scrapes=1.2),
@@ -149,9 +215,9 @@ HEARTBEATS_MISSED = AlertSpec(
     severity=Severity.WARNING,
     summary="Clients of Nomad cluster {{ $labels.cluster }} run but miss heartbeats in region {{ $labels.region }}.",
     description="""
-    Check the network between clients and servers, and the load on the clients. Prometheus can scrape these clients, but
-    the servers mark them down. Nomad reschedules their allocations, which may then run twice. Clients that missed a
-    heartbeat within $recent: {{ $value }}.
+    Check the network between clients and servers, and the load on the clients. The servers marked clients down that
+    Prometheus did not see fail. Nomad reschedules their allocations, which may then run twice. `nomad node status` lists
+    the clients. Missed heartbeats within $recent: {{ $value }}.
     """,
     dashboard=SCHEDULER,
     panels=(
@@ -266,4 +332,4 @@ DRAIN_STUCK = AlertSpec(
     fault="drained-too-long",
 )
 
-ALERTS = (MANY_DOWN, CLIENT_DOWN, HEARTBEATS_MISSED, HEARTBEATS_STRETCHED, DRAIN_STUCK, INELIGIBLE)
+ALERTS = (MANY_DOWN, CLIENT_DOWN, NOT_READY, HEARTBEATS_MISSED, HEARTBEATS_STRETCHED, DRAIN_STUCK, INELIGIBLE)

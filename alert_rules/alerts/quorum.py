@@ -1,28 +1,51 @@
 """Alerts about the leader and the quorum of a region.
 
-They work with Nomad's own metrics. Where Outrider's agent or exporter is there, the recording rules use its metrics
-instead. The expected number of servers comes from the settings, because any measured number shrinks with each loss.
+They work with Nomad's own metrics. The two pages also fire on the exporter's verdicts, and end only when both sources
+agree. The expected number of servers comes from the settings, because any measured number shrinks with each loss.
 """
 
 from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.groups import Group
+from alert_rules.owners import GONE_SERVERS, UNHEARD_SERVERS
 from alert_rules.recording.evidence import SCRAPED, UNCOUNTED_LEADER, current, nested
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, VerdictForm
+from alert_rules.verdicts import after, last_known, paged, recent, warned
 from alert_rules.views import CLUSTER, FLEET, RAFT, TELEMETRY, Also, On
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
+from telemetry.exporting import verdicts
 
 _SMALL = 2
 """Clusters of so few servers lose their quorum with each restart."""
+_CONFIRM_SECONDS = 5.0
+_GOSSIP_SECONDS = 66.0
+"""How long autopilot may count a server that hangs as healthy."""
+
+_WITHOUT_QUORUM = (
+    "Running tasks keep running. Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or"
+    " accept changes."
+)
 
 
 def _outage(context: Context) -> Onset:
     """Return how long a lost quorum goes unseen. In a small cluster a restart must be over first."""
+    onset = budget.OUTAGE.plus(seconds=budget.effective_hold_seconds(_CONFIRM_SECONDS, context.times))
     if context.settings.smallest_region > _SMALL:
-        return budget.OUTAGE
-    return budget.OUTAGE.plus(seconds=budget.restart_seconds(context.times))
+        return onset
+    return onset.plus(seconds=budget.restart_seconds(context.times))
+
+
+def _verdict_on_leader(context: Context) -> Onset:
+    """Return how long the exporter waits for a leader."""
+    return after(verdicts.FAILOVER_SECONDS if context.settings.smallest_region > _SMALL else verdicts.SMALL_SECONDS)
+
+
+def _verdict_on_risk(context: Context) -> Onset:
+    """Return how long the exporter waits for a server. In a large region autopilot may first remove it."""
+    is_large = any(region.expected_servers > _SMALL + 1 for region in context.settings.regions)
+    return after(_GOSSIP_SECONDS + verdicts.RESTART_SECONDS + (verdicts.REMOVAL_SECONDS if is_large else 0.0))
 
 
 def _leaderless(context: Context) -> Onset:
@@ -38,29 +61,38 @@ QUORUM_LOST = AlertSpec(
     why="The exporter's verdict pages at once. Nomad's metrics must show the loss in two evaluations, so that one"
     " failed scrape of all servers does not page.",
     expr=f"""
-    outrider:servers_up < outrider:servers_quorum
-    and outrider:leader_signals == 0
-    and on (cluster, region) outrider:server_up
-    and on (cluster, region) {SCRAPED}
-    unless {current("outrider:region_forms")}
-    unless (outrider:servers_up == 0 and outrider:clients_connected > 0)
+    outrider:servers_up
     and (
-        outrider:servers_expected > 2
+        (outrider:quorum_lost_by_metrics == 1 and outrider:quorum_lost_by_metrics offset {_CONFIRM_SECONDS:g}s == 1)
       or
-        max_over_time(outrider:servers_up[$restart]) < outrider:servers_quorum
+        {paged("outrider_verdict_quorum_lost", "NomadQuorumLost")}
     )
     """,
+    # If every host is off, the exporter cannot tell that from its own isolation. The scrapers are the second witness.
+    verdict=VerdictForm(
+        expr=f"""
+          {last_known("outrider_verdict_quorum_lost")} == 1
+        or
+          (
+            {recent("outrider_verdict_unknown")} == 1
+            unless on (cluster, region) max_over_time(up{{role="server"}}[$window]) == 1
+          )
+        """,
+        onset=_verdict_on_leader,
+        description=f"""
+        Start the servers that are down, or restore the network to them. A majority of the servers does not answer, and
+        no agent reports a leader. `outrider why` names the servers. {_WITHOUT_QUORUM}
+        """,
+    ),
     onset=_outage,
-    hold_seconds=5.0,
-    hold_why="Two evaluations, so that one failed scrape of all servers does not page.",
+    hold_why="The exporter and the expression have already waited.",
     # A former leader's series stay for a minute. Until they are gone, consequences would fire when this alert ends.
     keep_firing_seconds=budget.LINGER_SECONDS,
     severity=Severity.CRITICAL,
     summary="Nomad cluster {{ $labels.cluster }} has lost its quorum in region {{ $labels.region }}.",
-    description="""
-    Start the servers that are down, or restore the network to them. Servers that answer: {{ $value }}. That is not a
-    majority, and none of them has a leader. Running tasks keep running. Until a majority of servers is back, Nomad
-    cannot schedule work, replace lost clients or accept changes.
+    description=f"""
+    Start the servers that are down, or restore the network to them. {GONE_SERVERS} The region has no leader, and needs
+    a majority of its servers to elect one. {_WITHOUT_QUORUM}
     """,
     dashboard=CLUSTER,
     panels=(
@@ -94,7 +126,10 @@ NO_LEADER = AlertSpec(
       or
         max_over_time(outrider:leader_signals[$restart]) == 0
     )
+    or
+    {paged("outrider_verdict_no_leader", "NomadNoLeader")}
     """,
+    verdict=VerdictForm(expr=f"{last_known('outrider_verdict_no_leader')} == 1", onset=_verdict_on_leader),
     onset=_leaderless,
     hold_seconds=5.0,
     hold_why="Two evaluations. Together with `patience` this is longer than a failover, which takes Nomad 2 to 4 s.",
@@ -125,8 +160,7 @@ NO_LEADER = AlertSpec(
     summary="Nomad cluster {{ $labels.cluster }} has no leader in region {{ $labels.region }}.",
     description="""
     Check the network between the servers, and their disks. The region has had no leader for longer than a failover
-    takes (servers that report a leader: {{ $value }}). Running tasks keep running. Until there is a leader, Nomad
-    cannot schedule work or accept changes.
+    takes. Running tasks keep running. Until there is a leader, Nomad cannot schedule work or accept changes.
     """,
     dashboard=CLUSTER,
     panels=(
@@ -219,6 +253,7 @@ AT_RISK = AlertSpec(
       )
     )
     """,
+    verdict=VerdictForm(expr=warned("outrider_verdict_quorum_at_risk"), onset=_verdict_on_risk),
     onset=budget.JUDGED,
     hold_seconds=40.0,
     hold_why="Longer than a restart. A server that left and rejoined also has no vote for 20 to 33 s.",
@@ -236,9 +271,9 @@ AT_RISK = AlertSpec(
     ),
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.",
-    description="""
-    Bring the missing server back, or lower `expected_servers` if it was removed on purpose. {{ $value }} servers
-    answer. If one more fails, the quorum is lost, and Nomad cannot schedule work or accept changes.
+    description=f"""
+    Bring the missing server back, or lower `expected_servers` if it was removed on purpose. {UNHEARD_SERVERS} If one
+    more server fails, the quorum is lost, and Nomad cannot schedule work or accept changes.
     """,
     dashboard=CLUSTER,
     panels=(
@@ -290,6 +325,14 @@ SERVER_DOWN = AlertSpec(
     {current('up{role="server"}')} == 0
     unless on (cluster, region, instance) outrider:server_left
     """,
+    verdict=VerdictForm(
+        expr=warned("outrider_verdict_server_down", "server"),
+        onset=after(_GOSSIP_SECONDS + verdicts.RESTART_SECONDS),
+        description="""
+        Bring this server back before another one fails. The server has not answered `outrider serve` for longer than a
+        restart takes. The other servers of region {{ $labels.region }} still have a quorum.
+        """,
+    ),
     onset=budget.GONE,
     hold_seconds=130.0,
     hold_why="Lets NomadQuorumAtRisk or NomadClusterShrunk fire first. Autopilot takes up to 67 s to remove a dead server.",

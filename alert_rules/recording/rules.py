@@ -7,6 +7,7 @@ true, and an alert that rests on one is silent when everything is gone.
 from alert_rules.groups import Group
 from alert_rules.recording import series as recorded
 from alert_rules.recording.evidence import OF_THE_LEADER, UNCOUNTED_LEADER, current, nested
+from alert_rules.recording.outages import OUTAGE_RULES
 from alert_rules.recording.slow import OF_A_GROUP, SLOW_RULES
 from alert_rules.recording.voters import VOTER_RULES
 from alert_rules.rule_types import Recorded, RecordingRule
@@ -493,4 +494,4 @@ _SCHEDULER: list[Recorded] = [
 ]
 
 
-_RULES = [*_SIZES, *_OWN, *_LEADERSHIP, *VOTER_RULES, *_RAFT, *_GOSSIP, *_CLIENTS, *_SCHEDULER]
+_RULES = [*_SIZES, *_OWN, *_LEADERSHIP, *VOTER_RULES, *_RAFT, *_GOSSIP, *_CLIENTS, *OUTAGE_RULES, *_SCHEDULER]

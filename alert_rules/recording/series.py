@@ -106,6 +106,11 @@ LEADER = _recorded(
     present=Presence.LEADER_ONLY,
 )
 LEADER_SIGNALS = _recorded("outrider:leader_signals", "Servers that prove a live leader; 0 when there is none.")
+QUORUM_LOST_BY_METRICS = _recorded(
+    "outrider:quorum_lost_by_metrics",
+    "1 while too few servers answer scrapes and none of them proves a leader; otherwise 0.",
+    unit=Unit.BOOLEAN,
+)
 REGION_FORMS = _recorded(
     "outrider:region_forms",
     "1 for a region that is watched for less than two minutes and had no leader yet: it has none to lose.",

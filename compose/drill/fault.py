@@ -152,6 +152,7 @@ class Setup(Enum):
     ZONES = "targets with their datacenters"
     DISKS = "disks that can be slowed and filled"
     EXPORTER = "an exporter beside the servers"
+    SERVED = "agents with ACLs and an exporter"
     EXEC = "the exec driver"
     LIMITS = "an exporter, the exec driver, and a client with a small disk"
     FLEET = "a thousand simulated clients"

@@ -45,6 +45,7 @@ from compose.settings.file import load_settings
 from compose.tools import TOOLS_FOLDER
 from telemetry.clock import Clock
 from telemetry.nomad_api import ApiFailure
+from telemetry.whole_files import File, write_files
 
 READY_SECONDS = 180.0
 """A fresh cluster, and one that was healed: longer than on a quiet machine, because several may start at one time."""
@@ -139,6 +140,8 @@ class LocalStage(Watched):
         if self.settings.setup is Setup.DISKS:
             self._disks.prepare()
         try:
+            if (token_file := self.cluster.settings.exporter_token_file) is not None:
+                write_files([File(token_file, self.cluster.settings.acl_token, mode=0o600)])
             self.network.start()
             self.cluster.start()
             for stack in self.stacks:
@@ -499,7 +502,7 @@ def _plain_settings(settings: StageSettings) -> LocalSettings:
         clients=0 if settings.setup is Setup.BOTH_ROLES else settings.clients,
         servers_are_clients=settings.setup is Setup.BOTH_ROLES,
         far_servers=_FAR_SERVERS if settings.setup in {Setup.TWO_REGIONS, Setup.SHARED_ACLS} else 0,
-        acl_token=str(uuid.uuid4()) if settings.setup is Setup.SHARED_ACLS else "",
+        acl_token=str(uuid.uuid4()) if settings.setup in {Setup.SHARED_ACLS, Setup.SERVED} else "",
         labels_zones=settings.setup is Setup.ZONES,
         port_base=settings.ports,
         # An agent has ten ports and uses four.
@@ -507,8 +510,9 @@ def _plain_settings(settings: StageSettings) -> LocalSettings:
         alertmanager_port=settings.ports + 5,
         receiver_port=settings.ports + 6,
         exporter_port=settings.ports + 7
-        if settings.stacks or settings.setup in {Setup.EXPORTER, Setup.LIMITS}
+        if settings.stacks or settings.setup in {Setup.EXPORTER, Setup.LIMITS, Setup.SERVED}
         else None,
+        exporter_token_file=settings.directory / "token" if settings.setup is Setup.SERVED else None,
         chroot_files=chroot_files() if settings.setup in {Setup.EXEC, Setup.LIMITS} else {},
         scrape_interval_seconds=times.scrape_interval_seconds,
         evaluation_interval_seconds=times.evaluation_interval_seconds,

@@ -45,6 +45,9 @@ route:
       - exported_job
       - incident
       group_interval: 10s
+    - matchers:
+      - alertname="NomadQuorumLost"
+      group_wait: 0s
 receivers:
 - name: nobody
 - name: screen
@@ -55,14 +58,14 @@ inhibit_rules:
 - source_matchers:
   - alertname="NomadQuorumLost"
   target_matchers:
-  - alertname=~"NomadNoLeader|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff"
+  - alertname=~"NomadNoLeader|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadClientNotReady|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff"
   equal:
   - cluster
   - region
 - source_matchers:
   - alertname="NomadNoLeader"
   target_matchers:
-  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff"
+  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadClientNotReady|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff"
   equal:
   - cluster
   - region
@@ -248,5 +251,5 @@ inhibit_rules:
   - exported_job
   - disk
 time_intervals:
-- name: outrider/demo/built-ed34a423
+- name: outrider/demo/built-62cf1214
   time_intervals: []

@@ -259,7 +259,8 @@ class Board:
         yield Sampled(exporter.SERVERS_WATCHED, float(len(self._servers)))
         for name, server in self._servers.items():
             fresh = now - server.viewed_at <= self._settings.view_kept_seconds
-            yield Sampled(exporter.SERVER_REACHABLE, float(server.reachable and fresh), (name,))
+            is_gone = server.answer in {Answer.REFUSED, Answer.SILENT}
+            yield Sampled(exporter.SERVER_REACHABLE, float(server.reachable and fresh and not is_gone), (name,))
             for source in OF_EACH_SERVER:
                 succeeded = self._reads[name, source].succeeded_at
                 since = server.since if succeeded is None else succeeded

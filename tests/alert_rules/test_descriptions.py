@@ -1,4 +1,4 @@
-"""What the descriptions of alerts about jobs and blindness say once Prometheus has looked up their details."""
+"""What the descriptions of alerts say once Prometheus has looked up their details."""
 
 import json
 import re
@@ -25,7 +25,32 @@ FAILURES = f'outrider_job_failures{{{GROUP},task="shop",reason="exit code 1"}}'
 DENIED = {'outrider_jobs_blind{instance="e",reason="denied"}': ALWAYS}
 UNSEEN = "No exporter sees the jobs of this region now"
 
+SERVERS = {
+    "outrider:servers_up": "1x20",
+    'outrider:server_up{instance="s1"}': ALWAYS,
+    'outrider:server_up{instance="s2"}': "0x20",
+}
+
 TEXTS = {
+    "the servers that Prometheus cannot scrape": (
+        "NomadQuorumLost",
+        SERVERS | {"outrider:quorum_lost_by_metrics": ALWAYS},
+        "to them. Server s2 does not answer. The region",
+    ),
+    "the servers that the exporter misses before Prometheus does": (
+        "NomadQuorumLost",
+        SERVERS
+        | {'outrider_verdict_quorum_lost{instance="e"}': ALWAYS}
+        | {f'outrider_exporter_server_reachable{{instance="e",server="s{n}"}}': f"{int(n == 1)}x20" for n in (1, 2, 3)},
+        "to them. Server s2 does not answer. Server s3 does not answer. The region",
+    ),
+    "the servers that are down or cut off": (
+        "NomadQuorumAtRisk",
+        SERVERS
+        | {'outrider:server_up{instance="s3"}': ALWAYS, 'outrider:leader_heard{instance="s1"}': ALWAYS}
+        | {"outrider:servers_expected": "5x20", "outrider:failure_tolerance": "0x20"},
+        "purpose. Server s2 does not answer. Server s3 has no leader. If one",
+    ),
     "the cause": (
         "NomadJobDown",
         SEES | DOWN | CAUSE | {FAILURES: ALWAYS},

@@ -8,6 +8,7 @@ from urllib.parse import unquote
 import pytest
 
 from alert_rules.alertmanager import alertmanager_config
+from alert_rules.alerts import silenced_by
 from alert_rules.recording.series import INCIDENT_NUMBER
 from alert_rules.settings import Times
 from tests.alert_rules.receiver_set_ups import NONE, SET_UPS, hook
@@ -36,8 +37,16 @@ def job(name, group="web", status="firing", cause="Exit code 1.", **labels):
 
 
 def job_routes(settings):
-    """Return the routes below that of the first receiver."""
-    return alertmanager_config(settings)["route"]["routes"][1]["routes"]
+    """Return the routes about jobs below that of the first receiver."""
+    return alertmanager_config(settings)["route"]["routes"][1]["routes"][:-1]
+
+
+def test_a_lost_quorum_is_notified_at_once():
+    """No alert inhibits it, so group_wait would only delay the page."""
+    route = alertmanager_config(replace(NONE, receivers=(hook("ops"),)))["route"]["routes"][1]["routes"][-1]
+
+    assert {"matchers": ['alertname="NomadQuorumLost"'], "group_wait": "0s"} == route
+    assert () == silenced_by("NomadQuorumLost")
 
 
 def test_operators_get_a_list_and_teams_get_each_job():
@@ -77,7 +86,7 @@ def test_mute_times_hold_for_jobs_too():
     routes = alertmanager_config(SET_UPS["mute"][0])["route"]["routes"][1:]
 
     for route in routes:
-        assert 2 * [route.get("mute_time_intervals")] == [each.get("mute_time_intervals") for each in route["routes"]]
+        assert 3 * [route.get("mute_time_intervals")] == [each.get("mute_time_intervals") for each in route["routes"]]
 
 
 @pytest.mark.parametrize(

@@ -19,7 +19,10 @@ from telemetry.catalogue.metric import Unit
 SHIPPED = RuleSettings(cluster="demo", regions=(ExpectedRegion(name="global", expected_servers=3),))
 ALERTS = rule_set(SHIPPED).alerts
 BY_NAME = {rule.alert: rule for rule in ALERTS}
-WITHOUT_A_VALUE = {"NomadJobDown", "OutriderJobsUnwatched", "OutriderBlind", "OutriderDiscoveryStale"}
+WITHOUT_A_VALUE = {
+    "NomadQuorumLost", "NomadNoLeader", "NomadQuorumAtRisk", "NomadClientNotReady",
+    "NomadJobDown", "OutriderJobsUnwatched", "OutriderBlind", "OutriderDiscoveryStale",
+}  # fmt: skip
 """Their value says nothing; their description looks up the cause, or says where it is."""
 ACTIONS = {
     "Add", "Bring", "Check", "Compare", "Do", "Drain", "Drop", "Free", "Give", "Look", "Make", "Open", "Raise", "Read",

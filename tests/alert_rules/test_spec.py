@@ -104,8 +104,8 @@ def test_a_word_that_nobody_knows_is_refused():
 
 def test_an_alert_without_causes_is_left_as_it_is():
     """Only what is silenced by something is written to give way."""
-    assert "ALERTS" not in rule_set(SHIPPED).alert("NomadQuorumLost").expr
-    assert "ALERTS" in rule_set(SHIPPED).alert("NomadNoLeader").expr
+    assert "ALERTS" not in rule_set(SHIPPED).alert("NomadTwoLeaders").expr
+    assert "ALERTS" in rule_set(SHIPPED).alert("NomadQuorumAtRisk").expr
 
 
 def test_the_defaults_are_settings_that_change_nothing():

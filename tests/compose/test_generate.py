@@ -222,7 +222,7 @@ def test_the_alerts_are_listed_with_their_promises(file):
     result = CliRunner().invoke(alert_group, ["list", "-f", str(file)])
 
     [line] = [line for line in result.output.splitlines() if line.startswith("NomadQuorumLost")]
-    assert ["NomadQuorumLost", "critical", "5s", "27s", "print"] == line.split()
+    assert ["NomadQuorumLost", "critical", "0s", "27s", "print"] == line.split()
 
 
 def test_the_settings_of_the_alerts_are_printed_with_their_reasons(file):

@@ -1,5 +1,6 @@
 """A recorded fault, replayed to real Prometheus and Alertmanager with the generated files: what a receiver gets."""
 
+import re
 from pathlib import Path
 
 import pytest
@@ -38,7 +39,7 @@ def test_a_lost_quorum_is_notified_once(tmp_path):
         assert {recording.name} == set(outcome.heard)
         assert ("NomadQuorumLost", "critical") == (page.alert, page.labels["severity"])
         assert f"Nomad cluster replay has lost its quorum in region {recording.name}." == page.labels["summary"]
-        assert "Servers that answer: 1." in page.labels["description"]
+        assert 2 == len(set(re.findall(r"Server (\S+) does not answer\.", page.labels["description"])))
         [verdict] = judged(recording, stage, outcome, EXPECTED[QUORUM_LOST])
         assert Verdict.IN_TIME is verdict.verdict
 

@@ -230,27 +230,56 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
+  # 1 while too few servers answer scrapes and none of them proves a leader; otherwise 0. If a server has a leader, or
+  # clients reach the servers, only the scrapes fail: NomadMetricsMissing reports that. A new region gets time to form.
+  # One or two servers lose their quorum with any restart, so the rule waits for a restart there.
+  - record: outrider:quorum_lost_by_metrics
+    expr: |-
+      group by (cluster, region) (
+        outrider:servers_up{cluster="demo"} < outrider:servers_quorum{cluster="demo"}
+        and outrider:leader_signals{cluster="demo"} == 0
+        and on (cluster, region) outrider:server_up{cluster="demo"}
+        and on (cluster, region) count_over_time(up{cluster="demo", role="server"}[22s]) > 2
+        unless (
+          outrider:region_forms{cluster="demo"}
+          and present_over_time(outrider:region_forms{cluster="demo"}[22s])
+        )
+        unless (
+          outrider:servers_up{cluster="demo"} == 0
+          and outrider:clients_connected{cluster="demo"} > 0
+        )
+        and (
+          outrider:servers_expected{cluster="demo"} > 2
+          or max_over_time(outrider:servers_up{cluster="demo"}[37s500ms]) < outrider:servers_quorum{cluster="demo"}
+        )
+      )
+      or 0 * outrider:servers_expected{cluster="demo"}
+
   # The exporter's verdict pages at once. Nomad's metrics must show the loss in two evaluations, so that one failed
   # scrape of all servers does not page.
   - alert: NomadQuorumLost
     expr: |-
-      outrider:servers_up{cluster="demo"} < outrider:servers_quorum{cluster="demo"}
-      and outrider:leader_signals{cluster="demo"} == 0
-      and on (cluster, region) outrider:server_up{cluster="demo"}
-      and on (cluster, region) count_over_time(up{cluster="demo", role="server"}[22s]) > 2
-      unless (
-        outrider:region_forms{cluster="demo"}
-        and present_over_time(outrider:region_forms{cluster="demo"}[22s])
-      )
-      unless (
-        outrider:servers_up{cluster="demo"} == 0
-        and outrider:clients_connected{cluster="demo"} > 0
-      )
+      outrider:servers_up{cluster="demo"}
       and (
-        outrider:servers_expected{cluster="demo"} > 2
-        or max_over_time(outrider:servers_up{cluster="demo"}[37s500ms]) < outrider:servers_quorum{cluster="demo"}
+        (
+          outrider:quorum_lost_by_metrics{cluster="demo"} == 1
+          and outrider:quorum_lost_by_metrics{cluster="demo"} offset 5s == 1
+        )
+        or (
+          (
+            max by (cluster, region) (last_over_time(outrider_verdict_quorum_lost{cluster="demo"}[22s])) == 1
+            or (
+              max by (cluster, region) (last_over_time(outrider_verdict_quorum_lost{cluster="demo"}[1d])) == 1
+              and on (cluster, region) ALERTS{cluster="demo", alertname="NomadQuorumLost", alertstate="firing"}
+              unless outrider:leader_signals{cluster="demo"} > 0
+            )
+          )
+          unless on (cluster, region) (
+            outrider_verdict_failures_tolerated{cluster="demo"}
+            and present_over_time(outrider_verdict_failures_tolerated{cluster="demo"}[12s])
+          )
+        )
       )
-    for: 5s
     keep_firing_for: 1m
     labels:
       severity: critical
@@ -258,9 +287,13 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has lost its quorum in region {{ $labels.region }}.
-      description: 'Start the servers that are down, or restore the network to them. Servers that answer: {{ $value }}. That
-        is not a majority, and none of them has a leader. Running tasks keep running. Until a majority of servers is back,
-        Nomad cannot schedule work, replace lost clients or accept changes.'
+      description: Start the servers that are down, or restore the network to them. {{ range query (printf "max by (server)
+        (outrider_exporter_server_reachable{cluster=%q, region=%q} == 0 and on () outrider_verdict_quorum_lost{cluster=%q,
+        region=%q} == 1)" $labels.cluster $labels.region $labels.cluster $labels.region) }}Server {{ .Labels.server | reReplaceAll
+        "[`\\pC]" "?" }} does not answer. {{ else }}{{ range query (printf "outrider:server_up{cluster=%q, region=%q} == 0"
+        $labels.cluster $labels.region) }}Server {{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }} does not answer. {{ end
+        }}{{ end }} The region has no leader, and needs a majority of its servers to elect one. Running tasks keep running.
+        Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -274,41 +307,59 @@ groups:
   - alert: NomadNoLeader
     expr: |-
       (
-        outrider:leader_signals{cluster="demo"} == 0
-        and on (cluster, region) outrider:server_up{cluster="demo"}
-        and on (cluster, region) count_over_time(up{cluster="demo", role="server"}[22s]) > 2
-        unless (
-          outrider:region_forms{cluster="demo"}
-          and present_over_time(outrider:region_forms{cluster="demo"}[22s])
-        )
-        unless (
-          outrider:servers_blind{cluster="demo"} > 0
-          and outrider:servers_blind{cluster="demo"} == outrider:servers_up{cluster="demo"}
-        )
-        unless on (cluster, region) (
+        (
           (
-            present_over_time(nomad_nomad_autopilot_healthy{cluster="demo"}[22s])
-            or present_over_time(nomad_nomad_autopilot_failure_tolerance{cluster="demo"}[22s])
-          )
-          unless on (cluster, region, instance) present_over_time(nomad_raft_leader_lastContact_count{cluster="demo"}[22s])
-          unless on (cluster, region, instance) present_over_time(nomad_nomad_eval_dequeue_count{cluster="demo"}[22s])
-          unless on (cluster, region, instance) present_over_time(outrider:own_has_leader{cluster="demo"}[22s])
-          unless on (cluster, region) present_over_time(nomad_raft_rpc_processHeartbeat_count{cluster="demo"}[22s])
-        )
-        unless (
-          outrider:servers_up{cluster="demo"} == 0
-          and outrider:clients_connected{cluster="demo"} > 0
-        )
-        and (
-          (
-            outrider:leaderless_seconds{cluster="demo"} >= 4
-            and outrider:servers_expected{cluster="demo"} > 2
+            outrider:leader_signals{cluster="demo"} == 0
+            and on (cluster, region) outrider:server_up{cluster="demo"}
+            and on (cluster, region) count_over_time(up{cluster="demo", role="server"}[22s]) > 2
+            unless (
+              outrider:region_forms{cluster="demo"}
+              and present_over_time(outrider:region_forms{cluster="demo"}[22s])
+            )
+            unless (
+              outrider:servers_blind{cluster="demo"} > 0
+              and outrider:servers_blind{cluster="demo"} == outrider:servers_up{cluster="demo"}
+            )
+            unless on (cluster, region) (
+              (
+                present_over_time(nomad_nomad_autopilot_healthy{cluster="demo"}[22s])
+                or present_over_time(nomad_nomad_autopilot_failure_tolerance{cluster="demo"}[22s])
+              )
+              unless on (cluster, region, instance) present_over_time(nomad_raft_leader_lastContact_count{cluster="demo"}[22s])
+              unless on (cluster, region, instance) present_over_time(nomad_nomad_eval_dequeue_count{cluster="demo"}[22s])
+              unless on (cluster, region, instance) present_over_time(outrider:own_has_leader{cluster="demo"}[22s])
+              unless on (cluster, region) present_over_time(nomad_raft_rpc_processHeartbeat_count{cluster="demo"}[22s])
+            )
+            unless (
+              outrider:servers_up{cluster="demo"} == 0
+              and outrider:clients_connected{cluster="demo"} > 0
+            )
+            and (
+              (
+                outrider:leaderless_seconds{cluster="demo"} >= 4
+                and outrider:servers_expected{cluster="demo"} > 2
+              )
+              or (
+                max_over_time(outrider:leader_signals{cluster="demo"}[12s]) == 0
+                and outrider:servers_expected{cluster="demo"} > 2
+              )
+              or max_over_time(outrider:leader_signals{cluster="demo"}[37s500ms]) == 0
+            )
           )
           or (
-            max_over_time(outrider:leader_signals{cluster="demo"}[12s]) == 0
-            and outrider:servers_expected{cluster="demo"} > 2
+            (
+              max by (cluster, region) (last_over_time(outrider_verdict_no_leader{cluster="demo"}[22s])) == 1
+              or (
+                max by (cluster, region) (last_over_time(outrider_verdict_no_leader{cluster="demo"}[1d])) == 1
+                and on (cluster, region) ALERTS{cluster="demo", alertname="NomadNoLeader", alertstate="firing"}
+                unless outrider:leader_signals{cluster="demo"} > 0
+              )
+            )
+            unless on (cluster, region) (
+              outrider_verdict_failures_tolerated{cluster="demo"}
+              and present_over_time(outrider_verdict_failures_tolerated{cluster="demo"}[12s])
+            )
           )
-          or max_over_time(outrider:leader_signals{cluster="demo"}[37s500ms]) == 0
         )
         unless on (cluster, region) timestamp(
           ALERTS{cluster="demo", alertname=~"NomadQuorumLost", alertstate="firing"}
@@ -330,9 +381,8 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has no leader in region {{ $labels.region }}.
-      description: 'Check the network between the servers, and their disks. The region has had no leader for longer than a
-        failover takes (servers that report a leader: {{ $value }}). Running tasks keep running. Until there is a leader,
-        Nomad cannot schedule work or accept changes.'
+      description: Check the network between the servers, and their disks. The region has had no leader for longer than a
+        failover takes. Running tasks keep running. Until there is a leader, Nomad cannot schedule work or accept changes.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadNoLeader.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -405,6 +455,46 @@ groups:
   # Clients that are draining, from our agent or exporter.
   - record: outrider:nodes_draining
     expr: max by (cluster, region) (outrider_nodes_draining{cluster="demo"})
+
+  # A client exports `initializing` until it has registered. After that, only the servers know that the client is down.
+  # Clients are matched by ID, because a target may have another name than its node.
+  - alert: NomadClientNotReady
+    expr: |-
+      (
+        group by (cluster, region, instance) (
+          (
+            nomad_client_allocations_running{cluster="demo", node_status="initializing"}
+            and present_over_time(nomad_client_allocations_running{cluster="demo", node_status="initializing"}[22s])
+          )
+          or (
+            last_over_time(nomad_client_allocations_running{cluster="demo"}[22s])
+            and on (cluster, region, node_id) last_over_time(outrider_verdict_client_down{cluster="demo"}[15m]) == 1
+          )
+        )
+        unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader", alertstate="firing"}
+      )
+      or (
+        max without (alertname, alertstate, severity, incident) (
+          ALERTS{cluster="demo", alertname="NomadClientNotReady", alertstate="firing"}
+        )
+        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader", alertstate="firing"}
+      )
+    for: 2m
+    keep_firing_for: 1m
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadClientNotReady'', cluster=%q,
+        region=%q, instance=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} runs, but is not ready.
+      description: Check that this client can reach the servers of region {{ $labels.region }} on port 4647. The client's
+        agent runs. Either Nomad lists the client as down, or the agent has not registered. Nomad places no work on this client.
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadClientNotReady.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=491490
+      __dashboardUid__: outrider-clients
+      __panelId__: '491490'
 
   # Nomad has no metric of drains. The count comes from Outrider's exporter or agent.
   - alert: NomadDrainStuck
@@ -636,10 +726,16 @@ groups:
   # down, more clients must also answer scrapes than send heartbeats.
   - alert: NomadHeartbeatsMissed
     expr: |-
-      outrider:heartbeats_missed{cluster="demo"} - max_over_time(outrider:clients_gone{cluster="demo"}[5m]) > 0
-      or (
-        min_over_time(outrider:clients_unheard{cluster="demo"}[37s500ms]) > 0
-        and outrider:heartbeats_missed{cluster="demo"} > 0
+      outrider:heartbeats_missed{cluster="demo"} > 0
+      and (
+        (
+          max_over_time(outrider:clients_gone{cluster="demo"}[5m]) == 0
+          unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadClientDown|NomadManyClientsDown|NomadZoneDown"}
+        )
+        or (
+          min_over_time(outrider:clients_unheard{cluster="demo"}[37s500ms]) > 0
+          unless on (cluster, region) ALERTS{cluster="demo", alertname="NomadClientNotReady", alertstate="firing"}
+        )
       )
     labels:
       severity: warning
@@ -647,9 +743,9 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Clients of Nomad cluster {{ $labels.cluster }} run but miss heartbeats in region {{ $labels.region }}.
-      description: 'Check the network between clients and servers, and the load on the clients. Prometheus can scrape these
-        clients, but the servers mark them down. Nomad reschedules their allocations, which may then run twice. Clients that
-        missed a heartbeat within 5m: {{ $value }}.'
+      description: 'Check the network between clients and servers, and the load on the clients. The servers marked clients
+        down that Prometheus did not see fail. Nomad reschedules their allocations, which may then run twice. `nomad node
+        status` lists the clients. Missed heartbeats within 5m: {{ $value }}.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsMissed.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -914,8 +1010,11 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.
-      description: Bring the missing server back, or lower `expected_servers` if it was removed on purpose. {{ $value }} servers
-        answer. If one more fails, the quorum is lost, and Nomad cannot schedule work or accept changes.
+      description: Bring the missing server back, or lower `expected_servers` if it was removed on purpose. {{ range query
+        (printf "outrider:server_up{cluster=%q, region=%q} unless outrider:leader_heard{cluster=%q, region=%q}" $labels.cluster
+        $labels.region $labels.cluster $labels.region) }}Server {{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }} {{ if
+        .Value }}has no leader{{ else }}does not answer{{ end }}. {{ end }} If one more server fails, the quorum is lost,
+        and Nomad cannot schedule work or accept changes.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumAtRisk.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region

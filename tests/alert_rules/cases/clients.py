@@ -108,9 +108,10 @@ CASES = (
         series={
             **led(600),
             **_clients(600, 12, c1=then((1, 14), (0, 40), (1, 67))),
+            'nomad_nomad_heartbeat_active{instance="s1"}': then((12, 20), (11, 3), (10, 98)),
             **_missed(600, (20, 1), (23, 2)),
         },
-        fires=(fires(130.0, value=1),),
+        fires=(fires(160.0, value=2),),
         silent=(95.0, 110.0),
     ),
     Case(
