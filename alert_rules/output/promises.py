@@ -46,7 +46,8 @@ open one can end meanwhile and come back. The table below gives the usual time o
    check's interval.
    - Add any time in which Outrider is blind: while the exporter, its token, Prometheus, Alertmanager or a leader is
      missing, and up to {SETTLE_SECONDS:g} s after one of them is back. After Alertmanager is back it is up to 65 s, because
-     Prometheus repeats an alert that it could not deliver after a minute.
+     Prometheus repeats an alert that it could not deliver after a minute. The same 65 s apply to a page that became due
+     just before Prometheus stopped: after a start, Prometheus evaluates once before it has found Alertmanager.
    - A healthy group gets a grace period when a deployment, a drain or `alloc stop` stops it and Nomad places a replacement.
      The {DOWN_AFTER_SECONDS:g} s then start when a task of the group fails, when a check fails that had passed, or at the
      `healthy_deadline`. Until a check has passed on the replacement, its failure counts as a slow start.
@@ -81,8 +82,8 @@ open one can end meanwhile and come back. The table below gives the usual time o
 3. **No false page.** NomadJobDown does not fire without such an outage. No page about the leader or the quorum fires
    while writes succeed.
    - A check that is pending again, as after a restart of its client, keeps its last result.
-   - A page can come back until the group has served for {RECOVERED_SECONDS:g} s, if the job was both stopped and started again while
-     no exporter ran.
+   - If the job was both stopped and started again while no exporter ran, only the exporter's state file shows that the
+     page is over. Without the file, the page stays open or comes back until the group has served for {RECOVERED_SECONDS:g} s.
 4. **Never blind in silence.** A warning is received within {{warned:g}} s: OutriderExporterDown if the exporter is dead or its
    target is gone, OutriderJobsUnwatched if it runs and cannot see. OutriderBlind pages after {{paged:g}} minutes in which no
    exporter can read the region's jobs.

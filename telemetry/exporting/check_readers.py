@@ -53,7 +53,7 @@ class NomadChecksReader:
         """Make the reads of one second."""
         board, clock = self._reading.board, self._reading.clock
         workload, servers, began = board.workload, board.candidates(), clock.monotonic()
-        if workload is None or not servers or board.sight.blindness(clock.wall()) is not None:
+        if workload is None or not servers or not board.sight.is_confirmed(clock.wall()):
             self._round_began = None
             return TICK_SECONDS
         if not self._round:
@@ -137,6 +137,6 @@ class ConsulChecksReader:
             log.info("Consul's checks are read again")
         board.sight.is_consul_lost = False
         # A check fails when Nomad stops its allocation, so results count only beside a current view of the allocations.
-        if not self._reading.is_over and board.sight.blindness(clock.wall()) is None:
+        if not self._reading.is_over and board.sight.is_confirmed(clock.wall()):
             board.workload.checked_in_consul(results, clock.wall())
         return CONSUL_SECONDS

@@ -74,6 +74,11 @@ class Past:
     served_index: int = 0
     served_before: int = 0
 
+    @property
+    def may_have_page(self) -> bool:
+        """Whether the page of an earlier exporter may be open. A stop after the service that it knew of has ended that."""
+        return self.is_inherited and not 0 < self.served_before < self.floor
+
 
 @dataclass(slots=True)
 class Group:
@@ -326,6 +331,7 @@ class Group:
             down_after_seconds=self.down_after_seconds,
             broken_at=self.checks.broken_at,
             wanted_since=_wanted_since(members, now),
+            recovered_since=-OPEN if self.checks.services else _recovered_since(members),
             update_deadline_seconds=_deadline(self.spec.Update),
             migrate_deadline_seconds=_deadline(self.spec.Migrate),
         )
@@ -368,6 +374,20 @@ def _wanted_since(members: Sequence[Member], now: float) -> float:
         return OPEN
     failures = (each.failures[-1].at / NANOSECONDS if each.failures else 0.0 for each in members if each.serves)
     return max(wanted[-1].start, min([*failures, wanted[-1].start + SIDECAR_SECONDS]))
+
+
+def _recovered_since(members: Sequence[Member]) -> float:
+    """Return when the last 30 s began for which one allocation served before Nomad stopped and replaced it.
+
+    What its client reports for the time after that proves nothing: the client may have been dead.
+    """
+    ends = (
+        (span.start, min(span.end, each.stopped_at))
+        for each in members
+        for span in each.spans[-1:]
+        if each.replacement and each.was_stopped_at(span.end)
+    )
+    return max((end - RECOVERED_SECONDS for start, end in ends if end - start >= RECOVERED_SECONDS), default=-OPEN)
 
 
 def _deadline(strategy: Strategy | None) -> float:

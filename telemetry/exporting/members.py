@@ -54,6 +54,8 @@ class Member:
     is_collected: bool = False
     has_forgotten: bool = False
     """Whether Nomad had dropped events of it before the exporter saw them."""
+    stopped_at: float = OPEN
+    """The earliest sign that Nomad has stopped it."""
     healthy_at: float = OPEN
     unhealthy_at: float = OPEN
     spans: list[Span] = field(default_factory=list)
@@ -114,6 +116,7 @@ class Member:
             if self.client_status not in _OVER or status not in _OVER:
                 self.since = allocation.ModifyTime / NANOSECONDS
             self.client_status, self.desired = status, allocation.DesiredStatus
+            self.stopped_at = OPEN if self.desired == "run" else min(self.stopped_at, self.since)
         self.node, self.created_index = allocation.NodeID, allocation.CreateIndex or allocation.ModifyIndex
         self.is_rescheduled = allocation.RescheduleTracker is not None
         self.is_migrated = allocation.DesiredTransition is not None and bool(allocation.DesiredTransition.Migrate)
@@ -138,6 +141,7 @@ class Member:
 
     def replaced_at(self, moment: float) -> None:
         """Take in when its replacement was placed: it was lost by then, whatever its client reported later."""
+        self.stopped_at = min(self.stopped_at, moment)
         if self._is_loss_undated and moment < self.since:
             self.since, last = moment, moment - LOST_SECONDS
             self.spans = [Span(start, max(start, min(end, last))) for start, end in self.spans if start <= moment]

@@ -65,6 +65,8 @@ class History:
     wanted_since: float = 0.0
     """From when allocations serve that Nomad has not stopped. Only they end a page: a client that comes back reports
     stopped ones as ending now, although they may have died with it."""
+    recovered_since: float = -OPEN
+    """When the last 30 s of service began that are proven by allocations which Nomad has replaced on purpose."""
     update_deadline_seconds: float = REPLACED_SECONDS
     migrate_deadline_seconds: float = REPLACED_SECONDS
 
@@ -76,8 +78,14 @@ def advance(last: Verdict, history: History, now: float) -> Verdict:
     proven_since = history.wanted_since if last.state.is_paged else -OPEN
     if running_since is not None and now - max(running_since, proven_since) >= RECOVERED_SECONDS:
         return Verdict(State.SERVING, running_since)
-    if last.state.is_paged:
+    verdict = _unsteady(history, served, running_since, now)
+    if last.state.is_paged and not (verdict.state is State.REPLACING and history.recovered_since > last.since):
         return Verdict(State.DOWN if running_since is None else State.RECOVERING, last.since, last.due_at)
+    return verdict
+
+
+def _unsteady(history: History, served: list[Span], running_since: float | None, now: float) -> Verdict:
+    """Return the verdict on a group without a page that has not served for the last 30 s."""
     since = last_service(served, history.members)
     if since is None and not history.has_served:
         if running_since is not None and now - running_since >= STEADY_SECONDS:

@@ -61,7 +61,7 @@ class Pages:
         self._ended |= {(key, page.owner): now + ENDED_SECONDS for key, page in before.items() if key not in self._open}
         for key, labels in list(self._inherited.items()):
             group, _ = find(key) or (None, None)
-            if group is None or not group.wanted or not group.past.is_inherited:
+            if group is None or not group.wanted or not group.past.may_have_page:
                 del self._inherited[key]
                 if (
                     group is None

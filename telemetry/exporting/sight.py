@@ -73,12 +73,14 @@ class Sight:
         self.lost, self.settled_at = reason, 0.0
         self._was_cut_off |= reason in _CUT_OFF
 
+    def is_confirmed(self, now: float) -> bool:
+        """Say whether the view equals that of the servers, which may still lack news of their clients."""
+        return self.lost is None and now - self.confirmed_at <= STALE_SECONDS
+
     def blindness(self, now: float) -> Blindness | None:
         """Return why no namespace is seen, None while the view is current."""
-        if self.lost is not None:
-            return self.lost
-        if now - self.confirmed_at > STALE_SECONDS:
-            return Blindness.UNREACHABLE
+        if not self.is_confirmed(now):
+            return self.lost or Blindness.UNREACHABLE
         return Blindness.NO_LEADER if now < self.settled_at else None
 
     def sees(self, namespace: str, now: float) -> bool:

@@ -224,14 +224,17 @@ class Workload:
     def memory(self) -> Memory:
         """Return what the next exporter cannot find out from Nomad."""
         with self._lock:
-            passed = ((*key, name) for key, group in self._checked.items() for name in group.checks.ever_passed)
+            ever_passed = self._passed_before | {key: group.checks.ever_passed for key, group in self._checked.items()}
+            passed = ((*key, name) for key, names in ever_passed.items() for name in names)
             served = (
                 (*key, name, index)
                 for key, known in self._jobs.items()
                 for name, group in known.groups.items()
                 if (index := group.past.served_index)
             )
-            return Memory(frozenset(passed), frozenset(served))
+            # A job that was stopped while no exporter ran may have an open page, which its next start has to end.
+            unmet = ((*key, index) for key, index in self._served_before.items())
+            return Memory(frozenset(passed), frozenset((*served, *unmet)))
 
     # What scrapes ask.
 
@@ -364,10 +367,12 @@ class Workload:
         self._jobs[key] = known
         self._size += known.size
         for name, group in known.groups.items():
+            passed_before = self._passed_before.pop((*key, name), set())
+            served_before = self._served_before.pop((*key, name), 0)
             if is_new and not is_followed and job.Namespace not in self._loaded:
                 group.inherit(self._providers)
-                group.checks.passed_before = self._passed_before.pop((*key, name), set())
-                group.past.served_before = group.past.served_index = self._served_before.pop((*key, name), 0)
+                group.checks.passed_before = passed_before
+                group.past.served_before = group.past.served_index = served_before
             # Also a job that is started again: its last page may have ended while no exporter ran.
             if is_new and not group.is_system:
                 self._pages.inherit((*key, name), known.owner)

@@ -309,6 +309,19 @@ def test_checks_are_read_at_the_stated_rate_and_once_for_a_healthy_group(nomad, 
     assert {(): 5.0} == said(world, workload.CHECKS_ROUND_SECONDS)
 
 
+def test_checks_are_read_while_the_view_settles(nomad, world, reader):
+    """Their results come from the clients, so they are current before the servers have all news."""
+    with_checks(nomad, 1)
+    reader.step()
+    world.board.sight.settled_at = world.reading.clock.wall() + 15
+    checks = NomadChecksReader(world.settings, world.reading)
+    checks.step()
+    checks.close()
+
+    assert {("no leader",): 1.0} == said(world, workload.BLIND)
+    assert 1 == sum(path.endswith("/checks") for path in nomad.paths())
+
+
 def test_checks_that_cannot_be_read_are_said_and_page_nobody(nomad, world, reader):
     """After a minute the service is named as not watched."""
     with_checks(nomad, 1)

@@ -44,8 +44,8 @@ NAMESPACES = frozenset({"default"})
 class Watcher:
     """An exporter that may be dead or blind, and the rule NomadJobDown on its scrapes."""
 
-    def __init__(self, nomad):
-        self.nomad = nomad
+    def __init__(self, nomad, has_file=False):
+        self.nomad, self.has_file = nomad, has_file
         self.paged = self.outage_seen = self.namespace_seen = None
         self.dead_until = self.blind_until = 0
         self.start()
@@ -63,7 +63,7 @@ class Watcher:
         nomad, now = self.nomad, START + self.nomad.now
         events, nomad.events = nomad.events, []
         if nomad.now < self.dead_until:
-            self.start()
+            self.start(self.workload.memory() if self.has_file else None)
             return {}
         if nomad.now < self.blind_until:
             self.sight.lose(Blindness.DENIED)
@@ -189,7 +189,7 @@ def live_through(seed):
     """Return how often each thing was judged in the life of *seed*; fails at the first broken promise."""
     random = Random(seed)
     nomad = SimulatedGroup(random)
-    watcher, truth = Watcher(nomad), Truth(nomad)
+    watcher, truth = Watcher(nomad, has_file=seed % 2 == 0), Truth(nomad)
     log, judged, opened = [], Counter(), None
     for _ in range(SECONDS):
         if random.random() < 1 / 35:
@@ -217,6 +217,10 @@ def live_through(seed):
             assert has_returned or max(truth.steady, truth.unwanted) >= opened, f"false resolved: {place}"
             opened = None
         assert not (fires and truth.streak > 70 and now - truth.blind > 70), f"page does not end: {place}"
+        is_past_its_page = (
+            truth.graced == now and not nomad.others and not nomad.has_check and truth.replaced - truth.blind > 0
+        )
+        assert not (fires and is_past_its_page), f"page outlives a recovery: {place}"
         judged["must"] += truth.must_page
     return judged
 

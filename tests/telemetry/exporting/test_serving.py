@@ -251,6 +251,21 @@ def test_a_pending_check_of_a_healthy_allocation_is_no_failure():
     assert ("serving",) == stage.state_after(50)
 
 
+@pytest.mark.parametrize(("served", "has_check", "fires"), [(40, False, False), (20, False, True), (40, True, True)])
+def test_a_recovery_during_blindness_ends_the_page_in_the_next_grace(served, has_check, fires):
+    """Nomad's times prove it, unless it was short or depends on checks, of which Nomad keeps no history."""
+    stage = Stage(has_check=has_check, restart_delay=50)
+    nomad, watcher = stage.nomad, stage.watcher
+    stage.crash()
+    assert watcher.fires(stage.after(45))
+    watcher.blind_until = nomad.now + served + 15
+    stage.after(5 + served)
+    nomad.start_seconds = NEVER
+    nomad.replace(is_drain=True)
+
+    assert fires == watcher.fires(stage.after(15))
+
+
 def test_an_old_result_of_a_check_opens_no_page():
     """The check failed, the exporter was blind, and the first scrape afterwards comes before the next read."""
     stage = Stage(has_check=True)

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from telemetry.catalogue import workload as series
 from telemetry.exporting.state_file import StateWriter, read_memory
 from tests.telemetry.exporting.fake_nomad import FakeNomad
+from tests.telemetry.exporting.simulated_group import NEVER
 from tests.telemetry.exporting.test_serving import Stage
 from tests.telemetry.exporting.world import World
 
@@ -58,6 +59,24 @@ def test_a_group_of_which_nomad_keeps_nothing_pages_only_with_the_file(world, tm
     watcher.start(read_memory(path) if has_file else None)
 
     assert is_paged == watcher.fires(stage.after(35))
+
+
+@pytest.mark.parametrize(
+    ("has_file", "is_stopped", "fires"), [(True, True, False), (False, True, True), (True, False, True)]
+)
+def test_a_stop_and_start_that_no_exporter_saw_ends_the_page_with_the_file(has_file, is_stopped, fires):
+    """The job does not serve afterwards either. Without the file it may have served and failed again."""
+    stage = Stage(has_check=True)
+    nomad, watcher = stage.nomad, stage.watcher
+    stage.crash()
+    assert watcher.fires(stage.after(35))
+    memory, nomad.start_seconds = watcher.workload.memory(), NEVER
+    if is_stopped:
+        nomad.want(1, is_stopped=True)
+        nomad.want(1)
+    watcher.start(memory if has_file else None)
+
+    assert fires == watcher.fires(stage.after(5))
 
 
 @pytest.mark.parametrize(
