@@ -92,13 +92,15 @@ def portable(spec: AlertSpec, rule: AlertRule, recording: Sequence[RecordingRule
     expr = without(rule.expr, ["ALERTS"])
     if spec.severity is Severity.CRITICAL:
         expr = inlined(expr, {each.record.name: each.expr for each in recording if not each.labels})
-        rule = _kept(rule, _APART_SECONDS)
     rule = replace(rule, expr=expr, description=without_details(rule.description), has_incidents=False)
     if spec.is_owned and rule.alert != jobs.DOWN.alert:
         rule = _kept(rule, jobs.RESTART_SECONDS)
     if any(spec.alert in other.silenced_by and not other.verdict for other in SPECS):
         # A consequence behind recorded series ends late, and would be notified if its cause ended first.
         rule = _kept(rule, max(budget.LINGER_SECONDS, 2 * settings.times.evaluation_interval_seconds))
+    if spec.severity is Severity.CRITICAL:
+        # On top, so that the page also outlasts the warnings that it inhibits and that are causes themselves.
+        rule = _kept(rule, rule.keep_firing_seconds + _APART_SECONDS)
     if spec.counts_events:
         rule = _unless_explained(rule, spec.silenced_by, settings.windows.events_seconds)
     # Inputs of different age can disagree for as long as the oldest lags.

@@ -81,7 +81,7 @@ class Context:
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class VerdictForm:
-    """An alert on the verdicts of `outrider serve` alone. It reads no recorded series, and is right at any interval.
+    """An alert on the verdicts of `outrider serve` alone. It reads only scraped series and constants.
 
     *summary* and *description* are empty where those of the alert fit.
     """

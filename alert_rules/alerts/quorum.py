@@ -28,6 +28,17 @@ _WITHOUT_QUORUM = (
     " accept changes."
 )
 
+_UNWITNESSED = """
+group by (cluster, region) (present_over_time(outrider_verdict_unknown[1d]))
+unless on (cluster, region) outrider_verdict_unknown == 0
+unless count by (cluster, region) (max_over_time(up{role="server"}[$window]) == 1) > outrider:servers_expected / 2
+and present_over_time(outrider:servers_expected[90s] offset 2m)
+"""
+"""Regions whose exporter is gone together with most servers. A series without a staleness marker takes five minutes to go.
+
+The last line gives a back end that was down itself two minutes to get samples again.
+"""
+
 
 def _outage(context: Context) -> Onset:
     """Return how long a lost quorum goes unseen. In a small cluster a restart must be over first."""
@@ -77,11 +88,14 @@ QUORUM_LOST = AlertSpec(
             {recent("outrider_verdict_unknown")} == 1
             unless on (cluster, region) max_over_time(up{{role="server"}}[$window]) == 1
           )
+        or
+          ({_UNWITNESSED})
         """,
         onset=_verdict_on_leader,
         description=f"""
         Start the servers that are down, or restore the network to them. A majority of the servers does not answer, and
-        no agent reports a leader. `outrider why` names the servers. {_WITHOUT_QUORUM}
+        no agent reports a leader. `outrider why` names the servers. If the servers are healthy, check why their metrics
+        do not arrive. {_WITHOUT_QUORUM}
         """,
     ),
     onset=_outage,
