@@ -90,6 +90,9 @@ def slowed(rule: AlertRule, settings: RuleSettings) -> AlertRule:
 def portable(spec: AlertSpec, rule: AlertRule, recording: Sequence[RecordingRule], settings: RuleSettings) -> AlertRule:
     """Return *rule*, which *spec* gave, so that any ruler can evaluate it and Alertmanager alone inhibits it."""
     expr = without(rule.expr, ["ALERTS"])
+    if f'or ALERTS{{alertname="{rule.alert}"' in " ".join(rule.expr.split()):
+        # The alert kept itself open once the event that opened it had left the window.
+        expr = expr.replace(f"[{format_duration(settings.windows.events_seconds)}]", "[1d]")
     if spec.severity is Severity.CRITICAL:
         expr = inlined(expr, {each.record.name: each.expr for each in recording if not each.labels})
     rule = replace(rule, expr=expr, description=without_details(rule.description), has_incidents=False)

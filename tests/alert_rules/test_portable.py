@@ -3,6 +3,7 @@
 import json
 import re
 from functools import cache
+from pathlib import Path
 
 import promql_parser as pp
 import pytest
@@ -144,6 +145,27 @@ def test_a_warning_about_a_job_outlasts_a_restart_of_the_exporter():
     assert 60 <= min(rule.keep_firing_seconds for rule in owned)
 
 
+def test_an_alert_that_kept_itself_open_remembers_its_event_for_a_day():
+    """A region that stays cut off would be reported as resolved after ten minutes."""
+    assert "nomad_serf_member_failed[1d]" in rules(VICTORIA).alert("NomadRegionCutOff").expr
+
+
 def test_a_hold_outlasts_three_scrapes():
     """With scrapes every minute, one failed scrape would fill a hold of a minute."""
     assert 180 == rules("scrape_interval: 1m").alert("OutriderExporterDown").hold_seconds
+
+
+@pytest.mark.parametrize(
+    ("stack", "text"),
+    [
+        ("VictoriaMetrics", VICTORIA),
+        ("Grafana-managed alerting", GRAFANA),
+        ("Prometheus, both intervals `1m`", SLOW_PROMETHEUS),
+    ],
+)
+def test_the_manual_gives_the_promised_times(stack, text):
+    """Its table follows the rules."""
+    alerts = ("NomadQuorumLost", "NomadJobDown", "NomadClientDown")
+    times = " | ".join(f"{rules(text).alert(alert).promised_seconds(settings(text).times):.0f}" for alert in alerts)
+
+    assert f"| {stack} | {times} |" in (Path(__file__).parents[2] / "compose/BACKENDS.md").read_text(encoding="utf-8")
