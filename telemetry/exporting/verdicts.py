@@ -191,6 +191,9 @@ class Verdicts:
         is_down = {Answer.REFUSED: True, Answer.SILENT: None if is_out_of_reach else True, Answer.UNCLEAR: None}
         self._servers = {name: self._servers.get(name) or Verdict() for name in answers}
         for name, answer in answers.items():
+            if not tally.led:
+                # The page reports these servers. A warning that began under the page could be sent after its end.
+                self._servers[name].wait_again()
             self._servers[name].observe(is_down.get(answer, False), now, RESTART_SECONDS)
 
         self._tolerated = None

@@ -134,6 +134,16 @@ def test_a_silent_server_is_down_unless_autopilot_counts_it(servers, healthy, do
     )
 
 
+def test_a_server_is_not_reported_again_under_a_lost_quorum():
+    """One that was down before stays down. One that died with the quorum gets the time of a restart after the page."""
+    region = Region().see("LLL").see("LLr", 60).see("nrr", 300).see("LrL", 30)
+    under = Region().see("LLL").see("LLr", 60).see("nrr", 300).of(verdicts.SERVER_DOWN)
+
+    assert {("s1",): 0, ("s2",): 0, ("s3",): 1} == under
+    assert 0 == region.of(verdicts.SERVER_DOWN)["s2",]
+    assert 1 == region.see("LrL", 11).of(verdicts.SERVER_DOWN)["s2",]
+
+
 def test_a_rolling_restart_is_no_risk_and_a_crash_loop_is():
     """No failure is tolerated for 90 s in both."""
     rolling, looping = Region().see("LLL"), Region().see("LLL")
