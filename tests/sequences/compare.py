@@ -26,6 +26,9 @@ from tests.sequences.side import Side, Unsettled
 SEQUENCES_OF_A_PAIR = 100
 """Then new agents start, because ended allocations slow both down."""
 
+SETTLE_SECONDS = 400
+"""Only an agent that hangs needs this long, also on an overloaded machine."""
+
 SCRAPE_SECONDS = 4
 _TELEMETRY = f"""
 telemetry {{ prometheus_metrics = true disable_hostname = true collection_interval = "{SCRAPE_SECONDS}s" publish_allocation_metrics = true }}
@@ -92,11 +95,7 @@ class Comparison:
         except Differs as difference:
             text, *found = difference.args
             reason = next(
-                (
-                    reason
-                    for reason, applies in listed.ENDS.items()
-                    if found and applies(self.done[-1], states[0], *found)
-                ),
+                (reason for reason, applies in listed.ENDS.items() if found and applies(self.done, states[0], *found)),
                 "",
             )
             self.met.update([reason] if reason else [])
@@ -143,7 +142,7 @@ class Comparison:
                     raise Unsettled("the command has had no effect")  # noqa: TRY301
             except Unsettled as reason:
                 last = None
-                if time.monotonic() - began > 4 * self._patience:
+                if time.monotonic() - began > SETTLE_SECONDS:
                     raise Differs(f"never settles: {reason}") from None
                 continue
             differences = listed.unlisted(*found)
@@ -169,8 +168,11 @@ def compare(nomad, seeds, at_once=12, patience=30):
         ]
         scrapers = [Scraper(agent, stack) for agent in agents]
         comparisons = [Comparison(seed, agents, scrapers, folder, patience) for seed in seeds]
-        pool = stack.enter_context(ThreadPoolExecutor(at_once))
-        yield from zip(comparisons, pool.map(Comparison.run, comparisons), strict=True)
+        # While a static port passes from one allocation to the next, Nomad places nothing on the node.
+        alone = [each for each in comparisons if any(step.kind == "stop_rival" for step in sequence(each.seed))]
+        for some, threads in (([each for each in comparisons if each not in alone], at_once), (alone, 1)):
+            with ThreadPoolExecutor(threads) as pool:
+                yield from zip(some, pool.map(Comparison.run, some), strict=True)
         assert "Traceback" not in agents[1].text() + agents[1].errors(), agents[1].text()[-5000:]
 
 
@@ -198,15 +200,16 @@ def main():
         some = seeds[at : at + SEQUENCES_OF_A_PAIR]
         for comparison, difference in compare(options.nomad, some, options.at_once, options.patience):
             met += comparison.met
+            print(".", end="", flush=True)
             if difference:
                 failed.append(comparison.seed)
-                print(f"seed {comparison.seed}:")
+                print(f"\nseed {comparison.seed}:")
                 for step in comparison.done:
                     print(
                         f"  {step.kind} {step.note} { {key: value for key, value in step.arguments.items() if key != 'job'} or '' }"
                     )
                 print(f"    {difference}", flush=True)
-        print(f"{at + len(some)} sequences, {len(failed)} with a difference: {failed}", flush=True)
+        print(f"\n{at + len(some)} sequences, {len(failed)} with a difference: {failed}", flush=True)
     print(*(f"{count:6} {reason}" for reason, count in met.most_common()), sep="\n")
     return bool(failed)
 

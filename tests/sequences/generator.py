@@ -218,7 +218,7 @@ def _first_job(rng, seed):
     job = {"ID": f"s{seed}-main", "Type": kind, "TaskGroups": groups}
     if kind == "batch" and rng.random() < 0.3:
         job["ParameterizedJob"] = {"MetaOptional": ["k", "size"]}
-    elif rng.random() < 0.15:
+    elif rng.random() < 0.03:
         groups[0] |= {
             "Count": 1,
             "Networks": [

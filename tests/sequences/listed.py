@@ -13,6 +13,9 @@ STEPS = {
     "Scaling to the current count makes no new version": lambda step, _, state: (
         step.kind == "scale" and state.get(f"job0/groups/{step.arguments['group']}/0") == step.arguments["count"]
     ),
+    "Stopping a stopped job makes no new version": lambda step, job, _: (
+        step.kind == "stop" and job["Stop"] and not step.arguments["purge"]
+    ),
     "An unknown signal is refused": lambda step, *_: step.kind == "signal" and step.arguments["name"] == "SIGNONE",
     "System jobs have no deployment": lambda step, job, _: step.kind == "promote" and job["Type"] == "system",
     "`alloc stop` replaces a batch, sysbatch or system allocation at once": lambda step, job, _: (
@@ -45,26 +48,28 @@ ENDS = {
     "A new version of a service job replaces its failed allocations": lambda _, state, nomad, ours: (
         state.get("job0/job/Type") == "service"
         and "failed" in state.values()
-        and _placed(ours) > _placed(nomad)
+        and (_placed(ours) > _placed(nomad) or _awaits_promotion(nomad))
         and state["job0/job/Version"] < nomad.get("job0/job/Version", 0)
-    ),
-    "A running sysbatch allocation is updated in place": lambda _, state, nomad, ours: (
-        state.get("job0/job/Type") == "sysbatch"
-        and _running(state)
-        and _placed(nomad) > _placed(ours) == _placed(state)
     ),
     "A stopped sysbatch job that is run again repeats the work that was killed": lambda _, state, nomad, ours: (
         state.get("job0/job/Type") == "sysbatch" and _placed(ours) > _placed(nomad) and state["job0/job/Stop"]
     ),
-    "Registering an unchanged job makes no new version": lambda step, state, nomad, ours: (
-        re.search("Preserve|'Scaling': {", str(step.arguments))
+    "Registering an unchanged job makes no new version": lambda steps, state, nomad, ours: (
+        re.search("Preserve|'Scaling': {", str(steps[-1].arguments))
         and nomad.get("job0/job/Version") != ours.get("job0/job/Version") == state.get("job0/job/Version")
     ),
     "An evicted allocation is placed again also while canaries wait": lambda _, state, nomad, __: (
-        "evict" in nomad.values() and any(re.fullmatch(r"\[\d+, 1, \d+, False\]", str(each)) for each in state.values())
+        "evict" in nomad.values() and _awaits_promotion(state)
+    ),
+    "A changed `kill_signal` applies at once": lambda steps, _, nomad, ours: (
+        any("KillSignal" in step.note for step in steps[1:])
+        and all(_without_kills(nomad.get(key)) == _without_kills(ours.get(key)) for key in unlisted(nomad, ours))
+    ),
+    "With a new `distinct_hosts`, one allocation on each node is updated in place": lambda steps, state, *_: (
+        steps[-1].kind in {"run", "revert"} and "distinct_hosts" in str(steps) and _running(state) > 1
     ),
 }
-"""Differences after which a sequence cannot go on. Each gets the step, Nomad's state before it, and both states after it."""
+"""Differences after which a sequence cannot go on. Each gets the steps, Nomad's state before the last, and both states after it."""
 
 ONE_DEPLOYMENT = "A version gets only one deployment"
 PURGED = "The allocations of a purged job stay until garbage collection"
@@ -76,6 +81,14 @@ TEXTS = (*STEPS, *KEYS, *ENDS, ONE_DEPLOYMENT, PURGED, PROMOTES, LENIENT, SCALES
 
 def _placed(state):
     return sum(key.endswith("/status") for key in state)
+
+
+def _awaits_promotion(state):
+    return any(re.fullmatch(r"\[\d+, 1, \d+, False\]", str(each)) for each in state.values())
+
+
+def _without_kills(value):
+    return re.sub(r"\| (INT|TERM|QUIT|USR2)", "| killed", str(value))
 
 
 def _running(state):

@@ -12,7 +12,7 @@ from tests.integration.agents import ROOT
 from tests.sequences.generator import SCRIPT
 
 _ENDED = {"complete", "failed", "lost"}
-_COUNTS = ("DesiredTotal", "DesiredCanaries", "HealthyAllocs", "Promoted")
+_COUNTS = ("DesiredTotal", "DesiredCanaries", "HealthyAllocs")
 _OWN_VALUES = ("NOMAD_ALLOC_ID", "NOMAD_SHORT_ALLOC_ID", "NOMAD_ALLOC_DIR", "NOMAD_TASK_DIR", "NOMAD_SECRETS_DIR")
 
 
@@ -132,7 +132,7 @@ class Side:
             "groups": {each["Name"]: [each["Count"], [task["Resources"]["MemoryMB"] for task in each["Tasks"]]] for each in job["TaskGroups"]},
             "allocations": allocations,
             "deployments": [
-                [each["JobVersion"], each["Status"], {name: str([*map(group.get, _COUNTS)]) for name, group in each["TaskGroups"].items()}]
+                [each["JobVersion"], each["Status"], {name: _progress(group) for name, group in each["TaskGroups"].items()}]
                 for each in deployments if job["Type"] == "service"
             ],
             "services": sorted(f"{each['ServiceName']} {each['Tags']}" for each in self._get(f"{path}/services") or ()),
@@ -172,6 +172,10 @@ class Side:
             "workers": sum(map(_lives, workers)),
             "env": {key: "own" if key in _OWN_VALUES else re.sub(r"\b6\d{4}\b", "PORT", value) for key, value in pairs},
         }
+
+
+def _progress(group):
+    return str([*map(group.get, _COUNTS), bool(group["Promoted"] and group["DesiredCanaries"])])
 
 
 def _require_settled(deployment, stubs, *, is_blocked):
