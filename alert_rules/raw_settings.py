@@ -94,14 +94,14 @@ def refusals(kind: str, configs: Any, version: Version) -> Iterator[Refusal]:
     *version* is the Alertmanager that will read them.
     """
     if not kind.endswith("_configs"):
-        yield Refusal((kind,), "is no list of Alertmanager's; write one such as pushover_configs")
+        yield Refusal((kind,), "is not a receiver setting of Alertmanager; write a name such as pushover_configs")
         return
     first = FIRST_WITH.get(kind)
     if first is not None and first > version:
         yield Refusal((kind,), needs(first, version))
         return
     if not isinstance(configs, list) or not all(isinstance(config, dict) for config in configs) or not configs:
-        yield Refusal((kind,), "is not a list of settings; write one `- ` entry for each")
+        yield Refusal((kind,), "is not a list of settings; start each entry with `- `")
         return
     for number, config in enumerate(configs):
         yield from _of_mapping(kind, config, (kind, number), version)
@@ -110,8 +110,8 @@ def refusals(kind: str, configs: Any, version: Version) -> Iterator[Refusal]:
 def needs(first: Version, version: Version) -> str:
     """Return the end of a sentence about a setting that needs the version *first*."""
     return (
-        f"needs Alertmanager {first} or later, and alertmanager_version is {version}: "
-        "set alertmanager_version where yours is newer"
+        f"needs Alertmanager {first} or later, and alertmanager_version is {version}: if your Alertmanager is newer, set "
+        "alertmanager_version to its version"
     )
 
 
@@ -148,7 +148,10 @@ def _of_headers(headers: dict[str, Any], path: tuple[str | int, ...]) -> Iterato
     for name, header in headers.items():
         given = set(header) if isinstance(header, dict) else {""}
         if "secrets" in given or (_SECRET_HEADER.search(str(name)) and given - {"files"}):
-            yield Refusal((*path, name), "holds a secret; put it into a file and name it in http_headers, under files")
+            yield Refusal(
+                (*path, name),
+                "holds a secret; put the secret into a file, and name that file under `files` in http_headers",
+            )
 
 
 def _is_secret(kind: str, name: str, value: object) -> bool:
@@ -162,8 +165,8 @@ def _is_secret(kind: str, name: str, value: object) -> bool:
 def _remedy(kind: str, name: str, version: Version) -> str:
     if name == "secret_key":
         return (
-            "holds a secret, and Alertmanager reads it from no file: leave it out, and give it to Alertmanager by the "
-            "environment or by a profile"
+            "holds a secret that Alertmanager cannot read from a file; remove this setting, and give Alertmanager the "
+            "secret through an environment variable or an AWS profile"
         )
     file = "authorization.credentials_file" if name == "bearer_token" else f"{name}_file"
     return _by_file(file, _FILE_SINCE.get((kind, file)), version)
@@ -173,10 +176,10 @@ def _url_remedy(kind: str, name: str, version: Version) -> str:
     file = f"{name}_file"
     since = _FILE_SINCE.get((kind, file))
     if since is None:
-        return "holds a secret; take it out of the URL"
+        return "holds a secret; remove the secret from the URL"
     return _by_file(file, since, version)
 
 
 def _by_file(file: str, since: Version | None, version: Version) -> str:
     later = "" if since is None or since <= version else f", which needs Alertmanager {since} or later"
-    return f"holds a secret; put it into a file and name it in {file}{later}"
+    return f"holds a secret; put the secret into a file, and name that file in {file}{later}"

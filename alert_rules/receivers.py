@@ -76,13 +76,15 @@ class Webhook:
 
     def __post_init__(self) -> None:
         if (self.url is None) == (self.url_file is None):
-            raise ChannelError("url", "and url_file: give exactly one of them")
+            raise ChannelError("url", "or url_file must be set, but not both")
         if self.password_file is not None and self.username is None:
-            raise ChannelError("password_file", "stands without username; add it")
+            raise ChannelError("password_file", "is set without username; add username")
         if self.username is not None and self.password_file is None:
-            raise ChannelError("username", "stands without password_file; add it")
+            raise ChannelError("username", "is set without password_file; add password_file")
         if self.username is not None and self.token_file is not None:
-            raise ChannelError("token_file", "stands beside username; a request carries one of them, so remove one")
+            raise ChannelError(
+                "token_file", "and username are both set, but a request can use only one of them; remove one"
+            )
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -109,7 +111,7 @@ class Email:
         if not is_host_port(self.smarthost):
             raise ChannelError("smarthost", f"is {self.smarthost!r}; {remedy(self.smarthost, 'smtp.example.com:587')}")
         if self.password_file is not None and self.username is None:
-            raise ChannelError("password_file", "stands without username; add it")
+            raise ChannelError("password_file", "is set without username; add username")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -169,8 +171,8 @@ class Opsgenie:
         if _JIRA in (self.api_url or ""):
             return ""
         return (
-            "Opsgenie and its API end in April 2027: move the team to Jira Service Management, set api_url to "
-            f"https://{_JIRA}/jsm/ops/integration/ and put the key of the integration there into api_key_file"
+            "Opsgenie and its API end in April 2027. Move the team to Jira Service Management. Then set api_url to "
+            f"https://{_JIRA}/jsm/ops/integration/ and put the key of the Jira integration into api_key_file"
         )
 
 
@@ -190,7 +192,7 @@ class MsTeams:
     def retired(self) -> str:
         """Why this is to be changed."""
         return (
-            "Microsoft has retired the connectors of Teams, so nothing may arrive: use msteamsv2, with the URL of a "
+            "Microsoft has retired Teams connectors, so notifications may not arrive: use msteamsv2, with the URL of a "
             "workflow in webhook_url_file"
         )
 

@@ -131,8 +131,8 @@ def _hold_seconds(spec: AlertSpec, causes: dict[str, AlertRule], settings: RuleS
         return max(spec.hold_seconds, least)
     if chosen < least:
         raise RuleError(
-            f"{spec.alert}: `for` is {chosen:g}s, and {because}, which silences it, may take longer to fire: "
-            f"set it to {least:g}s or more"
+            f"{spec.alert}: `for` is {chosen:g}s, but {because} inhibits this alert and may take longer to fire: set "
+            f"`for` to {least:g}s or more"
         )
     return chosen
 

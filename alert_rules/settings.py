@@ -128,20 +128,28 @@ class Receiver:
         if self.name == NOBODY or self.name.startswith(PREFIX):
             raise ChannelError("name", f"is {self.name!r}, which is reserved; choose another")
         if not self.severities and not self.watchdog:
-            raise ChannelError("severities", "is empty and watchdog is not set, so nothing would ever come; name some")
+            raise ChannelError(
+                "severities",
+                "is empty and watchdog is not set, so this receiver would get no notifications; name at least one "
+                "severity",
+            )
         if self.watchdog and not self.channel.takes_heartbeat:
             raise ChannelError(
                 "watchdog",
-                f"would send a heartbeat every minute by {self.channel.kind}; give it to a receiver of its own, the "
-                "webhook or mailbox of a dead-man's switch",
+                f"would send a heartbeat every minute by {self.channel.kind}; set watchdog on a separate receiver, such "
+                "as the webhook or mailbox of a dead-man's switch",
             )
         if isinstance(self.channel, Existing) and not self.send_resolved:
-            raise ChannelError("send_resolved", "is your own configuration's to decide for an existing one; remove it")
+            raise ChannelError(
+                "send_resolved",
+                "cannot be set for an existing receiver, because your own Alertmanager configuration sets it; remove it "
+                "here",
+            )
         if self.mute_critical and not self.mute:
-            raise ChannelError("mute_critical", "stands without mute; name the mute times, or remove it")
+            raise ChannelError("mute_critical", "is set without mute; name the mute times, or remove mute_critical")
         if self.mute and not self.mute_critical and set(self.severities) <= {Severity.CRITICAL}:
             raise ChannelError(
-                "mute", "mutes nothing: this receiver gets pages only; set mute_critical to true, or remove it"
+                "mute", "mutes nothing: this receiver gets pages only; set mute_critical to true, or remove mute"
             )
 
 

@@ -35,7 +35,7 @@ def with_access(given: ApiSettings, access: Access, file: Path) -> ApiSettings:
         ("key_file", access.key_file, not has_pair, "NOMAD_CLIENT_KEY"),
     ):
         if path and is_used:
-            with _reading(path, file, name, f"name one that is here with {variable}"):
+            with _reading(path, file, name, f"set {variable} to a file on this machine"):
                 Path(path).open("rb").close()
     token = given.token
     if not token and access.token_file:

@@ -90,8 +90,8 @@ class LazyGroup(click.Group):
             if (error.name or "").partition(".")[0] not in _AGENT_PACKAGES:
                 raise
             click.echo(
-                f"Error: this command needs the package {error.name}: install the agent's with "
-                "pip install 'outrider[agent]'",
+                f"Error: this command needs the package {error.name}: install the agent's dependencies with pip install "
+                "'outrider[agent]'",
                 err=True,
             )
             ctx.exit(1)

@@ -21,9 +21,9 @@ _SAID_MAX = 300
 _NEWER_ADDRESS = re.compile(r"/apis/dashboard\.grafana\.app/[\w/.-]+")
 _REMEDIES = {
     401: "the token is wrong or has expired: make a new one for a service account",
-    403: "the token may not: its service account needs the role Editor, or dashboards:write and folders:create",
-    412: "somebody else's dashboard has this title in the folder: rename or remove it",
-    413: "something in front of Grafana takes no request of this size: allow it 1 MB",
+    403: "the token lacks permission: its service account needs the role Editor, or dashboards:write and folders:create",
+    412: "another dashboard in the folder has the same title: rename or remove that dashboard",
+    413: "a proxy in front of Grafana refuses requests of this size: raise its limit to 1 MB",
 }
 """What to do about a refusal, by its status."""
 
@@ -40,7 +40,7 @@ class Grafana:
 
     def __init__(self, url: str, token: str) -> None:
         if not url.startswith(("http://", "https://")):
-            raise GrafanaError(f"{url!r} is no address of a Grafana: write it as in a browser, https://host/")
+            raise GrafanaError(f"{url!r} is not a Grafana URL: write it as in a browser, such as https://host/")
         self._url = url.rstrip("/")
         self._token = token
         self._session = requests.Session()
@@ -59,8 +59,9 @@ class Grafana:
         answer = self._send("POST", "/api/folders", {"uid": uid, "title": title})
         if answer.status_code in _EXISTS:
             raise GrafanaError(
-                f"Grafana at {self._url} refused the new folder with {answer.status_code}: {self._shown(answer)}; if the folder "
-                f"with the uid {uid!r} exists, give the service account the permission Edit on it, else choose another --folder"
+                f"Grafana at {self._url} refused the new folder with {answer.status_code}: {self._shown(answer)}; if the "
+                f"folder with the uid {uid!r} exists, give the service account the permission Edit on that folder; "
+                "otherwise choose another --folder"
             )
         self._read(answer, "POST", "/api/folders")
 
@@ -92,7 +93,9 @@ class Grafana:
         return answer
 
     def _stranger(self, path: str) -> GrafanaError:
-        return GrafanaError(f"{self._url}{path} answers with something else than Grafana's API: name Grafana's address")
+        return GrafanaError(
+            f"{self._url}{path} does not answer like Grafana's API: check that this is Grafana's address"
+        )
 
     def _ask(self, method: str, path: str, body: Any = None) -> dict[str, Any] | None:
         """Return the answer, None when there is no such thing; raise GrafanaError for anything else."""
@@ -149,10 +152,10 @@ def _said(answer: requests.Response) -> str:
 
 def _remedy(answer: requests.Response, said: str) -> str:
     if "provisioned" in said:
-        return "; it is provisioned from files: change those, or take its provider away"
+        return "; the dashboard is provisioned from files: change those files, or remove their provider from Grafana"
     if "changed by someone else" in said:
-        return "; it was saved there at the same moment: run this again"
+        return "; someone else saved the dashboard at the same moment: run this command again"
     if answer.is_redirect:
-        return f"it leads to {answer.headers.get('Location')}; name that address"
+        return f"the request is redirected to {answer.headers.get('Location')}; use that address"
     remedy = _REMEDIES.get(answer.status_code, "")
     return f"; {remedy}" if remedy else ""

@@ -74,8 +74,8 @@ def find_tool(tool: Tool, folder: Path = TOOLS_FOLDER) -> Path:
         if os.access(unpacked, os.X_OK):
             return unpacked.resolve()
     raise ToolError(
-        f"{names[-1]} is neither on PATH nor in {folder}/usr/bin: `make up` and `outrider tools fetch` bring it, "
-        f"or install Debian's package {tool.package}"
+        f"{names[-1]} is neither on PATH nor in {folder}/usr/bin: run `make up` or `outrider tools fetch` to download "
+        f"it, or install Debian's package {tool.package}"
     )
 
 
@@ -172,7 +172,9 @@ def _too_old(tool: Tool, program: Path) -> str:
     found = version_of(program)
     if found is None or found >= tool.oldest:
         return ""
-    return f"{program} is {found[0]}.{found[1]}, and what we write needs {tool.oldest[0]}.{tool.oldest[1]} or later"
+    return (
+        f"{program} is {found[0]}.{found[1]}, but the generated files need {tool.oldest[0]}.{tool.oldest[1]} or later"
+    )
 
 
 class _Apt:

@@ -79,7 +79,7 @@ def parse(der: bytes) -> Certificate:
         form = "%y%m%d%H%M%SZ" if tag == _UTC_TIME else "%Y%m%d%H%M%SZ"
         expires = datetime.strptime(end.decode("ascii"), form).replace(tzinfo=UTC)
     except (ValueError, IndexError) as error:
-        raise CertificateError(f"{len(der)} bytes are no certificate: {error}") from error
+        raise CertificateError(f"{len(der)} bytes are not a certificate: {error}") from error
     return Certificate(issuer[1], subject[1], expires.timestamp())
 
 

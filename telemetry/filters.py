@@ -38,8 +38,8 @@ class Filters:
         for rule in rules:
             if len(rule) < 2 or rule[0] not in "+-":
                 raise ValueError(
-                    f'telemetry.prefix_filter has the entry "{rule}": '
-                    "start it with + to publish or with - to drop what matches"
+                    f'telemetry.prefix_filter has the entry "{rule}": start it with + to publish the matching metrics, '
+                    "or with - to drop them"
                 )
         return cls(
             allowed=frozenset(rule[1:] for rule in rules if rule[0] == "+"),

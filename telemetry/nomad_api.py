@@ -118,7 +118,9 @@ class ApiSettings:
     def __post_init__(self) -> None:
         parts = urlsplit(self.address)
         if parts.scheme not in {"http", "https"} or not parts.hostname:
-            raise ValueError(f"address {self.address!r} is no URL of an agent; write one such as {DEFAULT_ADDRESS}")
+            raise ValueError(
+                f"address {self.address!r} is not the URL of an agent; write a URL such as {DEFAULT_ADDRESS}"
+            )
         if not can_be_sent(self.token):
             raise ValueError("the token has a space or a character outside ASCII; give only the token")
         if bool(self.client_cert) != bool(self.client_key):
@@ -412,7 +414,7 @@ class NomadApi:
         if not is_bare or not ended or any(isinstance(cause, ConnectionRefusedError) for cause in _causes(error)):
             return ""
         return (
-            " (no client certificate was shown: if the agent asks for one, set NOMAD_CLIENT_CERT and NOMAD_CLIENT_KEY)"
+            " (no client certificate was sent: if the agent asks for one, set NOMAD_CLIENT_CERT and NOMAD_CLIENT_KEY)"
         )
 
 

@@ -79,7 +79,7 @@ class Prometheus:
     ) -> None:
         parts = urlsplit(url)
         if parts.scheme not in {"http", "https"} or not parts.hostname:
-            raise ValueError(f"{url!r} is no URL of a Prometheus; write one such as http://127.0.0.1:9090")
+            raise ValueError(f"{url!r} is not a Prometheus URL; write a URL such as http://127.0.0.1:9090")
         self._url = url.rstrip("/")
         self._timeout_seconds = timeout_seconds
         self._credentials = credentials or Credentials()
@@ -112,7 +112,9 @@ class Prometheus:
         try:
             return list(_results(data))
         except (KeyError, TypeError, ValueError, IndexError) as error:
-            raise PrometheusUnreachable(f"{self.shown} answered what no Prometheus does: {error!r}") from error
+            raise PrometheusUnreachable(
+                f"{self.shown} sent an answer that is not in Prometheus's format: {error!r}"
+            ) from error
 
     def _ask(self, method: str, path: str, parameters: Mapping[str, str]) -> Any:
         sent = {"params" if method == "GET" else "data": dict(parameters)}
@@ -141,8 +143,8 @@ class Prometheus:
             ) from error
         if status in {HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN}:
             raise PrometheusUnreachable(
-                f"{self.shown} refused the request with status {status}; check the tenant and the login, which "
-                "belong under `backend` in outrider.yaml"
+                f"{self.shown} refused the request with status {status}; check the tenant and the login under `backend` "
+                "in outrider.yaml"
             )
         try:
             body = json.loads(text)

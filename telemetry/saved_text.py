@@ -24,7 +24,7 @@ def read_saved(path: Path, bytes_max: int) -> str:
     try:
         return io.TextIOWrapper(io.BytesIO(data), _encoding(data)).read()
     except UnicodeError:
-        raise NoText("is no text in UTF-8 or UTF-16") from None
+        raise NoText("is not text in UTF-8 or UTF-16") from None
 
 
 def _encoding(data: bytes) -> str:

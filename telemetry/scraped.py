@@ -69,7 +69,9 @@ def read_exposition(text: str) -> Scrape:
 def _sample(line: str, number: int) -> Sample:
     found = _SAMPLE.match(line)
     if found is None:
-        raise NotAnExposition(f"line {number} is {line[:80]!r}, which is no sample; is this the address of an agent?")
+        raise NotAnExposition(
+            f"line {number} is {line[:80]!r}, which is not a Prometheus sample; is this the address of an agent?"
+        )
     name, labels, value = found.groups()
     try:
         return Sample(name, dict(_labels(labels or "")), float(value))
@@ -82,6 +84,6 @@ def _labels(text: str) -> Iterator[tuple[str, str]]:
     while at < len(text):
         found = _LABEL.match(text, at)
         if found is None:
-            raise ValueError(f"{text[at : at + 40]!r} is no label")
+            raise ValueError(f"{text[at : at + 40]!r} is not a label")
         yield found[1], _ESCAPE.sub(lambda escape: _MEANT.get(escape[1], escape[1]), found[2])
         at = found.end()

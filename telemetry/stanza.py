@@ -58,7 +58,10 @@ class TelemetryConfig:
         """Return (key as in the file, what is wrong and what to do) for every value that cannot work, sorted by key."""
         found = [*self._of_times(), *self._of_addresses()]
         found += [
-            ("prefix_filter", f'has the entry "{entry}": start it with + to publish or with - to drop what matches')
+            (
+                "prefix_filter",
+                f'has the entry "{entry}": start it with + to publish the matching metrics, or with - to drop them',
+            )
             for entry in self.prefix_filter
             if len(entry) < 2 or entry[0] not in "+-"
         ]
@@ -76,9 +79,9 @@ class TelemetryConfig:
         longest = IN_MEMORY_COLLECTION_INTERVAL_SECONDS_MAX
         if interval > longest:
             found.append(
-                f"telemetry.in_memory_collection_interval is {interval:g} s, but a series disappears "
-                f"{PROMETHEUS_EXPIRY_SECONDS:g} s after it was last given a value, and the interval that is shown begins up "
-                f"to two intervals ago: the JSON of /v1/metrics has intervals of {longest:g} s"
+                f"telemetry.in_memory_collection_interval is {interval:g} s, but the JSON of /v1/metrics has intervals "
+                f"of {longest:g} s. With longer intervals, a series could expire before it is shown, because a series "
+                f"expires {PROMETHEUS_EXPIRY_SECONDS:g} s after its last update"
             )
         if self.allowed_metadata_keys_in_metrics and not self.include_alloc_metadata_in_metrics:
             found.append(
@@ -87,8 +90,8 @@ class TelemetryConfig:
             )
         if self.datadog_tags and not self.datadog_address:
             found.append(
-                f"telemetry.datadog_tags is {_listed(self.datadog_tags)}, but datadog_address is empty: "
-                "nothing is sent that could carry them"
+                f"telemetry.datadog_tags is {_listed(self.datadog_tags)}, but datadog_address is empty: the tags are not "
+                "used"
             )
         return tuple(f"{sentence}." for sentence in found)
 
@@ -116,16 +119,16 @@ class TelemetryConfig:
             yield (
                 "collection_interval",
                 (
-                    f"is {collection:g} s, but a series disappears {PROMETHEUS_EXPIRY_SECONDS:g} s after it was last given "
-                    "a value, and would come and go: set it to 10s or less"
+                    f"is {collection:g} s, but a series expires {PROMETHEUS_EXPIRY_SECONDS:g} s after its last update, "
+                    "so series would have gaps: set the interval to 10s or less"
                 ),
             )
         if 0 < interval < IN_MEMORY_COLLECTION_INTERVAL_SECONDS_MIN:
             yield (
                 "in_memory_collection_interval",
                 (
-                    f"is {interval:g} s, less than {IN_MEMORY_COLLECTION_INTERVAL_SECONDS_MIN:g} s, in which little is "
-                    "collected: set it to 1s or more"
+                    f"is {interval:g} s, but an interval under {IN_MEMORY_COLLECTION_INTERVAL_SECONDS_MIN:g} s collects "
+                    "too few values: set it to 1s or more"
                 ),
             )
         if 0 < retention < interval:

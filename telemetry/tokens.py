@@ -56,7 +56,7 @@ def token_in(text: str, place: str, names: tuple[str, ...] = NOMAD_NAMES) -> str
         raise TokenError(f"{place}: holds {len(found)} different tokens; keep one")
     token = found.pop()
     if found or not can_be_sent(token) or _NOT_A_TOKEN.match(token):
-        raise TokenError(f"{place}: holds more than a token, or something else; keep only the token")
+        raise TokenError(f"{place}: holds text that is not a token; keep only the token")
     return token
 
 

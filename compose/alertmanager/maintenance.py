@@ -69,7 +69,7 @@ def plan_agent(settings: Settings, name: str, where: Where, *, with_risk: bool) 
     silences = [(name, (instance, *_of_region(settings, found), _ours(settings.rules)))]
     if role is AgentRole.CLIENT:
         if with_risk:
-            raise MaintenanceError(f"{name} is a client, which no quorum rests on: leave --with-risk out")
+            raise MaintenanceError(f"{name} is a client, so it does not affect the quorum: leave --with-risk out")
         return Plan(tuple(silences), (*_reach(settings.rules), _still_come(_CLIENT_ALERTS)))
     risk = _risk_of(found, name, with_risk=with_risk)
     if with_risk:
@@ -177,8 +177,8 @@ def _risk_of(region: Region, name: str, *, with_risk: bool) -> str:
     if left < quorum:
         if with_risk:
             raise MaintenanceError(
-                f"without {name}, region {region.name} has no quorum ({left} of {quorum} servers needed), and that page is "
-                "never silenced: leave --with-risk out"
+                f"without {name}, region {region.name} has no quorum ({left} of {quorum} servers needed), and "
+                "NomadQuorumLost is never silenced: leave --with-risk out"
             )
         return (
             f"Without {name}, region {region.name} has no quorum ({left} of {quorum} servers needed): Nomad cannot schedule "
@@ -187,8 +187,8 @@ def _risk_of(region: Region, name: str, *, with_risk: bool) -> str:
     if left > quorum:
         if with_risk:
             raise MaintenanceError(
-                f"without {name}, region {region.name} has {left} servers and needs {quorum}, so the quorum is not at risk: "
-                "leave --with-risk out, it would hide the loss of another server"
+                f"without {name}, region {region.name} has {left} servers and needs {quorum}, so the quorum is not at "
+                "risk: leave --with-risk out, because it would hide the loss of another server"
             )
         return ""
     if with_risk:

@@ -85,16 +85,24 @@ def _taken_by_name(route: yaml.Node) -> set[str]:
 
 def _check(top: yaml.Node | None, wanted: Iterable[str], file: str) -> None:
     if not isinstance(top, yaml.MappingNode):
-        raise SettingsError(f"{file}:1: this is no Alertmanager configuration; name another file")
+        raise SettingsError(f"{file}:1: this is not an Alertmanager configuration; name another file")
     route = node_at(top, "route")
     if not isinstance(route, yaml.MappingNode):
-        raise SettingsError(f"{file}:1: there is no route, so this is no Alertmanager configuration; name another file")
+        raise SettingsError(
+            f"{file}:1: there is no route, so this is not an Alertmanager configuration; name another file"
+        )
     keys = {key.value for key, _ in route.value}
     if "<<" in keys and "routes" not in keys:
         line = route.start_mark.line + 1
-        raise SettingsError(f"{file}:{line}: route may have its routes by `<<`; write `routes:` out below it")
+        raise SettingsError(
+            f"{file}:{line}: `route` may inherit its routes through the YAML merge key `<<`; write `routes:` directly "
+            "under `route`"
+        )
     names = [text_at(node, "name") for node in items_at(top, "receivers")]
     for name in wanted:
         if name not in names:
             known = ", ".join(each for each in names if not each.startswith(PREFIX))
-            raise SettingsError(f"{file}: there is no receiver {name!r}, which outrider.yaml names; there are {known}")
+            raise SettingsError(
+                f"{file}: outrider.yaml names the receiver {name!r}, but this file does not define it; this file defines "
+                f"{known}"
+            )

@@ -42,7 +42,7 @@ def read_routing(status: Any) -> Routing:
         names = tuple(str(each["name"]) for each in (*config["receivers"], *(config.get("time_intervals") or ())))
         return Routing(version=version, route=dict(config["route"]), notifying=notifying, names=names)
     except (KeyError, TypeError, AttributeError) as error:
-        raise ValueError(f"this is no status of an Alertmanager: {error!r}") from None
+        raise ValueError(f"the answer is not an Alertmanager status: {error!r}") from None
 
 
 def _receivers(route: Mapping[str, Any], labels: Mapping[str, str], outer: str) -> Iterator[str]:

@@ -162,7 +162,7 @@ class LocalCluster:
     def kill(self, name: str, number: signal.Signals = signal.SIGKILL) -> None:
         """Send a signal to *name*; raises LocalError when it does not live."""
         if not self._table.signal(name, number):
-            raise LocalError(f"{name} does not run: `outrider ps` shows what does")
+            raise LocalError(f"{name} is not running: `outrider ps` lists the running processes")
 
     def pause(self, name: str) -> None:
         """Stop *name* in its tracks; raises as `kill`."""
@@ -285,8 +285,8 @@ class LocalCluster:
         if different:
             name = different[0]
             raise LocalError(
-                f"a cluster with {name}={remembered[name]}, not {wanted[name]}, runs in {self.settings.directory}: "
-                "give the same options, or end it with `outrider down` first"
+                f"the cluster in {self.settings.directory} runs with {name}={remembered[name]}, not {wanted[name]}: give "
+                "the same options, or stop the cluster with `outrider down` first"
             )
 
     def _check_ports(self, name: str) -> None:
@@ -299,8 +299,8 @@ class LocalCluster:
                     probe.bind((LOOPBACK, port))
                 except OSError as error:
                     raise LocalError(
-                        f"port {port} of {name} cannot be used ({error.strerror}): {holder_of(port)}; "
-                        f"end that, or choose other ports with {port_option(name)}"
+                        f"port {port} of {name} cannot be used ({error.strerror}): {holder_of(port)}; stop that process, "
+                        f"or choose other ports with {port_option(name)}"
                     ) from error
 
     def _check_alive(self) -> None:
@@ -335,7 +335,7 @@ class LocalCluster:
             if self._clock.monotonic() > deadline:
                 pids = ", ".join(str(process.pid) for process in found)
                 raise LocalError(
-                    f"processes {pids} of {folder} do not end; run the command as the user who started them"
+                    f"processes {pids} of {folder} do not stop; run the command as the user who started them"
                 )
             for process in found:
                 with suppress(psutil.Error):
@@ -351,7 +351,7 @@ class LocalCluster:
             try:
                 fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             except BlockingIOError as error:
-                raise LocalError(f"another outrider command is at work in {self.settings.directory}") from error
+                raise LocalError(f"another outrider command is running in {self.settings.directory}") from error
             yield
 
 
@@ -402,4 +402,4 @@ def holder_of(port: int) -> str:
         with suppress(psutil.Error):
             command = " ".join(psutil.Process(pid).cmdline()) or psutil.Process(pid).name()
             return f"pid {pid} holds it ({command[:120]})"
-    return "a process this user may not see holds it"
+    return "it is held by a process that this user cannot see"

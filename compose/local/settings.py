@@ -180,20 +180,26 @@ class LocalSettings:
         if not 0 <= self.clients <= CLIENTS_MAX:
             raise ValueError(f"--clients {self.clients}: write 0 to {CLIENTS_MAX}")
         if not 0 <= self.far_servers <= SERVERS_MAX:
-            raise ValueError(f"{self.far_servers} servers of a second region: take 0 to {SERVERS_MAX}")
+            raise ValueError(f"{self.far_servers} servers of a second region: write 0 to {SERVERS_MAX}")
         if not 1 <= self.raft_multiplier <= RAFT_MULTIPLIER_MAX:
-            raise ValueError(f"raft_multiplier {self.raft_multiplier}: take 1 to {RAFT_MULTIPLIER_MAX}")
+            raise ValueError(f"raft_multiplier {self.raft_multiplier}: write 1 to {RAFT_MULTIPLIER_MAX}")
         if self.far_region == self.region or not self.zones:
             raise ValueError(
-                f"regions {self.region!r} and {self.far_region!r}, zones {self.zones}: two names and a zone"
+                f"regions {self.region!r} and {self.far_region!r}, zones {self.zones}: give two different region names "
+                "and at least one zone"
             )
         taken: dict[int, str] = {}
         for name, ports in self.ports.items():
             for port in ports:
                 if not 0 < port <= PORT_MAX:
-                    raise ValueError(f"{name} would listen on port {port}: choose a lower one, {port_option(name)}")
+                    raise ValueError(
+                        f"{name} would listen on port {port}: choose a lower port with {port_option(name)}"
+                    )
                 if port in taken:
-                    raise ValueError(f"{taken[port]} and {name} would both listen on port {port}: {port_option(name)}")
+                    raise ValueError(
+                        f"{taken[port]} and {name} would both listen on port {port}: choose other ports with "
+                        f"{port_option(name)}"
+                    )
                 taken[port] = name
 
     @property

@@ -59,7 +59,7 @@ def files_of(settings: LocalSettings) -> TlsFiles:
     """Return where the certificates lie; raises ValueError for a cluster without TLS."""
     files = settings.tls_files
     if files is None:
-        raise ValueError(f"the cluster in {settings.directory} speaks no TLS")
+        raise ValueError(f"the cluster in {settings.directory} does not use TLS")
     return files
 
 

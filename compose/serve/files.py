@@ -100,7 +100,10 @@ def build_warnings(settings: Settings) -> Iterator[str]:
     """Yield a sentence for each token file that Prometheus probably cannot use, and for links that nobody can open."""
     for path, problem in prometheus_token_files(settings.description).items():
         if problem:
-            yield f"Prometheus cannot use {path}: {problem}; save only the token in it, as UTF-8 without a byte order mark"
+            yield (
+                f"Prometheus cannot use {path}: {problem}; save only the token in the file, as UTF-8 without a byte "
+                "order mark"
+            )
         elif closed := _closed_to_prometheus(Path(path)):
             yield (
                 f"Prometheus probably cannot read {path}: {closed}; give Prometheus's user or group access. Nomad serves "

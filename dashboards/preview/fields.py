@@ -221,7 +221,7 @@ def reduced(values: Sequence[float], calculation: str) -> float | None:
     real = [value for value in values if not math.isnan(value)]
     found = CALCULATIONS.get(calculation)
     if found is None:
-        raise ValueError(f"the calculation {calculation!r} is not drawn here")
+        raise ValueError(f"the calculation {calculation!r} is not supported by the preview")
     return found[1](real) if real else None
 
 

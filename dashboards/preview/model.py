@@ -145,7 +145,7 @@ def read_folder(folder: Path) -> list[Board]:
     """
     if not folder.is_dir():
         raise ModelError(
-            f"there is no folder {folder}: write dashboards with `outrider build`, or name theirs with --dir"
+            f"there is no folder {folder}: write dashboards with `outrider build`, or name their folder with --dir"
         )
     try:
         paths = sorted(folder.glob("*.json"))
@@ -159,7 +159,8 @@ def read_folder(folder: Path) -> list[Board]:
     for place, board in enumerate(boards):
         if any(board.uid == other.uid for other in boards[:place]):
             raise ModelError(
-                f"{paths[place]}: uid {board.uid!r} belongs to another dashboard of the folder; change one"
+                f"{paths[place]}: uid {board.uid!r} is also used by another dashboard in the folder; change one of the "
+                "two uids"
             )
     return sorted(boards, key=lambda board: board.title)
 
@@ -171,12 +172,15 @@ def read_board(name: str, text: str) -> Board:
     except ValueError as error:
         raise ModelError(f"{name} is not JSON: {error}") from error
     if not isinstance(document, dict) or "panels" not in document or not document.get("title"):
-        raise ModelError(f"{name} is no dashboard of Grafana: it has no title or no panels; take it out of the folder")
+        raise ModelError(
+            f"{name} is not a Grafana dashboard: it has no title or no panels; remove the file from the folder"
+        )
     try:
         return _board(document)
     except (KeyError, TypeError, AttributeError, ValueError) as error:
         raise ModelError(
-            f"{name} has a part of a form that no dashboard has: {error!r}; export it from Grafana again"
+            f"{name} does not have the structure of a Grafana dashboard: {error!r}; export the dashboard from Grafana "
+            "again"
         ) from error
 
 

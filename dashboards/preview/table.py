@@ -60,7 +60,7 @@ def transformed(frames: list[Frame], transformations: Sequence[Mapping[str, Any]
         elif name in _EACH:
             frames = [_EACH[name](frame, options) for frame in frames]
         else:
-            notes.append(f"the transformation {name!r} is not drawn here")
+            notes.append(f"the transformation {name!r} is not supported by the preview")
     if len(frames) > 1:
         frames = [_merged(frames)]
     first = frames[0] if frames else Frame([], [])

@@ -91,6 +91,6 @@ def _moment(text: str, now: float) -> float:
         read = datetime.fromisoformat(text)
     except ValueError:
         raise ValueError(
-            f"{text!r} is no time: write now-1h, Unix milliseconds, or a time such as 2026-11-29T16:00:00Z"
+            f"{text!r} is not a time: write now-1h, Unix milliseconds, or a time such as 2026-11-29T16:00:00Z"
         ) from None
     return (read if read.tzinfo is not None else read.replace(tzinfo=UTC)).timestamp()

@@ -74,7 +74,7 @@ def asked(variable: Variable, earlier: Mapping[str, Chosen]) -> Asked:
     if found := _METRICS.match(text):
         return Asked(label="__name__", selector=f'{{__name__=~"{found[1] or ".+"}"}}')
     raise ValueError(
-        f"variable {variable.name}: {variable.query!r} is not drawn here; write label_values(series, label)"
+        f"variable {variable.name}: {variable.query!r} is not supported by the preview; write label_values(series, label)"
     )
 
 

@@ -116,7 +116,7 @@ def leader_address(body: Any) -> str:
 def own_view(body: Any) -> OwnView:
     """Return what /v1/agent/self says of a server. Raises NotAServer when it is a client's."""
     if (_convert(body, _AnySelf).stats.get("nomad") or {}).get("server") != "true":
-        raise NotAServer("this agent is no server; name the address of a server's HTTP API")
+        raise NotAServer("this agent is not a server; name the address of a server's HTTP API")
     found = _convert(body, _Self)
     raft, serf = found.stats.raft, found.stats.serf
     return OwnView(
@@ -228,7 +228,7 @@ def contact_seconds(text: str) -> float:
     if text in {"", "0"}:
         return 0.0
     if not _DURATION.match(text):
-        raise BodyError(f"last_contact is {text!r}, which is no duration")
+        raise BodyError(f"last_contact is {text!r}, which is not a duration")
     return math.fsum(float(number) * _UNIT_SECONDS[unit] for number, unit in _DURATION_PART.findall(text))
 
 
@@ -240,7 +240,7 @@ def _convert(body: Any, kind: type[T]) -> T:
     try:
         return msgspec.convert(body, kind, strict=False)
     except msgspec.ValidationError as error:
-        raise BodyError(f"the body is not a Nomad's: {error}") from error
+        raise BodyError(f"the response is not in Nomad's format: {error}") from error
 
 
 class _AnySelf(msgspec.Struct, frozen=True):

@@ -61,13 +61,13 @@ def cause_of(group: Group) -> str:
     if failing:
         sentences.append(f"The checks of service {', '.join(failing[:NAMES_MAX])} fail on every allocation.")
     elif group.queued and group.unplaced:
-        sentences.append(f"Nomad cannot place it: {group.unplaced}.")
+        sentences.append(f"Nomad cannot place the group: {group.unplaced}.")
     elif group.unknown:
         sentences.append("Its client is disconnected.")
     elif waiting and not group.running:
         sentences.append(waiting[0])
     elif group.running and group.verdict.state is not State.STARTING:
-        sentences.append("It has been running again for less than 30 s.")
+        sentences.append("The group has been running again for less than 30 s.")
     return " ".join(filter(None, sentences))[:LETTERS_MAX] or "No allocation runs."
 
 

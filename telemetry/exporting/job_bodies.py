@@ -515,4 +515,4 @@ def _decoded(decoder: msgspec.json.Decoder[Any], body: bytes) -> Any:
     try:
         return decoder.decode(body)
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:
-        raise BodyError(f"the body is not a Nomad's: {error}") from error
+        raise BodyError(f"the response is not in Nomad's format: {error}") from error

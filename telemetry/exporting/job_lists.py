@@ -146,7 +146,7 @@ class JobLists:
         self._check_is_wanted()
         before, self._filled[path] = self._filled.get(path, set()), filled
         if not all(self.allows(namespace) for namespace in before - filled):
-            raise ApiError(DENIED, "the token has lost a namespace")
+            raise ApiError(DENIED, "the token has lost access to a namespace")
 
     def _check_is_wanted(self) -> None:
         if self._is_over():

@@ -157,7 +157,7 @@ class JobsReader:
         self._listed_at |= dict.fromkeys(connection.listed, now)
         allowed = {name for name in self._listed_at if connection.probes.allows(name)}
         if not allowed & connection.listed:
-            raise ApiError(DENIED, "the token may read the jobs of no namespace")
+            raise ApiError(DENIED, "the token cannot read jobs in any namespace")
         for name in allowed - connection.listed:
             if now - self._listed_at[name] > DELETED_SECONDS:
                 del self._listed_at[name]

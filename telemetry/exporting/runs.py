@@ -265,5 +265,8 @@ class Runs:
 
 def _crons(periodic: Schedule) -> tuple[Cron, ...]:
     if periodic.TimeZone == "Local":
-        raise CronError("the time zone 'Local' is the leader's, which is not known here: write its name")
+        raise CronError(
+            "the exporter does not know the leader's time zone, which 'Local' stands for: write the name of the time "
+            "zone"
+        )
     return tuple(Cron(spec, periodic.TimeZone) for spec in periodic.Specs or [periodic.Spec])

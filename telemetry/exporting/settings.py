@@ -75,7 +75,7 @@ class ExporterSettings:
         ):
             twice = next((word for word in words if words.count(word) > 1), None)
             if twice is not None:
-                raise ValueError(f"the {what} {twice!r} stands twice; give each server its own")
+                raise ValueError(f"the {what} {twice!r} is listed twice; give each server a different {what}")
         for option, seconds, least in (
             ("poll", self.poll_seconds, 1.0),
             ("lists", self.list_seconds, 5.0),

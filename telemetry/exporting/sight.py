@@ -26,11 +26,11 @@ class Blindness(Enum):
         """What an operator should do."""
         match self:
             case Blindness.STARTING:
-                return "wait until they are read"
+                return "wait until the exporter has read the jobs"
             case Blindness.DENIED:
                 return "give the exporter a valid token with the policy of policy.hcl"
             case Blindness.TOO_MANY_JOBS:
-                return "the series outrider_jobs_left_out counts those beyond the limit"
+                return "the series outrider_jobs_left_out counts the jobs beyond the limit"
             case _:
                 return "the exporter's log has the error"
 

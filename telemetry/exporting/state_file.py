@@ -34,7 +34,7 @@ def read_memory(path: Path) -> Memory:
         return Memory()
     except (OSError, ValueError, RecursionError) as error:
         raise ValueError(
-            f"{path} cannot be read as an exporter's state: {error}; remove it or name another file"
+            f"{path} cannot be read as an exporter's state: {error}; remove the file or name another one"
         ) from None
 
 

@@ -31,7 +31,7 @@ class Access:
         if bool(self.cert_file) != bool(self.key_file):
             raise ValueError(f"cert_file is {self.cert_file!r} and key_file {self.key_file!r}; set both or neither")
         if self.has_tls_settings and not self.is_https:
-            raise ValueError("certificates and server_name are for https; set the scheme https too")
+            raise ValueError("certificates and server_name need https; set the scheme to https")
         if self.token_header and not self.token_file:
             raise ValueError(f"token_header is {self.token_header!r} without token_file; name the file of the token")
 

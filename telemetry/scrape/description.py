@@ -88,10 +88,10 @@ class Region:
         names = [target.name for target in (*self.servers, *self.scraped(AgentRole.CLIENT))]
         for name in names:
             if names.count(name) > 1:
-                raise ValueError(f"region {self.name!r}: the name {name!r} stands twice")
+                raise ValueError(f"region {self.name!r}: the name {name!r} is listed twice")
         exporters = [target.name for target in self.exporters]
         if len(set(exporters)) != len(exporters):
-            raise ValueError(f"region {self.name!r}: an exporter stands twice in {exporters}")
+            raise ValueError(f"region {self.name!r}: an exporter is listed twice in {exporters}")
 
     @property
     def quorum(self) -> int:
@@ -160,14 +160,14 @@ class ClusterDescription:
             raise ValueError(f"cluster {self.cluster!r} has no region")
         names = [(region.cluster or self.cluster, region.name) for region in self.regions]
         if len(set(names)) != len(names):
-            raise ValueError(f"cluster {self.cluster!r}: a region stands twice in {names}")
+            raise ValueError(f"cluster {self.cluster!r}: a region is listed twice in {names}")
         if self.scrape_interval_seconds <= 0 or self.evaluation_interval_seconds <= 0:
             raise ValueError("scrape and evaluation intervals must be longer than 0s")
         if self.scrape_timeout_seconds is not None and not (
             0 < self.scrape_timeout_seconds <= self.scrape_interval_seconds
         ):
             raise ValueError(
-                f"the scrape timeout {self.scrape_timeout_seconds:g}s is not above 0s and at most the interval "
+                f"the scrape timeout {self.scrape_timeout_seconds:g}s must be above 0s and at most the interval "
                 f"{self.scrape_interval_seconds:g}s"
             )
 

@@ -20,7 +20,7 @@ def format_duration(seconds: float) -> str:
     Prometheus knows nothing finer than a millisecond, so the rest is rounded away.
     """
     if seconds < 0:
-        raise ValueError(f"a duration is not negative: {seconds}")
+        raise ValueError(f"a duration must not be negative: {seconds}")
     left = round(seconds * 1_000)
     if left == 0:
         return "0s"

@@ -197,4 +197,4 @@ def _copied(source: str, target: str, regex: str = "(.+)") -> dict[str, Any]:
 def _check_url(url: str) -> None:
     parts = urlsplit(url)
     if parts.scheme not in {"http", "https"} or not parts.hostname:
-        raise ValueError(f"{url!r} is no URL; write one such as http://127.0.0.1:4646")
+        raise ValueError(f"{url!r} is not a URL; write a URL such as http://127.0.0.1:4646")

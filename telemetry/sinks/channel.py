@@ -73,7 +73,7 @@ def _names_as_os_errors() -> Iterator[None]:
     try:
         yield
     except UnicodeError as error:
-        raise OSError(f"no name of a host: {error}") from error
+        raise OSError(f"not a valid host name: {error}") from error
 
 
 def _connected(sock: socket.socket, target: tuple[str, int] | str) -> Channel:

@@ -41,7 +41,9 @@ def said(kind, config, version=NEWEST):
 @pytest.mark.parametrize(("kind", "key", "file"), BY_FILE)
 def test_a_secret_is_refused_with_the_name_of_its_file(kind, key, file):
     """Each secret of each kind of receiver, and its file is taken."""
-    assert [((kind, 0, key), f"holds a secret; put it into a file and name it in {file}")] == said(kind, {key: "x"})
+    assert [((kind, 0, key), f"holds a secret; put the secret into a file, and name that file in {file}")] == said(
+        kind, {key: "x"}
+    )
     assert [] == said(kind, {file: "/run/x"})
 
 
@@ -81,24 +83,28 @@ def test_the_file_that_is_named_exists_in_alertmanager(kind, key, file, tmp_path
             "client_secret_file",
         ),
         ({"http_config": {"tls_config": {"key": "x"}}}, ("http_config", "tls_config", "key"), "key_file"),
-        ({"http_config": {"proxy_url": "http://u:p@proxy"}}, ("http_config", "proxy_url"), "take it out of the URL"),
+        (
+            {"http_config": {"proxy_url": "http://u:p@proxy"}},
+            ("http_config", "proxy_url"),
+            "remove the secret from the URL",
+        ),
         (
             {"http_config": {"http_headers": {"X-Any": {"secrets": ["x"]}}}},
             ("http_config", "http_headers", "X-Any"),
-            "under files",
+            "under `files`",
         ),
         (
             {"http_config": {"http_headers": {"Authorization": {"values": ["x"]}}}},
             ("http_config", "http_headers", "Authorization"),
-            "under files",
+            "under `files`",
         ),
         (
             {"http_config": {"proxy_connect_header": {"Proxy-Authorization": ["x"]}}},
             ("http_config", "proxy_connect_header", "Proxy-Authorization"),
-            "under files",
+            "under `files`",
         ),
         ({"actions": [{"token": "x"}]}, ("actions", 0, "token"), "token_file"),
-        ({"url": "https://host/?token=x"}, ("url",), "take it out of the URL"),
+        ({"url": "https://host/?token=x"}, ("url",), "remove the secret from the URL"),
     ],
 )
 def test_secrets_are_found_however_deep_they_stand(config, path, remedy):
@@ -139,7 +145,7 @@ def test_a_secret_without_a_file_has_another_remedy():
     """Amazon's key is Alertmanager's environment's business."""
     [(_, problem)] = said("sns_configs", {"sigv4": {"secret_key": "x"}})
 
-    assert "leave it out, and give it to Alertmanager by the environment or by a profile" in problem
+    assert "give Alertmanager the secret through an environment variable or an AWS profile" in problem
 
 
 @pytest.mark.parametrize(
@@ -151,13 +157,13 @@ def test_a_secret_without_a_file_has_another_remedy():
             "wechat_configs",
             {"api_secret": "x"},
             "0.25",
-            "name it in api_secret_file, which needs Alertmanager 0.31 or later",
+            "name that file in api_secret_file, which needs Alertmanager 0.31 or later",
         ),
         (
             "webhook_configs",
             {"url": "http://u:p@h/"},
             "0.25",
-            "name it in url_file, which needs Alertmanager 0.28 or later",
+            "name that file in url_file, which needs Alertmanager 0.28 or later",
         ),
     ],
 )
@@ -171,8 +177,8 @@ def test_what_is_newer_than_the_alertmanager_is_refused_with_its_version(kind, c
 @pytest.mark.parametrize(
     ("kind", "configs", "problem"),
     [
-        ("pushover", [{}], "is no list of Alertmanager's; write one such as pushover_configs"),
-        ("pushover_configs", {}, "is not a list of settings; write one `- ` entry for each"),
+        ("pushover", [{}], "is not a receiver setting of Alertmanager; write a name such as pushover_configs"),
+        ("pushover_configs", {}, "is not a list of settings; start each entry with `- `"),
         ("pushover_configs", [], "is not a list of settings"),
         ("pushover_configs", ["x"], "is not a list of settings"),
     ],

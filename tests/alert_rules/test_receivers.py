@@ -29,21 +29,21 @@ HEAD = 'cluster: demo\nservers: [{name: a, address: "a:1"}]\n'
 @pytest.mark.parametrize(
     ("build", "key", "problem"),
     [
-        (Webhook, "url", "exactly one"),
-        (lambda: Webhook(url="http://a", url_file="/x"), "url", "exactly one"),
+        (Webhook, "url", "but not both"),
+        (lambda: Webhook(url="http://a", url_file="/x"), "url", "but not both"),
         (lambda: Webhook(url="http://a", username="x"), "username", "without password_file"),
         (lambda: Webhook(url="http://a", password_file="/x"), "password_file", "without username"),
         (
             lambda: Webhook(url="http://a", username="x", password_file="/x", token_file="/y"),
             "token_file",
-            "beside username",
+            "and username are both set",
         ),
         (lambda: Email(to="a", sender="b", smarthost="c:1", password_file="/x"), "password_file", "without username"),
         (lambda: Email(to="a", sender="b", smarthost="smtp://c:25"), "smarthost", 'write host:port, "c:25"'),
         (lambda: Email(to="a", sender="b", smarthost="c"), "smarthost", "write host:port, such as"),
         (lambda: Receiver(name="nobody", channel=HOOK), "name", "reserved"),
         (lambda: Receiver(name="outrider/x", channel=HOOK), "name", "reserved"),
-        (lambda: Receiver(name="a", channel=HOOK, severities=()), "severities", "nothing would ever come"),
+        (lambda: Receiver(name="a", channel=HOOK, severities=()), "severities", "would get no notifications"),
         (lambda: Receiver(name="a", channel=HOOK, mute_critical=True), "mute_critical", "without mute"),
         (
             lambda: Receiver(name="a", channel=HOOK, mute=("n",), severities=(Severity.CRITICAL,)),
@@ -58,7 +58,7 @@ HEAD = 'cluster: demo\nservers: [{name: a, address: "a:1"}]\n'
         (
             lambda: Receiver(name="a", channel=Existing(receiver="x"), send_resolved=False),
             "send_resolved",
-            "your own configuration's to decide",
+            "your own Alertmanager configuration sets it",
         ),
     ],
 )

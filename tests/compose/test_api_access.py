@@ -37,8 +37,8 @@ def test_the_settings_stand_in_for_what_is_not_given(here):
 @pytest.mark.parametrize(
     ("name", "given", "remedy"),
     [
-        ("ca_file", ApiSettings(ca_cert="a"), "name one that is here with NOMAD_CACERT"),
-        ("key_file", ApiSettings(client_cert="a", client_key="b"), "name one that is here with NOMAD_CLIENT_KEY"),
+        ("ca_file", ApiSettings(ca_cert="a"), "set NOMAD_CACERT to a file on this machine"),
+        ("key_file", ApiSettings(client_cert="a", client_key="b"), "set NOMAD_CLIENT_KEY to a file on this machine"),
         ("token_file", ApiSettings(token="t"), "give the token with NOMAD_TOKEN"),
     ],
 )

@@ -89,7 +89,7 @@ def test_a_folder_that_the_token_cannot_see_is_named(run, grafana):
     result = run("import")
 
     assert 1 == result.exit_code
-    assert "give the service account the permission Edit on it" in result.output
+    assert "give the service account the permission Edit on that folder" in result.output
 
 
 def test_a_dashboard_in_another_folder_is_moved(run, grafana):
@@ -158,8 +158,11 @@ def set_up_same_title(grafana):
 @pytest.mark.parametrize(
     ("set_up", "says"),
     [
-        (set_up_same_title, "412: A dashboard with the same name in the folder already exists; somebody else's"),
-        (lambda grafana: grafana.provisioned.add("outrider-raft"), "it is provisioned from files: change those"),
+        (set_up_same_title, "412: A dashboard with the same name in the folder already exists; another dashboard"),
+        (
+            lambda grafana: grafana.provisioned.add("outrider-raft"),
+            "the dashboard is provisioned from files: change those",
+        ),
         (lambda grafana: setattr(grafana, "is_viewer", True), "403: You'll need additional permissions"),
         (
             lambda grafana: setattr(grafana, "is_contended", True),
@@ -186,7 +189,7 @@ def test_what_grafana_refuses_is_told_with_its_reason(run, grafana, set_up, says
 
 @pytest.mark.parametrize(
     ("content", "says"),
-    [("wrong", "401: Invalid API key; the token is wrong"), ("", "holds no token"), ("two words", "more than a token")],
+    [("wrong", "401: Invalid API key; the token is wrong"), ("", "holds no token"), ("two words", "not a token")],
 )
 def test_a_token_that_is_none_is_told(run, tmp_path, content, says):
     """A wrong token, an empty file, and a file with something else in it."""
@@ -213,8 +216,8 @@ def test_what_is_no_grafana_is_told(run, grafana):
     grafana.is_something_else = True
     other = run("diff")
 
-    assert (1, True) == (bare.exit_code, "'grafana.example' is no address of a Grafana" in bare.output), bare.output
-    assert (1, True) == (other.exit_code, "something else than Grafana's API" in other.output), other.output
+    assert (1, True) == (bare.exit_code, "'grafana.example' is not a Grafana URL" in bare.output), bare.output
+    assert (1, True) == (other.exit_code, "does not answer like Grafana's API" in other.output), other.output
 
 
 def test_diff_says_what_differs_and_fails(run, grafana):

@@ -84,7 +84,7 @@ def test_a_file_that_is_not_there_is_one_sentence(tmp_path):
         ([], "no servers to watch: give -f outrider.yaml, or -server NAME=HOST:PORT"),
         (["-server", "127.0.0.1:4646"], "-server '127.0.0.1:4646': a target needs a name; write NAME=HOST:PORT"),
         (["-server", "s1=nowhere"], "the address 'nowhere' of s1 is not host:port; write NAME=HOST:PORT"),
-        (["-server", "s1=h:1", "-server", "s1=h:2"], "the name 's1' stands twice"),
+        (["-server", "s1=h:1", "-server", "s1=h:2"], "the name 's1' is listed twice"),
         (["-server", "s1=h:1", "-poll", "soon"], "'soon' is not a duration"),
         (["-server", "s1=h:1", "-poll", "10ms"], "poll is 0.01s; write 1s to 600s"),
         (["-server", "s1=h:1", "-listen", "4650"], "-listen '4650': write HOST:PORT, such as 127.0.0.1:4650"),

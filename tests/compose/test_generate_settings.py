@@ -102,7 +102,7 @@ regions:
         (MINIMAL + "cluster: b\n", "o.yaml:7: cluster appears twice; keep one"),
         (MINIMAL + "exporters: [{name: e, address: nowhere}]\n", "exporters[0].address is 'nowhere'; write host:port"),
         (MINIMAL + "regions: []\n", "is at the same level as `regions`; move it into one of the regions"),
-        (MINIMAL + 'clients: [{name: server-1, address: "a:1"}]\n', "the name 'server-1' stands twice; rename one"),
+        (MINIMAL + 'clients: [{name: server-1, address: "a:1"}]\n', "the name 'server-1' is listed twice; rename one"),
         (MINIMAL + "clients:\n  - {name: c, address: a}\n", "o.yaml:8: clients[0].address is 'a'; write host:port"),
         (
             MINIMAL + "receivers:\n  - name: x\n",

@@ -172,7 +172,7 @@ def test_the_commands_list_and_end_a_running_cluster(watched):
 
 def test_a_port_without_a_holder_says_so():
     """Where nobody is seen on a port, that is said."""
-    assert "may not see" in holder_of(1)
+    assert "cannot see" in holder_of(1)
 
 
 def test_stop_returns_when_every_task_has_ended(tmp_path):

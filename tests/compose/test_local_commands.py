@@ -34,7 +34,7 @@ def test_missing_programs_name_the_remedy(run, tmp_path):
     result = run(up_command)
 
     assert 1 == result.exit_code
-    assert "`make up` and `outrider tools fetch` bring it" in result.output
+    assert "run `make up` or `outrider tools fetch` to download it" in result.output
     assert not (tmp_path / ".outrider/local/state.json").exists()
 
 

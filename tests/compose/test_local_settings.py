@@ -24,7 +24,7 @@ def test_the_default_ports_are_those_of_nomad_and_its_neighbours():
     [
         ({"servers": 0}, "--servers 0"),
         ({"clients": 21}, "--clients 21"),
-        ({"raft_multiplier": 11}, "raft_multiplier 11: take 1 to 10"),
+        ({"raft_multiplier": 11}, "raft_multiplier 11: write 1 to 10"),
         ({"port_base": 65_530}, "--port-base"),
         ({"prometheus_port": 4647}, "--prometheus-port"),
         ({"receiver_port": 9093}, "both listen on port 9093"),

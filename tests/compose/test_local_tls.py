@@ -145,5 +145,5 @@ def test_a_cluster_without_tls_has_nothing_of_it(tmp_path):
         api_of(settings, settings.agents[0], 5.0).ca_cert,
     )
     assert any("-address=http://127.0.0.1:4646" in line for line in _asking(settings, "outrider"))
-    with pytest.raises(ValueError, match="speaks no TLS"):
+    with pytest.raises(ValueError, match="does not use TLS"):
         renew_certificate(settings, "server-1", NOW)

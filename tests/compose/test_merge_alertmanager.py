@@ -250,7 +250,7 @@ def test_a_receiver_of_theirs_must_be_there():
     with pytest.raises(SettingsError) as said:
         merged(merged(THEIRS), wanted=["oncall"])
 
-    assert "there is no receiver 'oncall', which outrider.yaml names; there are default, db, web, pages, null" in str(
+    assert "'oncall', but this file does not define it; this file defines default, db, web, pages, null" in str(
         said.value
     )
 
@@ -273,19 +273,19 @@ def test_with_a_receiver_of_theirs_there_is_no_whole_file(tmp_path):
     assert "was not written" not in both.output
     assert not (out / "alertmanager.yml").exists()
     assert "receiver: pages" in (out / "merged/alertmanager.yml").read_text()
-    assert "there is no receiver 'pages', which outrider.yaml names" in missing.output
+    assert "outrider.yaml names the receiver 'pages', but this file does not define it" in missing.output
 
 
 @pytest.mark.parametrize(
     ("text", "error"),
     [
-        ("", "theirs.yml:1: this is no Alertmanager configuration; name another file"),
-        ("- a\n", "theirs.yml:1: this is no Alertmanager configuration"),
-        ("global: {}\n", "theirs.yml:1: there is no route, so this is no Alertmanager configuration"),
+        ("", "theirs.yml:1: this is not an Alertmanager configuration; name another file"),
+        ("- a\n", "theirs.yml:1: this is not an Alertmanager configuration"),
+        ("global: {}\n", "theirs.yml:1: there is no route, so this is not an Alertmanager configuration"),
         ("a: [\n", "theirs.yml:2: this is not YAML"),
         (
             "x: &x {routes: []}\nroute:\n  <<: *x\n  receiver: a\n",
-            "theirs.yml:3: route may have its routes by `<<`; write `routes:` out below it",
+            "theirs.yml:3: `route` may inherit its routes through the YAML merge key `<<`; write `routes:` directly under `route`",
         ),
     ],
 )

@@ -130,7 +130,7 @@ def test_each_command_refuses_a_bad_token_without_repeating_it(command, monkeypa
 
     done = run(command)
 
-    assert "NOMAD_TOKEN: holds more than a token" in done.output
+    assert "NOMAD_TOKEN: holds text that is not a token" in done.output
     assert (True, False) == (done.exit_code > 0, SECRET in done.output)
 
 

@@ -10,9 +10,9 @@ from compose.settings.receiver_warnings import receiver_warnings
 @pytest.mark.parametrize(
     ("channel", "warning"),
     [
-        ("msteams: {webhook_url_file: /etc/teams}", "receiver x: Microsoft has retired the connectors of Teams, so nothing may arrive: use msteamsv2"),
-        ("raw: {msteams_configs: [{webhook_url_file: /etc/teams}]}", "receiver x: Microsoft has retired the connectors of Teams"),
-        ("opsgenie: {api_key_file: /etc/key}", "receiver x: Opsgenie and its API end in April 2027: move the team to Jira Service Management"),
+        ("msteams: {webhook_url_file: /etc/teams}", "receiver x: Microsoft has retired Teams connectors, so notifications may not arrive: use msteamsv2"),
+        ("raw: {msteams_configs: [{webhook_url_file: /etc/teams}]}", "receiver x: Microsoft has retired Teams connectors"),
+        ("opsgenie: {api_key_file: /etc/key}", "receiver x: Opsgenie and its API end in April 2027. Move the team to Jira Service Management"),
         ("opsgenie: {api_key_file: /etc/key, api_url: 'https://api.atlassian.com/jsm/ops/integration/'}", ""),
         ("raw: {opsgenie_configs: [{api_key_file: /etc/key}]}", "receiver x: Opsgenie and its API end in April 2027"),
         ("raw: {email_configs: [{to: a, smarthost: 'b:465'}]}", "receiver x: set `require_tls` to false. Otherwise, Alertmanager versions before 0.31 send no email on port 465"),

@@ -126,7 +126,7 @@ mute_times:
         ("{name: x, telegram: {bot_token: hunter2, chat_id: 1}}", "into a file and set bot_token_file"),
         ('{name: x, pagerduty: {routing_key_file: /k, url: "http://u:hunter2@a/"}}', "url holds a secret; put the URL into a file"),
         ('{name: x, opsgenie: {api_key_file: /k, api_url: "http://u:hunter2@a/"}}', "api_url holds a secret; remove the secret from the URL"),
-        ("{name: x, raw: {pushover_configs: [{token: hunter2}]}}", "o.yaml:5: receivers[0].raw.pushover_configs[0].token of receiver 'x' holds a secret; put it into a file and name it in token_file"),
+        ("{name: x, raw: {pushover_configs: [{token: hunter2}]}}", "o.yaml:5: receivers[0].raw.pushover_configs[0].token of receiver 'x' holds a secret; put the secret into a file, and name that file in token_file"),
         ("{name: x, raw: {}}", "raw of receiver 'x' is empty; write a list such as pushover_configs"),
         ("{name: x, raw: {pushover_configs: {}}}", "is not a list of settings"),
         ("{name: x, slack: {chanel: a, api_url_file: /s}}", "slack.chanel is not a known setting; did you mean 'channel'?"),
@@ -139,7 +139,7 @@ mute_times:
         ('{name: x, webhook: {url: "http://a/"}, mute: [nights]}', "mute names 'nights', which is not in `mute_times`; add it there"),
         ('{name: x, webhook: {url: "http://a/"}, teams: {a: b}}', "teams is not a single value; write it on one line"),
         ('{name: x, webhook: {url: "http://a/"}, teams: [""]}', "teams is a list with entries that are not text"),
-        ('{name: x, webhook: {url: "http://a/", password_file: /p}}', "webhook.password_file stands without username; add it"),
+        ('{name: x, webhook: {url: "http://a/", password_file: /p}}', "webhook.password_file is set without username; add username"),
     ],
 )  # fmt: skip
 def test_a_mistake_is_named_by_place_value_and_remedy(text, error):

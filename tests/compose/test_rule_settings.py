@@ -55,7 +55,7 @@ rules:
         ("rules: {NomadCommitSlow: {limit: 0.5}}", "rules.NomadCommitSlow.limit is '0.5'; it must be 1 ms to 60000 ms"),
         (
             "rules: {NomadServerDown: {for: 5s}}",
-            "`for` is 5s, and NomadMetricsMissing, which silences it, may take longer to fire",
+            "`for` is 5s, but NomadMetricsMissing inhibits this alert and may take longer to fire",
         ),
         (
             "rules: {NomadServerDown: {severity: bad}}",

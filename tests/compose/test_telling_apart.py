@@ -82,7 +82,7 @@ def test_a_client_that_is_no_server_stays_a_client():
 
 def test_one_name_for_two_addresses_is_refused():
     """Two agents of one name would be one in every alert."""
-    with pytest.raises(SettingsError, match="the name 'n1' stands twice"):
+    with pytest.raises(SettingsError, match="the name 'n1' is listed twice"):
         parse_settings(BOTH + '  - {name: n1, address: "127.0.0.84:4646"}\n')
 
 

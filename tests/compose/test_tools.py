@@ -90,8 +90,8 @@ def test_programs_that_are_too_old_are_named_with_the_remedy(tmp_path, monkeypat
     with pytest.raises(ToolError) as said:
         tools.fetch(tmp_path / "tools")
 
-    assert f"{tmp_path}/prometheus is 2.31, and what we write needs 2.42 or later" in str(said.value)
-    assert f"{tmp_path}/alertmanager is 0.23, and what we write needs 0.25 or later" in str(said.value)
+    assert f"{tmp_path}/prometheus is 2.31, but the generated files need 2.42 or later" in str(said.value)
+    assert f"{tmp_path}/alertmanager is 0.23, but the generated files need 0.25 or later" in str(said.value)
     assert "https://prometheus.io/download/" in str(said.value)
     assert "tool is" not in str(said.value)
 

@@ -290,8 +290,8 @@ def test_an_alert_of_many_clients_is_one_line(serve):
 @pytest.mark.parametrize(
     ("arguments", "said"),
     [
-        (["--address", "server-1:4646"], "write one such as http://127.0.0.1:4646"),
-        (["--prometheus", "9090"], "write one such as http://127.0.0.1:9090"),
+        (["--address", "server-1:4646"], "write a URL such as http://127.0.0.1:4646"),
+        (["--prometheus", "9090"], "write a URL such as http://127.0.0.1:9090"),
         (["--watch", "soon"], "'soon' is not a duration: write 2, 2s or 1m"),
         (["--watch", "0"], "0 is too short: write 0.5s or more"),
     ],

@@ -65,10 +65,10 @@ def test_the_generated_dashboards_have_only_panels_that_are_drawn():
     ("text", "said"),
     [
         ("{", "x.json is not JSON"),
-        ("[]", "x.json is no dashboard of Grafana: it has no title or no panels"),
+        ("[]", "x.json is not a Grafana dashboard: it has no title or no panels"),
         (
             '{"title": "T", "panels": [{"type": "stat"}]}',
-            "x.json has a part of a form that no dashboard has: KeyError('gridPos')",
+            "x.json does not have the structure of a Grafana dashboard: KeyError('gridPos')",
         ),
     ],
 )
@@ -86,7 +86,7 @@ def test_a_folder_without_dashboards_and_a_uid_twice_are_refused(tmp_path):
         read_folder(tmp_path)
     write_folder(tmp_path)
     (tmp_path / "again.json").write_text(json.dumps(EVERY_KIND))
-    with pytest.raises(ModelError, match="uid 'every-kind' belongs to another"):
+    with pytest.raises(ModelError, match="uid 'every-kind' is also used by another"):
         read_folder(tmp_path)
 
 
@@ -136,7 +136,9 @@ def test_queries_of_variables_are_understood(query, label, selector):
 
 def test_a_query_of_a_variable_that_is_not_known_is_said():
     """It names the variable and a form that is."""
-    with pytest.raises(ValueError, match=r"variable v: 'label_names\(\)' is not drawn here; write label_values"):
+    with pytest.raises(
+        ValueError, match=r"variable v: 'label_names\(\)' is not supported by the preview; write label_values"
+    ):
         asked(Variable(name="v", label="v", type="query", query="label_names()"), {})
 
 
@@ -271,7 +273,7 @@ def test_one_value_is_made_of_many(calculation, value):
 
 def test_an_unknown_calculation_is_said():
     """It is not shown as something else."""
-    with pytest.raises(ValueError, match="the calculation 'p99' is not drawn here"):
+    with pytest.raises(ValueError, match="the calculation 'p99' is not supported by the preview"):
         reduced([1], "p99")
 
 
@@ -337,7 +339,7 @@ def test_tables_are_merged_renamed_and_sorted():
         name: frame.shown[name] for name in frame.columns
     }
     assert [("a", 3, 4), ("b", 1, 2)] == [tuple(line[name] for name in frame.columns) for line in frame.lines]
-    assert ["the transformation 'spin' is not drawn here"] == frame.notes
+    assert ["the transformation 'spin' is not supported by the preview"] == frame.notes
 
 
 def test_lines_are_merged_by_the_columns_that_all_have():
@@ -441,7 +443,7 @@ def test_a_panel_of_a_form_that_is_not_known_leaves_the_others():
 
     failed = re.findall(r'<p class="failed">(.*?)</p>', text)
     assert 4 == len(failed)
-    assert "this panel cannot be drawn: the calculation &#x27;p99&#x27; is not drawn here" in failed
+    assert "this panel cannot be drawn: the calculation &#x27;p99&#x27; is not supported by the preview" in failed
     assert 2 == sum("unterminated subpattern" in each for each in failed)
     assert 1 == text.count('<div class="stat-value">1</div>')
 

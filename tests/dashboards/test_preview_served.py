@@ -278,7 +278,7 @@ def test_the_first_page_lists_all(page):
         ("/d/nothing", 404, "There is no dashboard at /d/nothing"),
         ("/etc/passwd", 404, "There is no dashboard at /etc/passwd"),
         ("/static/../page.py", 404, "There is no dashboard at"),
-        ("/d/other?from=yesterday", 400, "'yesterday' is no time: write now-1h"),
+        ("/d/other?from=yesterday", 400, "'yesterday' is not a time: write now-1h"),
         ("/d/other?from=now&to=now-1h", 400, "is empty: choose an end after its start"),
     ],
 )

@@ -216,7 +216,7 @@ def test_the_command_line_without_a_certificate_is_told(cluster):
     bare = cluster.outrider("server", "members", NOMAD_CLIENT_CERT="", NOMAD_CLIENT_KEY="")
 
     assert 1 == bare.returncode
-    assert "no client certificate was shown" in bare.stderr
+    assert "no client certificate was sent" in bare.stderr
     wait_until(lambda: cluster.servers[1].refusals(at, "http"), 30, "the log says it")
     assert "it shows no certificate" in cluster.servers[1].refusals(at, "http")[0]
 

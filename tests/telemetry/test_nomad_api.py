@@ -207,8 +207,8 @@ def test_writes_send_json(server, connect):
 @pytest.mark.parametrize(
     ("settings", "message"),
     [
-        ({"address": "127.0.0.1:4646"}, "is no URL of an agent"),
-        ({"address": "unix:///run/nomad.sock"}, "is no URL of an agent"),
+        ({"address": "127.0.0.1:4646"}, "is not the URL of an agent"),
+        ({"address": "unix:///run/nomad.sock"}, "is not the URL of an agent"),
         ({"client_cert": "a.pem"}, "set both or neither"),
     ],
 )

@@ -60,8 +60,8 @@ def test_a_range_is_asked_with_its_step():
         ),
         (Answer("", 302, {"Location": "/login"}), PrometheusUnreachable, "answered 302 but not with Prometheus's API"),
         (Answer("[" * 100_000), PrometheusUnreachable, "answered 200 but not with Prometheus's API"),
-        (data("stream", []), PrometheusUnreachable, "answered what no Prometheus does"),
-        (data("vector", [{"value": [7, "1"]}]), PrometheusUnreachable, "answered what no Prometheus does"),
+        (data("stream", []), PrometheusUnreachable, "not in Prometheus's format"),
+        (data("vector", [{"value": [7, "1"]}]), PrometheusUnreachable, "not in Prometheus's format"),
     ],
 )
 def test_what_is_no_answer_says_so(answer, failure, said):
@@ -126,5 +126,5 @@ def test_a_password_in_the_address_is_not_repeated():
 @pytest.mark.parametrize("url", ["", "localhost:9090", "ftp://x", "http://"])
 def test_what_is_no_url_is_refused(url):
     """With an example of one."""
-    with pytest.raises(ValueError, match=r"write one such as http://127\.0\.0\.1:9090"):
+    with pytest.raises(ValueError, match=r"write a URL such as http://127\.0\.0\.1:9090"):
         Prometheus(url)

@@ -197,7 +197,7 @@ def test_options_enable_and_forbid_raw_exec(tmp_path, options, enabled):
         ),
         (
             LONE_SERVER + 'telemetry { datadog_tags = ["env:prod"] }',
-            'telemetry.datadog_tags is "env:prod", but datadog_address is empty: nothing is sent that could carry them.',
+            'telemetry.datadog_tags is "env:prod", but datadog_address is empty: the tags are not used.',
         ),
     ],
 )
@@ -407,7 +407,7 @@ def test_the_environment_stands_between_files_and_flags(tmp_path):
         ),
         (
             LONE_SERVER + 'telemetry { collection_interval = "2m" }',
-            "0.hcl:6: telemetry.collection_interval is 120 s, but a series disappears 60 s after",
+            "0.hcl:6: telemetry.collection_interval is 120 s, but a series expires 60 s after",
         ),
         (
             LONE_SERVER + 'telemetry { in_memory_retention_period = "5s" }',
@@ -415,7 +415,7 @@ def test_the_environment_stands_between_files_and_flags(tmp_path):
         ),
         (
             LONE_SERVER + 'telemetry { statsd_address = "localhost" }',
-            '0.hcl:6: telemetry.statsd_address = "localhost" is no address: write host:port, such as 127.0.0.1:8125',
+            '0.hcl:6: telemetry.statsd_address = "localhost" is not an address: write host:port, such as 127.0.0.1:8125',
         ),
         (
             LONE_SERVER + 'telemetry { disable_quota_utilization_metrics = "maybe" }',

@@ -135,7 +135,7 @@ async def test_stopping_does_not_wait_for_handshakes(serve, files):
 @pytest.mark.parametrize(
     ("keys", "words"),
     [
-        ({}, "no client certificate was shown"),
+        ({}, "no client certificate was sent"),
         ({"tls_server_name": "server.eu.nomad", "mine": True}, "tls: failed to verify certificate"),
         ({"ca_cert": "", "mine": True}, "tls: failed to verify certificate"),
     ],

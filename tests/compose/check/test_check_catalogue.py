@@ -82,7 +82,7 @@ def test_an_address_that_is_no_url_is_refused(check):
     done = check(flags=["--address", "server-1:4646"])
 
     assert 2 == done.exit_code
-    assert "write one such as http://127.0.0.1:4646" in done.output
+    assert "write a URL such as http://127.0.0.1:4646" in done.output
 
 
 def test_what_lacks_only_for_a_moment_is_no_finding():

@@ -49,5 +49,5 @@ def test_an_alert_finds_its_receivers_as_in_alertmanager(labels, receivers):
 @pytest.mark.parametrize("status", [None, [], {"config": {"original": "{}"}}, {"config": {"original": "a: ["}}])
 def test_another_answer_is_refused(status):
     """Such as that of a Prometheus, or a page."""
-    with pytest.raises(ValueError, match=r"no status of an Alertmanager|this is not YAML"):
+    with pytest.raises(ValueError, match=r"not an Alertmanager status|this is not YAML"):
         read_routing(status)

@@ -70,9 +70,9 @@ def test_contact_is_read_in_seconds(text, seconds):
         (lambda body: bodies.node_counts([body]), {"Status": "ready"}, "SchedulingEligibility"),
         (lambda body: bodies.statuses([body], ("a",)), "text", "Expected `object`"),
         (bodies.counted, {"Count": -1}, r"\$\.Count"),
-        (bodies.own_view, recorded("agent-self-client"), "no server"),
+        (bodies.own_view, recorded("agent-self-client"), "not a server"),
         (bodies.own_view, WITHOUT_TERM, r"\$\.stats\.raft\.term"),
-        *((bodies.contact_seconds, text, "no duration") for text in ("soon", "-3s", "5", "1m banana")),
+        *((bodies.contact_seconds, text, "not a duration") for text in ("soon", "-3s", "5", "1m banana")),
     ],
 )
 def test_what_is_no_such_body_is_an_error_with_its_place(understand, body, place):

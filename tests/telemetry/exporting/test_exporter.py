@@ -134,7 +134,7 @@ def test_it_answers_before_any_server_did(run, servers):
     assert (200, "ok\n") == running.get("/livez")
     with pytest.raises(urllib.error.HTTPError) as caught:
         running.get("/healthz")
-    assert (503, b"jobs are not watched: starting; wait until they are read\n") == (
+    assert (503, b"jobs are not watched: starting; wait until the exporter has read the jobs\n") == (
         caught.value.code,
         caught.value.read(),
     )
@@ -237,8 +237,8 @@ def test_a_port_in_use_is_an_error(run):
     ("options", "said"),
     [
         ({"servers": ()}, "no server to watch"),
-        ({"servers": (("a", "h:1"), ("a", "h:2"))}, "the name 'a' stands twice"),
-        ({"servers": (("a", "h:1"), ("b", "h:1"))}, "the address 'h:1' stands twice"),
+        ({"servers": (("a", "h:1"), ("a", "h:2"))}, "the name 'a' is listed twice"),
+        ({"servers": (("a", "h:1"), ("b", "h:1"))}, "the address 'h:1' is listed twice"),
         ({"poll_seconds": 0.5}, "poll is 0.5s; write 1s to 600s"),
         ({"list_seconds": 1.0}, "lists is 1s; write 5s to 600s"),
         ({"timeout_seconds": 0.0}, "timeout is 0s"),

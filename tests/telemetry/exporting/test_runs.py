@@ -260,7 +260,10 @@ def test_an_older_state_of_an_allocation_changes_nothing():
     [
         (Schedule(Enabled=True, Specs=["0 * * * *", "0 0 * * fri-mon"]), "'fri-mon' match nothing"),
         (Schedule(Enabled=True, Spec="0 * * * *", TimeZone="Mars/Olympus"), "'Mars/Olympus' is not known"),
-        (Schedule(Enabled=True, Spec="0 * * * *", TimeZone="Local"), "'Local' is the leader's"),
+        (
+            Schedule(Enabled=True, Spec="0 * * * *", TimeZone="Local"),
+            "the leader's time zone, which 'Local' stands for",
+        ),
     ],
 )
 def test_a_schedule_that_cannot_be_read_is_reported(schedule, problem):

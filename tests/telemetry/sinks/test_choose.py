@@ -35,15 +35,15 @@ def test_an_address_is_a_sink(key, name, line):
 @pytest.mark.parametrize(
     ("text", "wrong"),
     [
-        ("localhost", "is no address: write host:port"),
-        (":8125", "is no address: write host:port"),
-        ("::1:8125", "is no address: write host:port"),
-        ("[]:8125", "is no address: write host:port"),
+        ("localhost", "is not an address: write host:port"),
+        (":8125", "is not an address: write host:port"),
+        ("::1:8125", "is not an address: write host:port"),
+        ("[]:8125", "is not an address: write host:port"),
         ("localhost:", 'has the port "": write a number from 1 to 65535'),
         ("localhost:http", 'has the port "http": write a number'),
         ("localhost:0", 'has the port "0": write a number'),
         ("localhost:65536", 'has the port "65536": write a number'),
-        ("[localhost]:8125", "has brackets around what is no IPv6 address"),
+        ("[localhost]:8125", "has brackets around a host that is not an IPv6 address"),
     ],
 )
 @pytest.mark.parametrize("key", ["statsd_address", "statsite_address", "datadog_address"])

@@ -155,7 +155,7 @@ def test_a_name_that_cannot_be_asked_for_is_unknown(caplog, connect):
     sink.turn()
 
     assert 1 == sink.dropped
-    assert "no name of a host" in caplog.text
+    assert "not a valid host name" in caplog.text
 
 
 def test_a_sink_survives_what_nobody_expected(udp, caplog, monkeypatch):
