@@ -87,7 +87,7 @@ def credentials_in(file: Path, url: str, note: Callable[[str], object]) -> Crede
     try:
         return credentials_for(url, load_settings(file) if file.exists() else None)
     except SettingsError as error:
-        note(f"the login for Prometheus in the settings is not used: {error}")
+        note(f"the Prometheus login from the settings file is not used: {error}")
         return Credentials()
 
 

@@ -31,8 +31,9 @@ def refusal(settings: Settings) -> str:
     region = unserved[0]
     reason, otherwise = _reason(rules)
     return (
-        f"{reason}, so Nomad's own metrics cannot show an outage reliably. The rules need the verdicts of `outrider serve`, "
-        f"and region {region.name} of cluster {region.cluster or rules.cluster} has none. To fix this, {_ADD_SERVE}.{otherwise}"
+        f"{reason}, so Nomad's own metrics cannot show an outage reliably. The rules need the metrics of `outrider "
+        f"serve`, which is not configured for region {region.name} of cluster {region.cluster or rules.cluster}. To fix "
+        f"this, {_ADD_SERVE}.{otherwise}"
     )
 
 
@@ -41,11 +42,14 @@ def form_warnings(rules: RuleSettings) -> Iterator[str]:
     if rules.form is Form.STANDARD and rules.times.evaluation_interval_seconds > FAST_SECONDS:
         yield (
             f"{_interval(rules)} and `backend.form` is standard, so the rules can miss an outage of several minutes. "
-            f"Remove `backend.form`, {_ADD_SERVE}."
+            f"Remove `backend.form`. Then {_ADD_SERVE}."
         )
     for alert, instead in LEFT_OUT.items():
         if rules.needs_verdicts and alert in rules.choices and rules.choices[alert].enabled:
-            yield f"`rules.{alert}` has no effect, because the form {rules.form.value} lacks that alert. {instead}"
+            yield (
+                f"`rules.{alert}` has no effect, because the `{rules.form.value}` form of the rules does not have that "
+                f"alert. {instead}"
+            )
 
 
 def form_notes(rules: RuleSettings) -> Iterator[str]:
@@ -59,8 +63,8 @@ def form_notes(rules: RuleSettings) -> Iterator[str]:
     ]
     promise = f" Pages arrive: {', '.join(times)}." if times else ""
     yield (
-        f"the rules have the form `{rules.form.value}`, for {rules.backend.kind.title}.{promise} "
-        "compose/BACKENDS.md says what this form gives up."
+        f"the rules have the form `{rules.form.value}`, for {rules.backend.kind.title}.{promise} compose/BACKENDS.md "
+        "lists the limits of this form."
     )
 
 

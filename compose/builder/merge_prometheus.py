@@ -40,7 +40,7 @@ def merged_prometheus(settings: Settings, theirs: Path, built: Mapping[str, str]
     backend = settings.rules.backend
     if backend.kind is not Kind.PROMETHEUS:
         raise SettingsError(
-            f"{theirs}: `backend` is {backend.kind.value}, so the rules do not belong into this file. Leave out "
+            f"{theirs}: `backend` is {backend.kind.value}, so the rules do not belong in this file. Leave out "
             "--merge-prometheus, and copy the jobs of fragments/scrape_configs.yml to your scraper."
         )
     text = read_text(theirs)

@@ -84,7 +84,7 @@ def _target(up: Result, interval_seconds: float, *, is_agent: bool) -> ScrapeTar
         pool=up.labels.get("job", ""),
         labels=dict(_whole(up.labels)),
         health="up" if up.last else "down",
-        error="" if up.last else "`up` is 0; the scraper's own page of targets shows the cause",
+        error="" if up.last else "`up` is 0; the scraper's Targets page shows the cause",
         interval_seconds=interval_seconds,
         has_nomad_series=is_agent,
     )

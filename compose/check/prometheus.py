@@ -57,7 +57,8 @@ def _backend(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             yield Seen(
                 Weight.WARNING,
                 prometheus.url,
-                "another program scrapes the agents, but the rules were built for a Prometheus that scrapes them itself",
+                "another program scrapes the agents, but the rules were built for a Prometheus that scrapes the agents "
+                "directly",
                 why="If a host dies together with its scraper, the alert comes late or not at all.",
                 remedy=f"Set `backend: {{remote_write: true}}` in outrider.yaml. {_LOAD}",
             )

@@ -70,7 +70,7 @@ class Login:
         except OSError as error:
             problem = f"{shown_path(path)} cannot be read: {error.strerror}; correct the path or the file's mode"
         except NoText as error:
-            problem = f"{path}: {error}; save only the password in it"
+            problem = f"{path}: {error}; save only the password in the file"
         except TokenError as error:
             problem = str(error)
         raise SettingsError(f"backend.{name}: {problem}")
@@ -99,7 +99,8 @@ def read_backend(top: Section) -> tuple[Backend, Times, Login]:
     times = _times(top, backend, section.duration("delay") if section.has("delay") else DELAY_SECONDS[kind])
     if backend.form in {Form.STANDARD, Form.VERDICTS} and not backend.is_plain_prometheus:
         raise section.error(
-            "form", f"is {backend.form.value}, which needs a Prometheus that scrapes by itself; remove the line"
+            "form",
+            f"is {backend.form.value}, which needs a Prometheus that scrapes the agents directly; remove the line",
         )
     if backend.form is Form.STANDARD and times.scrape_interval_seconds > FAST_SECONDS:
         raise section.error(
@@ -147,7 +148,7 @@ def _times(top: Section, backend: Backend, delay_seconds: float) -> Times:
 def _login(section: Section) -> Login:
     for name in ("password", "token"):
         if section.has(name):
-            raise section.error(name, f"does not belong here; put it into a file and name that in {name}_file")
+            raise section.error(name, f"does not belong here; put the secret into a file and set {name}_file")
     given = {each.name: text for each in fields(Login) if (text := section.optional_text(each.name))}
     for one, other in (*_PAIRS, *(pair[::-1] for pair in _PAIRS), ("tenant_header", "tenant")):
         if one in given and other not in given:

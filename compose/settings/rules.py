@@ -69,7 +69,9 @@ def windows_of(top: Section, times: Times) -> Windows:
         value = getattr(chosen, f"{name}_seconds")
         if value < least:
             raise section.error(
-                name, f"is {format_duration(value)}; it must hold four scrapes{gap}, {format_duration(least)} at least"
+                name,
+                f"is {format_duration(value)}; it must be at least {format_duration(least)}, to cover four "
+                f"scrapes{gap}",
             )
     return chosen
 

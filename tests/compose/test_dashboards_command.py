@@ -166,7 +166,7 @@ def set_up_same_title(grafana):
         (lambda grafana: setattr(grafana, "is_viewer", True), "403: You'll need additional permissions"),
         (
             lambda grafana: setattr(grafana, "is_contended", True),
-            "412: The dashboard has been changed by someone else; it was",
+            "412: The dashboard has been changed by someone else; someone else saved",
         ),
         (
             lambda grafana: grafana.folders.update(x={"uid": "x", "title": "Outrider"}),

@@ -100,7 +100,7 @@ def test_a_prometheus_that_receives_the_agents_series_gets_no_job_for_them(tmp_p
 
 def test_rules_for_another_back_end_are_not_merged_into_a_scraper(tmp_path):
     """That Prometheus would evaluate them a second time."""
-    with pytest.raises(SettingsError, match="`backend` is mimir, so the rules do not belong into this file"):
+    with pytest.raises(SettingsError, match="`backend` is mimir, so the rules do not belong in this file"):
         merged(tmp_path, SERVE + "backend: mimir")
 
 

@@ -178,7 +178,7 @@ def test_an_exporter_is_scraped_where_one_is_wanted():
     assert [("exporter", "127.0.0.1:4650")] == [(target.name, target.address) for target in region.exporters]
     assert () == without.exporters
     assert (4650,) == chosen.ports["exporter"]
-    with pytest.raises(ValueError, match="both listen on port 9090: --exporter-port"):
+    with pytest.raises(ValueError, match="both listen on port 9090: choose other ports with --exporter-port"):
         LocalSettings(exporter_port=9090)
 
 

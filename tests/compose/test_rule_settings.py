@@ -78,7 +78,7 @@ rules:
             "selectors: {servers: job=nomad}",
             "selectors.servers is 'job=nomad'; write PromQL label matchers without the braces",
         ),
-        ("windows: {mean: 10s}", "windows.mean is 10s; it must hold four scrapes, 22s at least"),
+        ("windows: {mean: 10s}", "windows.mean is 10s; it must be at least 22s, to cover four scrapes"),
         ("prometheus: [a]", "prometheus is 'a'; write host:port"),
         ("alertmanager: ['a:1', 'a:1']", "alertmanager is ['a:1', 'a:1']; list each address only once"),
         ("replica_label: replica", "replica_label is 'replica', which is not in `external_labels`; add it there"),
