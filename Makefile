@@ -197,7 +197,7 @@ build: $(RUNS) ## Write compose/generated from compose/outrider.yaml.
 	@$(BIN)/outrider build -f compose/outrider.yaml -o compose/generated
 
 generated: $(RUNS) build ## Write every generated file.
-	@for page in telemetry.render agent.config.telemetry_page alert_rules.output.alerts_page alert_rules.output.receivers_page compose.check.checks tests.compatibility.pages; do \
+	@for page in telemetry.render agent.config.telemetry_page alert_rules.output.alerts_page alert_rules.output.rules_page alert_rules.output.receivers_page compose.check.checks tests.compatibility.pages; do \
 		$(BIN)/python -m $$page || exit 1; done
 
 lock: $(TESTS) ## Choose the newest allowed versions anew and write the locks.

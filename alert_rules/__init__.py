@@ -7,7 +7,7 @@
     output/        what is written beside the rules: pages for people, the manifest for Kubernetes
 
 An `AlertSpec` (spec.py) and the operator's choices (settings.py) make an `AlertRule` (rule_types.py). `rule_set.py` puts
-all of them into the rule files.
+all of them into the groups of the rule file (groups.py), and `printing.py` lays out their expressions.
 """
 
 from telemetry.former_names import keep_importable

@@ -25,7 +25,7 @@ _GRACE_SECONDS = 600.0
 continue the hold of an alert with a templated label."""
 
 WHY = (
-    "The five operands, in order: 1. A firing alert gets the half. 2. An alert that is back within group_interval keeps its"
+    "The five operands, in order: 1. A firing alert gets the 0.5. 2. An alert that is back within group_interval keeps its"
     " number. 3. Every number stays for a minute after a gap in the evaluations. 4. The next number waits for"
     " repeat_interval. 5. The series ends with a 1, so its last sample is always right."
 )

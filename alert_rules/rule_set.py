@@ -1,7 +1,8 @@
 """All rules in their groups, as they stand in the rule files."""
 
 import math
-from dataclasses import dataclass
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
 from typing import Any
 
 from alert_rules import budget
@@ -10,10 +11,12 @@ from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH
 from alert_rules.groups import RULES_MAX, Group
 from alert_rules.incidents import WHY, incident_number
 from alert_rules.portable import portable, recording_for, slowed, specs_for
+from alert_rules.printing import printed
+from alert_rules.promql import resolve
 from alert_rules.recording.rules import recording_rules
 from alert_rules.recording.series import INCIDENT_NUMBER
 from alert_rules.recording.slow import SLOW_SECONDS
-from alert_rules.rule_types import AlertRule, RecordingRule, RuleError
+from alert_rules.rule_types import AlertRule, Part, RecordingRule, RuleError
 from alert_rules.settings import Choice, RuleSettings, Severity
 from alert_rules.sight import outlasting, outlasting_targets
 from alert_rules.spec import AlertSpec, yielding
@@ -41,6 +44,22 @@ class RuleSet:
         raise KeyError(name)
 
 
+Rule = RecordingRule | Part | AlertRule
+
+
+@dataclass(frozen=True, slots=True)
+class RuleGroup:
+    """One group of the rule file, with its rules in the order of their evaluation."""
+
+    name: str
+    subject: Group
+    rules: tuple[Rule, ...]
+
+    def interval_seconds(self, settings: RuleSettings) -> float:
+        """Return how often the group is evaluated."""
+        return SLOW_SECONDS if self.subject is Group.USAGE else settings.times.evaluation_interval_seconds
+
+
 def rule_set(settings: RuleSettings) -> RuleSet:
     """Return the rules that *settings* give; raise RuleError when a chosen number or hold cannot be."""
     incident = RecordingRule(record=INCIDENT_NUMBER, group=Group.INCIDENTS, expr=incident_number(settings), why=WHY)
@@ -57,6 +76,9 @@ def rule_set(settings: RuleSettings) -> RuleSet:
             else _stateful(spec, rule, alerts, settings)
         )
     alerts[DEAD_MANS_SWITCH.alert] = DEAD_MANS_SWITCH.rule(settings, 0.0)
+    if not settings.is_portable:  # that form counts every link of a chain
+        for name, rule in alerts.items():
+            alerts[name] = replace(rule, onset=rule.onset.plus(evaluations=_crossings(rule, recording)))
     return RuleSet(recording=tuple(recording), alerts=tuple(alerts.values()))
 
 
@@ -70,19 +92,21 @@ def _stateful(spec: AlertSpec, rule: AlertRule, earlier: dict[str, AlertRule], s
     return outlasting(rule) if spec.is_owned and not spec.is_portable else rule
 
 
-def rule_groups(rules: RuleSet) -> dict[str, list[RecordingRule | AlertRule]]:
-    """Return the rules of each group in the order of their evaluation, by the group's name.
+def rule_groups(rules: RuleSet) -> list[RuleGroup]:
+    """Return the groups that have rules. The constants fill as many groups as the regions need.
 
-    Raises RuleError for a group with too many rules. The constants fill as many groups as the regions need.
+    Raises RuleError for any other group with too many rules.
     """
-    groups: dict[str, list[RecordingRule | AlertRule]] = {}
+    groups = []
     for group in Group:
-        members: list[RecordingRule | AlertRule] = [rule for rule in rules.recording if rule.group is group]
-        members += [rule for rule in rules.alerts if rule.group is group]
+        members: list[Rule] = [rule for rule in rules.recording if rule.group is group]
+        for alert in (rule for rule in rules.alerts if rule.group is group):
+            members += [*(part for part in alert.named()[0] if part not in members), alert]
         if len(members) > RULES_MAX and group is not Group.EXPECTED:
             raise RuleError(f"{group.title} has {len(members)} rules: move some to another group, to have {RULES_MAX}")
         for number, first in enumerate(range(0, len(members), RULES_MAX), start=1):
-            groups[f"{group.title}-{number}" if first else group.title] = members[first : first + RULES_MAX]
+            name = f"{group.title}-{number}" if first else group.title
+            groups.append(RuleGroup(name, group, tuple(members[first : first + RULES_MAX])))
     return groups
 
 
@@ -90,34 +114,53 @@ def rule_files(settings: RuleSettings) -> dict[str, dict[str, Any]]:
     """Return the rule files: name relative to prometheus.yml, to content."""
     groups = [
         {
-            "name": name,
+            "name": group.name,
             # Without its own interval, a group is evaluated once a minute by default.
-            "interval": format_duration(
-                SLOW_SECONDS if rules[0].group is Group.USAGE else settings.times.evaluation_interval_seconds
-            ),
-            "rules": [
-                rule.document(settings.links, settings.dialect)
-                if isinstance(rule, AlertRule)
-                else rule.document(settings.dialect)
-                for rule in rules
-            ],
+            "interval": format_duration(group.interval_seconds(settings)),
+            "rules": [_document(rule, settings) for rule in group.rules],
         }
-        for name, rules in rule_groups(rule_set(settings)).items()
+        for group in rule_groups(rule_set(settings))
     ]
     return {NOMAD_FILE: {"groups": groups}}
+
+
+def _document(rule: Rule, settings: RuleSettings) -> dict[str, Any]:
+    dialect = settings.dialect
+    if isinstance(rule, AlertRule):
+        return rule.document(settings.links, dialect) | {"expr": printed(dialect.expression(rule.named()[1]))}
+    return rule.document(dialect)
 
 
 def rule_comments(settings: RuleSettings) -> dict[str, str]:
     """Return the comment above each group, recorded series and alert of the rule files, by its name."""
     comments = {}
-    for name, rules in rule_groups(rule_set(settings)).items():
-        comments[name] = rules[0].group.value
-        for rule in rules:
-            if isinstance(rule, AlertRule):
-                comments[rule.alert] = rule.why
-            else:
-                comments[rule.record.name] = f"{rule.record.meaning} {rule.why}"
+    for group in rule_groups(rule_set(settings)):
+        comments[group.name] = group.subject.value
+        for rule in group.rules:
+            match rule:
+                case AlertRule():
+                    comments[rule.alert] = rule.why
+                case Part():
+                    comments[rule.series] = rule.why
+                case RecordingRule():
+                    comments[rule.record.name] = f"{rule.record.meaning} {rule.why}"
     return comments
+
+
+def _crossings(rule: AlertRule | RecordingRule, recording: Sequence[RecordingRule]) -> int:
+    """Return by how many evaluations *rule* can be late: one for each step from a group to another one.
+
+    Constants are never late, and the onsets include the interval of the slow group.
+    """
+    read = resolve(rule.expr).metrics
+    return max(
+        (
+            _crossings(each, recording) + (each.group is not rule.group)
+            for each in recording
+            if each.record.name in read and each is not rule and each.group not in {Group.EXPECTED, Group.USAGE}
+        ),
+        default=0,
+    )
 
 
 def _hold_seconds(spec: AlertSpec, causes: dict[str, AlertRule], settings: RuleSettings) -> float:

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import Any
 
 from alert_rules import budget
@@ -32,6 +32,33 @@ class RuleError(ValueError):
     """A rule that cannot be right; the message names it and says why."""
 
 
+@dataclass(frozen=True, slots=True)
+class Part:
+    """A part of an alert's expression that has a name. The rule file records it directly above the alert, with *why*.
+
+    A restarted Prometheus keeps the last sample of a series for five minutes. So a part must exist in every evaluation,
+    or vanish only together with its inputs: record a value or 0 and 1, and keep the threshold in the alert.
+    """
+
+    name: str
+    expr: str
+    why: str
+
+    @property
+    def series(self) -> str:
+        """The name of the recorded series."""
+        return f"outrider:{self.name}"
+
+    @property
+    def text(self) -> str:
+        """The part as it stands in the whole expression."""
+        return f"({' '.join(self.expr.split())})"
+
+    def document(self, dialect: Dialect = OURS) -> dict[str, Any]:
+        """Return the rule that records the part."""
+        return {"record": self.series, "expr": printed(dialect.expression(self.expr))}
+
+
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AlertRule:
     """One alert.
@@ -59,6 +86,8 @@ class AlertRule:
     """Alertmanager's repeat_interval, for which the number of an incident is remembered."""
     unit: Unit = Unit.COUNT
     condition: str = ""
+    parts: tuple[Part, ...] = ()
+    """The parts of *expr* that have a name. A part may hold earlier ones."""
     labels: Mapping[str, str] = field(default_factory=dict)
     dashboard: View = CLUSTER
     panel: str = ""
@@ -96,12 +125,21 @@ class AlertRule:
         """Labels that every notification of this alert has."""
         return resolve(self.condition or self.expr).shape.labels | {"alertname", "severity"} | set(self.labels)
 
+    def named(self) -> tuple[list[Part], str]:
+        """Return the parts that the expression has, and the expression, each with names in place of its parts."""
+        parts: list[Part] = []
+        expr = self.expr
+        for part in reversed([part for part in self.parts if part.text in self.expr]):
+            parts = [part, *(replace(later, expr=later.expr.replace(part.text, part.series)) for later in parts)]
+            expr = expr.replace(part.text, part.series)
+        return parts, expr
+
     def promised_seconds(self, times: Times) -> float:
         """Return the time from the fault to the notification at most, beyond the condition the summary states."""
         return budget.promised_seconds(self.onset, self.hold_seconds, times) - self.stated_seconds
 
     def document(self, links: Links, dialect: Dialect = OURS) -> dict[str, Any]:
-        """Return the rule as it stands in a rule file."""
+        """Return the rule for a rule file, with its whole expression."""
         document: dict[str, Any] = {"alert": self.alert, "expr": printed(dialect.expression(self.expr))}
         if self.hold_seconds:
             document["for"] = format_duration(self.hold_seconds)

@@ -5,7 +5,7 @@ from dataclasses import replace
 from alert_rules.dialect import CLIENT_ROLE, INCIDENT, SERVER_ROLE
 from alert_rules.owners import SEEING
 from alert_rules.recording.evidence import current
-from alert_rules.rule_types import AlertRule, indented
+from alert_rules.rule_types import AlertRule, Part
 from telemetry.exporting.pages import MEMORY_SECONDS
 from telemetry.scrape.duration import format_duration
 
@@ -27,9 +27,15 @@ def outlasting(rule: AlertRule) -> AlertRule:
     has the value -1, and its description says so. A region that had no seeing exporter within `MEMORY_SECONDS` keeps
     nothing open. Only `ALERTS` tells an alert that fired from one that was pending or had ended.
     """
-    unseen = f"""
-  and on (cluster, region) present_over_time(outrider_jobs_left_out[{_MEMORY}])
-  unless on (cluster, region) ({SEEING})"""
+    unseen = Part(
+        f"jobs_unseen:{rule.group.name.lower()}",
+        f"""
+        0 * group by (cluster, region) ({SEEING})
+        or group by (cluster, region) (present_over_time(outrider_jobs_left_out[{_MEMORY}]))
+        """,
+        "1 while no exporter sees the jobs of a region that had one; otherwise 0. Alerts about jobs that fire then stay"
+        " open, with the value -1.",
+    )
     return _kept(rule, ("cluster", "region", "namespace", "exported_job", "task_group"), unseen, _UNSEEN)
 
 
@@ -40,25 +46,25 @@ def outlasting_targets(rule: AlertRule, window_seconds: float) -> AlertRule:
     """
     window = format_duration(window_seconds)
     scraped = " or ".join(current(f'up{{role="{role}"}}', window) for role in (SERVER_ROLE, CLIENT_ROLE))
-    lost = f"""
-  and on (cluster, region) (
-    min by (cluster, region) (sum by (cluster, region, instance) (last_over_time(outrider_discovery_targets[{_MEMORY}])))
-    > count by (cluster, region) ({scraped})
-  )"""
+    listed = f"sum by (cluster, region, instance) (last_over_time(outrider_discovery_targets[{_MEMORY}]))"
+    lost = Part(
+        "targets_lost",
+        f"min by (cluster, region) ({listed}) > bool count by (cluster, region) ({scraped})",
+        "1 while Prometheus has fewer agents than the discovery listed; otherwise 0. Alerts about clients that fire then"
+        " stay open, with the value -1.",
+    )
     subject = next((name for name in ("instance", "datacenter") if name in rule.surely_labelled), "")
     return _kept(rule, ("cluster", "region", subject), lost, _UNLISTED)
 
 
-def _kept(rule: AlertRule, names: tuple[str, ...], condition: str, note: str) -> AlertRule:
-    """Return *rule* so that an alert fires on while *condition* holds, with the value -1 and *note* as its description."""
+def _kept(rule: AlertRule, names: tuple[str, ...], condition: Part, note: str) -> AlertRule:
+    """Return *rule* so that an alert fires on while *condition* is 1, with the value -1 and *note* as its description."""
     subject = ", ".join(name for name in names if name in rule.surely_labelled)
-    expr = f"""
-(
-{indented(rule.expr)}
-)
-or on ({subject}) (
-  -max without (alertname, alertstate, {INCIDENT}) (ALERTS{{alertname="{rule.alert}", alertstate="firing"}}){condition}
-)
-"""
+    itself = (
+        f'-max without (alertname, alertstate, {INCIDENT}) (ALERTS{{alertname="{rule.alert}", alertstate="firing"}})'
+    )
+    expr = f"({rule.expr}) or on ({subject}) ({itself} and on (cluster, region) {condition.text} == 1)"
     description = f"{{{{ if lt $value 0.0 }}}}{note.strip()}{{{{ else }}}}{rule.description.strip()}{{{{ end }}}}"
-    return replace(rule, expr=expr, condition=rule.condition or rule.expr, description=description)
+    return replace(
+        rule, expr=expr, condition=rule.condition or rule.expr, description=description, parts=(*rule.parts, condition)
+    )

@@ -13,7 +13,7 @@ from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.dialect import INCIDENT
 from alert_rules.groups import Group
-from alert_rules.rule_types import AlertRule, RuleError, indented
+from alert_rules.rule_types import AlertRule, Part, RuleError
 from alert_rules.settings import Choice, RuleSettings, Severity, Times
 from alert_rules.views import CLUSTER, Also, On, View
 from telemetry.catalogue.metric import Unit
@@ -28,6 +28,9 @@ OUTAGE = ("NomadQuorumLost", "NomadNoLeader")
 
 KEPT_SECONDS = 10.0
 """How long a consequence outlasts its cause, so that its end is not swallowed with the cause's."""
+
+_CAUSES_IN_PLACE = 3
+"""A list of more causes gets a name."""
 
 _NAME = re.compile(r"\$([a-z][a-z_]*)")
 _OF_TEMPLATES = frozenset({"labels", "value", "externalLabels"})
@@ -99,6 +102,7 @@ class AlertSpec:
     """One alert as it ships.
 
     The rule stands in *group*. *why* is the comment above it: the reason for the form of its expression.
+    `$name` in the expression stands for the one of *parts* that is called `name` or `name:ALERT`.
     *hold_seconds* is the least it is held; the rules lengthen it to what the causes that silence it promise.
     *hold_is_stated* says that the summary or description states the hold ("for longer than an hour"), so that it is no
     delay of detection. *counts_events* says that the expression remembers events for `windows.events`: for as long,
@@ -126,6 +130,7 @@ class AlertSpec:
     group: Group = Group.MONITORING
     why: str = ""
     expr: str
+    parts: tuple[Part, ...] = ()
     expr_with_both: str = ""
     verdict: VerdictForm | None = None
     severity: Severity
@@ -210,7 +215,11 @@ class AlertSpec:
         """Return the alert as *settings* want it, held for *hold_seconds*, before it gives way to any cause."""
         choice = settings.choices.get(self.alert, Choice())
         values = self.chosen(choice)
-        words = {number.name: number.written(values[number.name]) for number in self.numbers}
+        words = standard(settings) | {number.name: number.written(values[number.name]) for number in self.numbers}
+        parts = []
+        for part in self.parts:
+            parts.append(replace(part, expr=filled(part.expr, words, self.alert)))
+            words[part.name.partition(":")[0]] = parts[-1].text
         texts = {number.name: number.shown(values[number.name]) for number in self.numbers}
         texts |= windows(settings) | {"hold": format_duration(hold_seconds)}
         expr = self.expr_with_both if self.expr_with_both and settings.has_servers_and_clients else self.expr
@@ -218,7 +227,9 @@ class AlertSpec:
             alert=self.alert,
             group=self.group,
             why=self.why,
-            expr=filled(expr, standard(settings) | words, self.alert),
+            expr=filled(expr, words, self.alert),
+            # Other rulers store a recorded series later, so each name would cost an evaluation.
+            parts=() if settings.is_portable else tuple(parts),
             severity=choice.severity or self.severity,
             summary=filled(self.summary, texts, self.alert),
             description=filled(self.description, texts, self.alert),
@@ -296,7 +307,7 @@ def yielding(rule: AlertRule, causes: tuple[str, ...], memory_seconds: float, fr
     Alertmanager drops what is inhibited, the end of an alert included. So what fired before its cause stays until the
     cause is over, and what did not may not begin under it, nor within the *memory_seconds* for which the expression
     remembers what it set off; what fires already goes on in these as long as its condition holds. `ALERTS` tells all
-    of it; the rule stands behind its causes in the same group. What has a memory is about a region as a whole.
+    of it; a cause in another group is seen up to one evaluation late. What has a memory is about a region as a whole.
 
     With *fresh_seconds*, a cause counts only if it fired that recently. A restarted Prometheus shows the causes that
     ended meanwhile for five minutes, longer than Alertmanager does: a page must not wait for them.
@@ -305,28 +316,32 @@ def yielding(rule: AlertRule, causes: tuple[str, ...], memory_seconds: float, fr
         return rule
     firing = f'ALERTS{{alertname=~"{"|".join(causes)}", alertstate="firing"}}'
     itself = f'ALERTS{{alertname="{rule.alert}", alertstate="firing"}}'
-    active = f"timestamp({firing}) > time() - {fresh_seconds:g}" if fresh_seconds else firing
+    added = ", ".join(dict.fromkeys(("alertname", "alertstate", "severity", INCIDENT, *rule.labels)))
+    kept = f"max without ({added}) ({itself}) and on (cluster, region)"
+    parts = list(rule.parts)
+
+    def named(name: str, expr: str, why: str) -> str:
+        parts.append(Part(f"{name}:{rule.alert}", expr, why))
+        return parts[-1].text
+
+    inhibits = f"1 for each region in which an alert fires that inhibits {rule.alert}."
+    if fresh_seconds:
+        fresh = f"group by (cluster, region) (timestamp({firing}) > time() - {fresh_seconds:g})"
+        why = f"{inhibits} Otherwise 0. Samples from before a restart of Prometheus do not count."
+        active = named("inhibited", f"{fresh} or 0 * outrider:servers_expected", why) + " == 1"
+    elif len(causes) > _CAUSES_IN_PLACE and not memory_seconds:
+        active = named("inhibited", f"group by (cluster, region) ({firing})", inhibits)
+    else:
+        active = firing
     explained = active
     if memory_seconds:
-        explained = f"""(
-    max_over_time({firing}[{format_duration(memory_seconds)}])
-    unless on (cluster, region) {itself}
-  )"""
-    added = ", ".join(dict.fromkeys(("alertname", "alertstate", "severity", INCIDENT, *rule.labels)))
-    condition = indented(rule.expr)
-    expr = f"""
-(
-{condition}
-)
-unless on (cluster, region)
-  {explained}
-or
-(
-  max without ({added}) (
-    {itself}
-  )
-  and on (cluster, region)
-    {active}
-)
-"""
-    return replace(rule, expr=expr, condition=rule.expr)
+        lately = f"group by (cluster, region) (max_over_time({firing}[{format_duration(memory_seconds)}]))"
+        why = (
+            f"1 for each region in which {rule.alert} must not begin, because another alert's fault caused its events."
+        )
+        explained = named("explained", f"{lately} unless on (cluster, region) {itself}", why)
+    kept = f"{kept} {active}"
+    if not fresh_seconds:
+        kept = named("kept_open", kept, f"Keeps {rule.alert} open while it is inhibited, so that its end is notified.")
+    expr = f"({rule.expr}) unless on (cluster, region) {explained} or ({kept})"
+    return replace(rule, expr=expr, condition=rule.expr, parts=tuple(parts))

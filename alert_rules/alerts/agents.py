@@ -5,7 +5,7 @@ from alert_rules.alerts.blindness import EXPORTER_DOWN as EXPORTER_DOWN  # noqa:
 from alert_rules.groups import Group
 from alert_rules.recording.evidence import SCRAPED, current
 from alert_rules.recording.rules import own
-from alert_rules.rule_types import plain
+from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, AlertSpec, Number
 from alert_rules.views import FLEET, TELEMETRY, Also
@@ -150,16 +150,18 @@ SCRAPE_SLOW = AlertSpec(
     no_fault="Needs an agent that answers late.",
 )
 
-# From the agents themselves, or from the exporter where Nomad does not export it.
-_EXPIRING = f"""
-min by (cluster, region, instance) (nomad_agent_tls_cert_expiration_seconds) < $left
-or
-min by (cluster, region, instance) (nomad_agent_tls_ca_expiration_seconds) < $left
-or
-{plain(own("outrider_tls_cert_expiration_seconds"))} < $left
-or
-{plain(own("outrider_tls_ca_expiration_seconds"))} < $left
-"""
+_CERTIFICATE = Part(
+    "certificate_seconds",
+    f"""
+    min by (cluster, region, instance) (
+      label_replace(nomad_agent_tls_cert_expiration_seconds, "of", "agent", "", "")
+      or label_replace(nomad_agent_tls_ca_expiration_seconds, "of", "authority", "", "")
+      or label_replace({own("outrider_tls_cert_expiration_seconds")}, "of", "server", "", "")
+      or {own("outrider_tls_ca_expiration_seconds")}
+    )
+    """,
+    "Time until an agent's certificate or its authority expires. The exporter reports it where Nomad does not.",
+)
 
 CERTIFICATE_EXPIRING = AlertSpec(
     alert="NomadCertificateExpiring",
@@ -167,7 +169,8 @@ CERTIFICATE_EXPIRING = AlertSpec(
     why="An agent with an expired certificate cannot connect to the other agents.",
     oldest_nomad="1.11.3",
     works_with_exporter=True,
-    expr=_EXPIRING,
+    expr="$certificate_seconds < $left",
+    parts=(_CERTIFICATE,),
     onset=budget.SCRAPE,
     hold_seconds=240.0,
     hold_why="An agent needs a moment to read a new certificate.",
@@ -200,7 +203,8 @@ CERTIFICATE_ALMOST_EXPIRED = AlertSpec(
     why="The same condition as NomadCertificateExpiring, with a shorter limit.",
     oldest_nomad="1.11.3",
     works_with_exporter=True,
-    expr=_EXPIRING,
+    expr="$certificate_seconds < $left",
+    parts=(_CERTIFICATE,),
     onset=budget.SCRAPE,
     hold_seconds=20.0,
     hold_why="Two scrapes.",
@@ -269,14 +273,26 @@ VERSION_SKEW = AlertSpec(
     group=Group.AGENTS,
     why="Nomad does not export its version, but the exporter does. Without an exporter, the rule compares the Go"
     " version, which differs between most releases.",
-    expr="""
-      count by (cluster, region) (
-        count by (cluster, region, version) (outrider_agent_info{role="server"} or outrider_server_info)
-      ) > 1
-    or
-      count by (cluster, region) (count by (cluster, region, version) (go_info{role="server"})) > 1
-      unless on (cluster, region) outrider_server_info
-    """,
+    expr="$server_versions > 1",
+    parts=(
+        Part(
+            "server_versions",
+            """
+            max by (cluster, region) (
+              label_replace(
+                count by (cluster, region) (
+                  count by (cluster, region, version) (outrider_agent_info{role="server"} or outrider_server_info)
+                ),
+                "of", "nomad", "", ""
+              )
+              or
+              count by (cluster, region) (count by (cluster, region, version) (go_info{role="server"}))
+              unless on (cluster, region) outrider_server_info
+            )
+            """,
+            "Different versions among the servers of a region.",
+        ),
+    ),
     onset=budget.SCRAPE,
     hold_seconds=3_600.0,
     hold_why="Longer than a rolling upgrade of all servers.",

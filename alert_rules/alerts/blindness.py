@@ -4,6 +4,7 @@ from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.groups import Group
 from alert_rules.owners import BLINDNESS, DENIED, REGION_BLINDNESS, SEEING
+from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
 from alert_rules.spec import AlertSpec, Number, VerdictForm
 from alert_rules.views import TELEMETRY
@@ -176,11 +177,18 @@ EXPORTER_DENIED = AlertSpec(
     group=Group.EXPORTER,
     why="OutriderJobsUnwatched reports a token that cannot read the jobs either.",
     expr=f"""
-    count by ({_EXPORTER}) (outrider_exporter_source_denied == 1)
+    $denied_sources > 0
     unless on ({_EXPORTER}) (
       outrider_jobs_blind{{reason="denied"}} or outrider_exporter_source_denied{{source="workload"}} == 1
     )
     """,
+    parts=(
+        Part(
+            "denied_sources",
+            f"sum by ({_EXPORTER}) (outrider_exporter_source_denied)",
+            "Sources in Nomad's API that an exporter's token cannot read.",
+        ),
+    ),
     onset=Onset(scrapes=1, seconds=LIST_SECONDS),
     hold_seconds=RESTART_SECONDS,
     hold_why="With a new token, the exporter needs one polling round to read every source again.",

@@ -6,6 +6,7 @@ from alert_rules.dialect import ONLY_CLIENT_ROLE
 from alert_rules.groups import Group
 from alert_rules.recording.evidence import current
 from alert_rules.recording.rules import UNLESS_OUT_OF_SERVICE
+from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, VerdictForm
 from alert_rules.verdicts import last_known, warned
@@ -30,10 +31,17 @@ MANY_DOWN = AlertSpec(
     and outrider:clients_down >= $clients
     and outrider:clients_down / outrider:clients_targeted >= $share
     """,
+    parts=(
+        Part(
+            "only_clients_down",
+            f"{_ONLY_CLIENTS_DOWN} or 0 * outrider:servers_expected",
+            "Clients whose last scrape failed, without those that are also servers.",
+        ),
+    ),
     # An agent that is both server and client is reported as a server, so that one fault is one notification.
-    expr_with_both=f"""
-    {_ONLY_CLIENTS_DOWN} >= $clients
-    and {_ONLY_CLIENTS_DOWN} / outrider:clients_targeted >= $share
+    expr_with_both="""
+    $only_clients_down >= $clients
+    and $only_clients_down / outrider:clients_targeted >= $share
     """,
     verdict=VerdictForm(
         expr=f"""
@@ -279,12 +287,15 @@ HEARTBEATS_STRETCHED = AlertSpec(
 INELIGIBLE = AlertSpec(
     alert="NomadClientIneligible",
     group=Group.CLIENTS,
-    why="The value is the number of allocations that still run on the client.",
-    expr="""
-    max by (cluster, region, instance) (
-      nomad_client_allocations_running{node_scheduling_eligibility="ineligible"}
-    )
-    """,
+    why="An ineligible client gets no new work, so its capacity is lost to the cluster.",
+    expr="$ineligible_client_allocations",
+    parts=(
+        Part(
+            "ineligible_client_allocations",
+            'max by (cluster, region, instance) (nomad_client_allocations_running{node_scheduling_eligibility="ineligible"})',
+            "Allocations that still run on each ineligible client.",
+        ),
+    ),
     onset=budget.SCRAPE,
     hold_seconds=3_600.0,
     hold_why="Maintenance usually takes less than an hour. After that the client may have been forgotten.",

@@ -4,6 +4,7 @@ from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.groups import Group
 from alert_rules.recording.rules import events
+from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number
 from alert_rules.views import RAFT
@@ -26,18 +27,26 @@ def lists_number() -> Number:
     )
 
 
+_FLAPS = events("nomad_serf_member_flap", "$events", "cluster, region, instance", aggregate="max", as_moments=True)
+_ALIVE = 'nomad_memberlist_node_instances{node_state="alive"}'
+
 FLAPPING = AlertSpec(
     alert="NomadMemberFlapping",
     group=Group.GOSSIP,
     why="Two servers must see the flaps, because a server that loses packets sees all others come and go. Restarts"
     " are subtracted, in all regions, because federated regions share one gossip. A server that stayed unhealthy"
     " for long is unreachable, not flapping.",
-    expr="(min by (cluster, region) (topk by (cluster, region) (2,"
-    + events(
-        "nomad_serf_member_flap", "$events", "cluster, region, instance", aggregate="max", as_moments=True
-    ).rstrip()
-    + "\n    or 0 * outrider:server_up))\n    - on (cluster) group_left () sum by (cluster) (outrider:servers_gone)) >= $flaps\n"
-    "    unless on (cluster, region) min_over_time(max_over_time(outrider:autopilot_healthy[$gone])[$events:$scrape]) == 0",
+    expr="""
+    $member_flaps - on (cluster) group_left () sum by (cluster) (outrider:servers_gone) >= $flaps
+    unless on (cluster, region) min_over_time(max_over_time(outrider:autopilot_healthy[$gone])[$events:$scrape]) == 0
+    """,
+    parts=(
+        Part(
+            "member_flaps",
+            f"min by (cluster, region) (topk by (cluster, region) (2, {_FLAPS} or 0 * outrider:server_up))",
+            "Gossip flaps within `windows.events` that at least two servers saw. Members that return together count once.",
+        ),
+    ),
     onset=budget.EVENT,
     hold_seconds=60.0,
     hold_why="Lets the alerts about an outage or a dead server fire first.",
@@ -85,26 +94,42 @@ FAILED = AlertSpec(
     # The number of dead members does not help, because Nomad forgets them after 60 s.
     # Federated regions share one gossip. So the lists must have lost more members than Prometheus lost servers, and be
     # shorter than the number of servers that answer. Servers of regions that are not watched then do not count.
-    expr=events("nomad_serf_member_failed", "$events", aggregate="max").rstrip()
-    + """ > 0
-    and on (cluster, region)
-      min by (cluster, region) (topk by (cluster, region) (2,
-        max_over_time(nomad_memberlist_node_instances{node_state="alive"}[$events])
-        - last_over_time(nomad_memberlist_node_instances{node_state="alive"}[$lists])
-      ))
-      > on (cluster) group_left ()
-        sum by (cluster) (max_over_time(outrider:servers_up[$events]) - outrider:servers_up)
-    and on (cluster, region)
-      max by (cluster, region) (bottomk by (cluster, region) (2,
-        last_over_time(nomad_memberlist_node_instances{node_state="alive"}[$lists])
-      ))
-      < on (cluster) group_left ()
-        sum by (cluster) (outrider:servers_up)
+    expr="""
+    $member_failures > 0
+    and on (cluster, region) $members_lost > 0
+    and on (cluster, region) $members_unlisted > 0
     and outrider:servers_up >= outrider:servers_expected
     unless on (cluster, region) outrider:autopilot_healthy == 0
     unless on (cluster, region) outrider:failure_tolerance < outrider:servers_expected - outrider:servers_quorum
     unless on (cluster) ALERTS{alertname="NomadRegionCutOff"}
     """,
+    parts=(
+        Part(
+            "member_failures",
+            events("nomad_serf_member_failed", "$events", aggregate="max"),
+            "Times that gossip marked a member as failed within `windows.events`.",
+        ),
+        Part(
+            "members_lost",
+            f"""
+            min by (cluster, region) (
+              topk by (cluster, region) (2, max_over_time({_ALIVE}[$events]) - last_over_time({_ALIVE}[$lists]))
+            )
+            - on (cluster) group_left ()
+            sum by (cluster) (max_over_time(outrider:servers_up[$events]) - outrider:servers_up)
+            """,
+            "Live members that two servers have lost from their lists, minus the servers that Prometheus has lost.",
+        ),
+        Part(
+            "members_unlisted",
+            f"""
+            sum by (cluster) (outrider:servers_up)
+            - on (cluster) group_right ()
+            max by (cluster, region) (bottomk by (cluster, region) (2, last_over_time({_ALIVE}[$lists])))
+            """,
+            "Servers of the cluster that answer scrapes, minus the live members on the second shortest list of a region.",
+        ),
+    ),
     onset=budget.EVENT.plus(seconds=LISTS_SECONDS),
     hold_seconds=150.0,
     hold_why="Lets NomadServerDown fire first. A restarted server can also be missing from a member list for almost"
@@ -141,11 +166,17 @@ DISAGREE = AlertSpec(
     group=Group.GOSSIP,
     why="A server exports its member count only every one to two minutes, so each count is read over a window.",
     oldest_nomad="1.4.3",
-    expr="""
-    max by (cluster, region) (max_over_time(nomad_memberlist_node_instances{node_state="alive"}[$lists]))
-    - min by (cluster, region) (max_over_time(nomad_memberlist_node_instances{node_state="alive"}[$lists]))
-    > 0
-    """,
+    expr="$member_count_spread > 0",
+    parts=(
+        Part(
+            "member_count_spread",
+            f"""
+            max by (cluster, region) (max_over_time({_ALIVE}[$lists]))
+            - min by (cluster, region) (max_over_time({_ALIVE}[$lists]))
+            """,
+            "The most live members that a server of the region lists, minus the fewest.",
+        ),
+    ),
     onset=_lists,
     hold_seconds=600.0,
     hold_why="The member counts are up to two minutes old, and gossip needs time to spread a change.",

@@ -13,6 +13,7 @@ from alert_rules.budget import Onset
 from alert_rules.groups import Group
 from alert_rules.owners import CAUSE, REASON, REVERTED, SERVICE, SIDECAR, SIDECAR_OPTION, TASK_OPTION, UNPLACED, UNSEEN
 from alert_rules.recording.evidence import current
+from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
 from alert_rules.spec import AlertSpec, Number
 from alert_rules.views import JOB, JOBS, Also
@@ -70,18 +71,24 @@ def job_summary(title: str) -> str:
     )
 
 
-def _alone(alert: str, expr: str) -> str:
-    """Return *expr* for the jobs that have no other alert. Neither an outage nor a precise warning that comes later ends it."""
+def _other_alert(alert: str) -> Part:
+    """Return the jobs for which *alert* gives way to another one."""
     others = "|".join(name for name in WARNINGS if name != alert)
     precise = "|".join(PRECISE)
-    return f"""
-    {expr.strip()}
-    {_SAME_JOB} ALERTS{{alertname=~"{others}", alertstate="firing"}}
-    {_SAME_JOB} (
-      (outrider_job_down or ALERTS{{alertname=~"{precise}", alertstate="firing"}})
-      {_SAME_JOB} ALERTS{{alertname="{alert}", alertstate="firing"}}
+    return Part(
+        f"other_alert:{alert}",
+        f"""
+        group by (cluster, region, namespace, exported_job) (
+          ALERTS{{alertname=~"{others}", alertstate="firing"}}
+          or (
+            (outrider_job_down or ALERTS{{alertname=~"{precise}", alertstate="firing"}})
+            {_SAME_JOB} ALERTS{{alertname="{alert}", alertstate="firing"}}
+          )
+        )
+        """,
+        f"1 for each job that has another alert instead of {alert}. An outage or a more precise warning that comes later"
+        " does not end an open alert.",
     )
-    """
 
 
 DOWN = AlertSpec(
@@ -94,14 +101,21 @@ DOWN = AlertSpec(
     topk by ({OF_A_GROUP}) (
       1, max by ({OF_A_GROUP}, together) (last_over_time(outrider_job_paged_seconds[$memory])) > 0
     )
-    and on ({OF_A_GROUP}) (
-      last_over_time(outrider_job_outage_seen_seconds[$memory])
-      >= on (cluster, region, namespace) group_left ()
-      max by (cluster, region, namespace) (last_over_time(outrider_namespace_seen_seconds[$memory]))
-    )
+    and on ({OF_A_GROUP}) $outage_in_newest_view == 1
     or on ({OF_A_GROUP})
     max by ({OF_A_GROUP}, together) {current("outrider_job_down")} > 0
     """,
+    parts=(
+        Part(
+            "outage_in_newest_view",
+            """
+            last_over_time(outrider_job_outage_seen_seconds[$memory])
+            >= bool on (cluster, region, namespace) group_left ()
+            max by (cluster, region, namespace) (last_over_time(outrider_namespace_seen_seconds[$memory]))
+            """,
+            "1 if the newest view that any exporter has of the namespace contains this outage of a job; otherwise 0.",
+        ),
+    ),
     onset=Onset(scrapes=1, seconds=EVENT_SECONDS + DOWN_AFTER_SECONDS),
     hold_why="The exporter already waits 30 s, or the job's `outrider_down_after`, so that one restart does not page.",
     numbers=(
@@ -137,7 +151,8 @@ CRASH_LOOPING = AlertSpec(
     alert="NomadJobCrashLooping",
     group=Group.JOB_WARNINGS,
     why="The exporter counts the failures, because Nomad's metrics count a restart by an operator like a crash.",
-    expr=_alone("NomadJobCrashLooping", f"max by ({OF_A_GROUP}) (outrider_job_failures) >= $failures"),
+    expr=f"max by ({OF_A_GROUP}) (outrider_job_failures) >= $failures {_SAME_JOB} $other_alert",
+    parts=(_other_alert("NomadJobCrashLooping"),),
     onset=_TOLD,
     hold_why="The failures have already happened. The count resets after the task has run for five minutes.",
     numbers=(
@@ -168,9 +183,8 @@ OUT_OF_MEMORY = AlertSpec(
     alert="NomadJobOutOfMemory",
     group=Group.JOB_WARNINGS,
     why="The exporter counts the kills. Without an exporter, the rule uses Nomad's own counter.",
-    expr=_alone(
-        "NomadJobOutOfMemory", f"(max by ({OF_A_GROUP}) (outrider_job_oom_kills) > 0 or outrider:group_oom_kills)"
-    ),
+    expr=f"(max by ({OF_A_GROUP}) (outrider_job_oom_kills) > 0 or outrider:group_oom_kills) {_SAME_JOB} $other_alert",
+    parts=(_other_alert("NomadJobOutOfMemory"),),
     onset=_TOLD,
     hold_why="The kernel has killed a task already.",
     severity=Severity.WARNING,
@@ -190,7 +204,8 @@ DEPLOYMENT_FAILED = AlertSpec(
     alert="NomadDeploymentFailed",
     group=Group.JOB_WARNINGS,
     why="Nomad has no metric of deployments. The exporter reports the last deployment of each job.",
-    expr=_alone("NomadDeploymentFailed", f'max by ({OF_A_JOB}) (outrider_job_deployment_seconds{{status="failed"}})'),
+    expr=f'max by ({OF_A_JOB}) (outrider_job_deployment_seconds{{status="failed"}}) {_SAME_JOB} $other_alert',
+    parts=(_other_alert("NomadDeploymentFailed"),),
     onset=_TOLD,
     hold_why="The deployment has already failed.",
     unit=Unit.SECONDS,
@@ -214,13 +229,17 @@ DEPLOYMENT_STUCK = AlertSpec(
     alert="NomadDeploymentStuck",
     group=Group.JOB_WARNINGS,
     why="A deployment that waits for a manual promotion has its own limit.",
-    expr=_alone(
-        "NomadDeploymentStuck",
-        f"""(
-      max by ({OF_A_JOB}) (outrider_job_deployment_seconds{{status!~"failed|promotion"}}) > $patience
-      or
-      max by ({OF_A_JOB}) (outrider_job_deployment_seconds{{status="promotion"}}) > $promotion
-    )""",
+    expr=f"$deployment_stuck_seconds {_SAME_JOB} $other_alert",
+    parts=(
+        Part(
+            "deployment_stuck_seconds",
+            f"""
+            max by ({OF_A_JOB}) (outrider_job_deployment_seconds{{status!~"failed|promotion"}}) > $patience
+            or max by ({OF_A_JOB}) (outrider_job_deployment_seconds{{status="promotion"}}) > $promotion
+            """,
+            "Duration of each deployment that has exceeded its limit.",
+        ),
+        _other_alert("NomadDeploymentStuck"),
     ),
     onset=_TOLD,
     hold_why="The deployment has waited long enough.",
@@ -261,7 +280,8 @@ NOT_STARTING = AlertSpec(
     alert="NomadAllocationNotStarting",
     group=Group.JOB_WARNINGS,
     why="The value is how long an allocation of the group has been pending.",
-    expr=_alone("NomadAllocationNotStarting", f"max by ({OF_A_GROUP}) (outrider_job_pending_seconds) > $patience"),
+    expr=f"max by ({OF_A_GROUP}) (outrider_job_pending_seconds) > $patience {_SAME_JOB} $other_alert",
+    parts=(_other_alert("NomadAllocationNotStarting"),),
     onset=_TOLD,
     hold_why="The allocation has waited long enough.",
     unit=Unit.SECONDS,
@@ -296,16 +316,23 @@ ALLOCATIONS_MISSING = AlertSpec(
     group=Group.JOB_WARNINGS,
     why="Allocations that were lost with a client do not count while an alert about clients fires. During a"
     " deployment, only `outrider_job_unplaced` counts the missing allocations.",
-    expr=_alone(
-        "NomadJobAllocationsMissing",
-        f"""max by ({OF_A_GROUP}) (
-      outrider_job_missing{{type="service", cause=""}}
-      or
-      outrider_job_missing{{type="service"}}
-      unless on (cluster, region) ALERTS{{alertname=~"NomadClientDown|NomadManyClientsDown|NomadZoneDown", alertstate="firing"}}
-      or
-      outrider_job_unplaced and on (cluster, region, namespace, exported_job) outrider_job_deployment_seconds
-    ) > 0""",
+    expr=f"$allocations_missing > 0 {_SAME_JOB} $other_alert",
+    parts=(
+        Part(
+            "allocations_missing",
+            f"""
+            max by ({OF_A_GROUP}) (
+              outrider_job_missing{{type="service", cause=""}}
+              or
+              outrider_job_missing{{type="service"}}
+              unless on (cluster, region) ALERTS{{alertname=~"NomadClientDown|NomadManyClientsDown|NomadZoneDown", alertstate="firing"}}
+              or
+              outrider_job_unplaced and on (cluster, region, namespace, exported_job) outrider_job_deployment_seconds
+            )
+            """,
+            "Allocations that a group of a service job lacks.",
+        ),
+        _other_alert("NomadJobAllocationsMissing"),
     ),
     onset=_TOLD,
     hold_seconds=120.0,
@@ -329,7 +356,8 @@ SYSTEM_MISSING = AlertSpec(
     alert="NomadSystemJobMissing",
     group=Group.JOB_WARNINGS,
     why="The exporter counts the missing allocations, because Nomad's metrics do not say how many a job wants.",
-    expr=_alone("NomadSystemJobMissing", f'max by ({OF_A_GROUP}) (outrider_job_missing{{type="system"}}) > 0'),
+    expr=f'max by ({OF_A_GROUP}) (outrider_job_missing{{type="system"}}) > 0 {_SAME_JOB} $other_alert',
+    parts=(_other_alert("NomadSystemJobMissing"),),
     onset=_TOLD,
     hold_seconds=60.0,
     hold_why="A client that has just joined starts its system jobs one after the other.",

@@ -9,6 +9,7 @@ from alert_rules.budget import Onset
 from alert_rules.groups import Group
 from alert_rules.owners import GONE_SERVERS, UNHEARD_SERVERS
 from alert_rules.recording.evidence import SCRAPED, UNCOUNTED_LEADER, current, nested
+from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, VerdictForm
 from alert_rules.verdicts import after, last_known, paged, recent, warned
@@ -66,6 +67,16 @@ def _leaderless(context: Context) -> Onset:
     return budget.FROZEN.plus(seconds=budget.restart_seconds(context.times))
 
 
+def _by_verdict(verdict: str, alert: str) -> Part:
+    """Return the part with which the exporter's *verdict* opens the page *alert*."""
+    return Part(
+        f"{verdict}_by_verdict",
+        f"group by (cluster, region) ({paged(f'outrider_verdict_{verdict}', alert)}) or 0 * outrider:servers_expected",
+        f"1 while the exporter's verdict opens {alert} or keeps it open; otherwise 0. The exporter sees a leader again when"
+        " it counts the failures tolerated. Without an exporter, the last verdict stands until Nomad's metrics show a leader.",
+    )
+
+
 QUORUM_LOST = AlertSpec(
     alert="NomadQuorumLost",
     group=Group.QUORUM,
@@ -76,9 +87,10 @@ QUORUM_LOST = AlertSpec(
     and (
         (outrider:quorum_lost_by_metrics == 1 and outrider:quorum_lost_by_metrics offset {_CONFIRM_SECONDS:g}s == 1)
       or
-        {paged("outrider_verdict_quorum_lost", "NomadQuorumLost")}
+        $quorum_lost_by_verdict == 1
     )
     """,
+    parts=(_by_verdict("quorum_lost", "NomadQuorumLost"),),
     # If every host is off, the exporter cannot tell that from its own isolation. The scrapers are the second witness.
     verdict=VerdictForm(
         expr=f"""
@@ -119,30 +131,39 @@ QUORUM_LOST = AlertSpec(
 NO_LEADER = AlertSpec(
     alert="NomadNoLeader",
     group=Group.QUORUM,
-    why="No server proves a leader for longer than a failover takes. A server that exports its time without a leader"
-    " needs less patience than counters, which can stand still for a moment. NomadMetricsMissing reports servers"
-    " whose Raft series are missing.",
-    expr=f"""
-    outrider:leader_signals == 0
-    and on (cluster, region) outrider:server_up
-    and on (cluster, region) {SCRAPED}
-    unless {current("outrider:region_forms")}
-    unless (outrider:servers_blind > 0 and outrider:servers_blind == outrider:servers_up)
-    unless on (cluster, region) (
-      {nested(UNCOUNTED_LEADER, 6)}
-      unless on (cluster, region) present_over_time(nomad_raft_rpc_processHeartbeat_count[$window])
-    )
-    unless (outrider:servers_up == 0 and outrider:clients_connected > 0)
-    and (
-        (outrider:leaderless_seconds >= $contact and outrider:servers_expected > 2)
-      or
-        (max_over_time(outrider:leader_signals[$patience]) == 0 and outrider:servers_expected > 2)
-      or
-        max_over_time(outrider:leader_signals[$restart]) == 0
-    )
-    or
-    {paged("outrider_verdict_no_leader", "NomadNoLeader")}
-    """,
+    why="Nomad's metrics and the exporter's verdict can each open this page. The page ends when neither reports the fault.",
+    expr="outrider:leader_signals and $no_leader_by_metrics == 1 or $no_leader_by_verdict == 1",
+    parts=(
+        Part(
+            "no_leader_by_metrics",
+            f"""
+            group by (cluster, region) (
+              outrider:leader_signals == 0
+              and on (cluster, region) outrider:server_up
+              and on (cluster, region) {SCRAPED}
+              unless {current("outrider:region_forms")}
+              unless (outrider:servers_blind > 0 and outrider:servers_blind == outrider:servers_up)
+              unless on (cluster, region) (
+                {nested(UNCOUNTED_LEADER, 6)}
+                unless on (cluster, region) present_over_time(nomad_raft_rpc_processHeartbeat_count[$window])
+              )
+              unless (outrider:servers_up == 0 and outrider:clients_connected > 0)
+              and (
+                  (outrider:leaderless_seconds >= $contact and outrider:servers_expected > 2)
+                or
+                  (max_over_time(outrider:leader_signals[$patience]) == 0 and outrider:servers_expected > 2)
+                or
+                  max_over_time(outrider:leader_signals[$restart]) == 0
+              )
+            )
+            or 0 * outrider:servers_expected
+            """,
+            "1 while no server has had a leader for longer than a failover takes; otherwise 0. A server that exports its time"
+            " without a leader needs less patience than counters, which can stand still for a moment. NomadMetricsMissing"
+            " reports servers whose Raft series are missing.",
+        ),
+        _by_verdict("no_leader", "NomadNoLeader"),
+    ),
     verdict=VerdictForm(expr=f"{last_known('outrider_verdict_no_leader')} == 1", onset=_verdict_on_leader),
     onset=_leaderless,
     hold_seconds=5.0,
@@ -239,34 +260,48 @@ TWO_LEADERS = AlertSpec(
 AT_RISK = AlertSpec(
     alert="NomadQuorumAtRisk",
     group=Group.VOTERS,
-    why="The leader's count comes first, because it knows of servers that autopilot removed. Without a leader, the"
-    " servers that answer count. With three or more healthy voters, the alert waits for autopilot to remove the"
-    " dead ones. A rolling restart starts the wait again for each server. One or two servers never tolerate a"
-    " failure, so they are never at risk.",
+    why="One or two servers never tolerate a failure, so they are never at risk. A rolling restart starts `for` again for"
+    " each server.",
     expr="""
     outrider:servers_up
     and outrider:servers_expected > 2
     and on (cluster, region) outrider:server_up
-    and (
-        (outrider:failure_tolerance == 0 unless outrider:voters_healthy > 2)
-      or
-        max_over_time(outrider:failure_tolerance[$removal]) == 0
-      or
-        (
-        outrider:servers_up <= outrider:servers_quorum
-        and max_over_time(outrider:servers_up[$bridge]) >= outrider:servers_quorum
-        unless outrider:failure_tolerance
-      )
-    )
-    unless on (cluster, region) (
-      (outrider:server_up == 0 and max_over_time(outrider:server_up[$turn]) == 1)
-      and on (cluster, region)
-      (
-        outrider:server_up == 1 and min_over_time(outrider:server_up[$window]) == 0
-        unless on (cluster, region, instance) changes(process_start_time_seconds{role="server"}[$mean]) == 0
-      )
-    )
+    and $no_failure_tolerated == 1
+    unless $rolling_restart == 1
     """,
+    parts=(
+        Part(
+            "no_failure_tolerated",
+            """
+            group by (cluster, region) (
+              (outrider:failure_tolerance == 0 unless outrider:voters_healthy > 2)
+              or max_over_time(outrider:failure_tolerance[$removal]) == 0
+              or (
+                outrider:servers_up <= outrider:servers_quorum
+                and max_over_time(outrider:servers_up[$bridge]) >= outrider:servers_quorum
+                unless outrider:failure_tolerance
+              )
+            )
+            or 0 * outrider:servers_expected
+            """,
+            "1 while one more failed server would cost the quorum; otherwise 0. With three or more healthy voters, the rule"
+            " waits for autopilot to remove the dead ones. Without a leader, the servers that answer count.",
+        ),
+        Part(
+            "rolling_restart",
+            """
+            group by (cluster, region) (
+              (outrider:server_up == 0 and max_over_time(outrider:server_up[$turn]) == 1)
+              and on (cluster, region) (
+                outrider:server_up == 1 and min_over_time(outrider:server_up[$window]) == 0
+                unless on (cluster, region, instance) changes(process_start_time_seconds{role="server"}[$mean]) == 0
+              )
+            )
+            or 0 * outrider:servers_expected
+            """,
+            "1 when a server has just stopped and another server has just restarted; otherwise 0.",
+        ),
+    ),
     verdict=VerdictForm(expr=warned("outrider_verdict_quorum_at_risk"), onset=_verdict_on_risk),
     onset=budget.JUDGED,
     hold_seconds=40.0,
@@ -373,7 +408,7 @@ SERVER_DOWN = AlertSpec(
 
 SERVER_UNHEALTHY = AlertSpec(
     alert="NomadServerUnhealthy",
-    group=Group.VOTERS,
+    group=Group.SERVERS,
     why="Autopilot reports an unhealthy server. Or all servers answer, but the leader tolerates fewer failures than"
     " their number allows.",
     expr="""

@@ -4,6 +4,7 @@ from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.groups import Group
 from alert_rules.recording.rules import own
+from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number
 from alert_rules.views import CLUSTER, RAFT, REVIEW, Also
@@ -186,20 +187,26 @@ COMMIT_SLOW = AlertSpec(
 LOG_GROWING = AlertSpec(
     alert="NomadRaftLogGrowing",
     group=Group.RAFT,
-    why="Outrider's agent exports the length of its log. Nomad exports only its index, which must not grow this much"
-    " without a snapshot. Each minute counts for at most a quarter of the limit, because the index jumps when a"
-    " snapshot is restored.",
-    expr=own("outrider_raft_log_entries").strip()
-    + """ > $entries
-    or on (cluster, region, instance)
-      (
-        max by (cluster, region, instance) (
-          sum_over_time(clamp(nomad_raft_lastIndex - nomad_raft_lastIndex offset 1m, 0, $entries / 4)[$span:1m])
-        ) > $entries
-        unless on (cluster, region, instance) present_over_time(nomad_raft_snapshot_persist_count[$span])
-        unless on (cluster, region, instance) outrider:own_has_leader
-      )
-    """,
+    why="A server that takes no snapshots fills its disk, and restarts slowly.",
+    expr="$raft_log_entries > $entries",
+    parts=(
+        Part(
+            "raft_log_entries",
+            own("outrider_raft_log_entries")
+            + """
+            or (
+              0 * group by (cluster, region, instance) (present_over_time(nomad_raft_snapshot_persist_count[$span]))
+              or max by (cluster, region, instance) (
+                sum_over_time(clamp(nomad_raft_lastIndex - nomad_raft_lastIndex offset 1m, 0, $entries / 4)[$span:1m])
+              )
+            )
+            unless on (cluster, region, instance) outrider:own_has_leader
+            """,
+            "Entries in a server's Raft log. Nomad does not export this number, so the growth of its index counts, or 0"
+            " after a snapshot. A minute counts for at most a quarter of the alert's limit, because the index jumps when a"
+            " snapshot is restored.",
+        ),
+    ),
     onset=budget.SCRAPE,
     hold_seconds=60.0,
     hold_why="Longer than a snapshot takes.",

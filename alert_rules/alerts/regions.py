@@ -4,14 +4,14 @@ from alert_rules import budget
 from alert_rules.alerts.gossip import LISTS_SECONDS, lists_number
 from alert_rules.groups import Group
 from alert_rules.recording.evidence import current
+from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number
 from alert_rules.views import CLIENTS, CLUSTER, FLEET, RAFT, TELEMETRY, On
 from telemetry.catalogue.metric import Unit
 
 _ZONE = "cluster, region, datacenter"
-_ANSWERING = "max by (cluster, region, instance) " + current('up{role="server"}') + " == 1"
-"""Not `outrider:servers_up`, which another group records."""
+_ALIVE = 'nomad_memberlist_node_instances{node_state="alive"}'
 
 ZONE_DOWN = AlertSpec(
     alert="NomadZoneDown",
@@ -23,10 +23,20 @@ ZONE_DOWN = AlertSpec(
     and max by ({_ZONE}) (up{{role="server"}}) == 0
     and count by ({_ZONE}) {current("outrider:client_target_down")} == outrider:zone_clients
     and on (cluster, region) (
-      count by (cluster, region) ({_ANSWERING}) >= outrider:servers_quorum
+      $servers_answering >= outrider:servers_quorum
       or ALERTS{{alertname="NomadZoneDown", alertstate="firing"}}
     )
     """,
+    parts=(
+        Part(
+            "servers_answering",
+            f"""
+            sum by (cluster, region) (max by (cluster, region, instance) {current('up{role="server"}')})
+            or 0 * outrider:servers_expected
+            """,
+            "Servers whose last scrape succeeded. A page cannot read `outrider:servers_up` from another group.",
+        ),
+    ),
     onset=budget.GONE,
     hold_seconds=15.0,
     hold_why="One scrape shorter than the `for` of NomadManyClientsDown, so that this alert fires first.",
@@ -53,21 +63,23 @@ CUT_OFF = AlertSpec(
     oldest_nomad="1.4.3",
     # The servers list only themselves as alive. Before, they listed more than this region ever had, so it was federated,
     # and members failed instead of leaving. Another region has a leader, so the others are not simply dead.
-    expr="""
-    max by (cluster, region) (last_over_time(nomad_memberlist_node_instances{node_state="alive"}[$lists]))
-      <= outrider:servers_up
-    and on (cluster, region) (
-      (
-        max by (cluster, region) (max_over_time(nomad_memberlist_node_instances{node_state="alive"}[$events]))
-          > max_over_time(outrider:servers_up[$events])
-        and on (cluster, region) last_over_time(nomad_serf_member_failed[$events])
-      )
-      or ALERTS{alertname="NomadRegionCutOff", alertstate="firing"}
-    )
+    expr=f"""
+    max by (cluster, region) (last_over_time({_ALIVE}[$lists])) <= outrider:servers_up
+    and on (cluster, region) ($federated_members > 0 or ALERTS{{alertname="NomadRegionCutOff", alertstate="firing"}})
     and on (cluster) count by (cluster) (outrider:leader_signals > 0) > 1
     """,
+    parts=(
+        Part(
+            "federated_members",
+            f"""
+            max by (cluster, region) (max_over_time({_ALIVE}[$events])) - max_over_time(outrider:servers_up[$events])
+            and on (cluster, region) last_over_time(nomad_serf_member_failed[$events])
+            """,
+            "Members of other regions that a region listed within `windows.events`; absent unless a member failed.",
+        ),
+    ),
     onset=budget.EVENT.plus(seconds=LISTS_SECONDS),
-    hold_seconds=160.0,
+    hold_seconds=155.0,
     hold_why="Gossip finds a returning region within 30 s, and the member counts show it up to two minutes later.",
     keep_firing_seconds=KEPT_SECONDS,
     numbers=(lists_number(),),
@@ -91,13 +103,19 @@ REPLICATION_STALLED = AlertSpec(
     oldest_nomad=None,
     # The cause may be in any region of the cluster, so `silenced_by` cannot name it.
     expr="""
-    max by (cluster, region) (outrider_acl_replication_age_seconds) > $age
-    unless on (cluster, region) (
-      outrider:servers_up
-      and on (cluster) ALERTS{alertname=~"NomadQuorumLost|NomadNoLeader|NomadRegionCutOff"}
-      unless on (cluster, region) ALERTS{alertname="NomadAclReplicationStalled", alertstate="firing"}
-    )
+    max by (cluster, region) (outrider_acl_replication_age_seconds) > $age unless on (cluster, region) $outage_in_cluster
     """,
+    parts=(
+        Part(
+            "outage_in_cluster",
+            """
+            outrider:servers_up
+            and on (cluster) ALERTS{alertname=~"NomadQuorumLost|NomadNoLeader|NomadRegionCutOff"}
+            unless on (cluster, region) ALERTS{alertname="NomadAclReplicationStalled", alertstate="firing"}
+            """,
+            "Each region of a cluster in which any region has an outage, unless NomadAclReplicationStalled fires there.",
+        ),
+    ),
     onset=lambda context: budget.SCRAPE.plus(seconds=context.numbers["age"]),
     hold_seconds=180.0,
     hold_why="Lets NomadRegionCutOff fire first.",

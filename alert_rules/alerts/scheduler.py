@@ -7,6 +7,7 @@ from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.groups import Group
 from alert_rules.recording.rules import events
+from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, AlertSpec, Context, Number
 from alert_rules.views import CLIENTS, JOBS, REVIEW, SCHEDULER, Also, On
@@ -23,7 +24,7 @@ def _patience(context: Context) -> Onset:
 
 SCHEDULING_SLOW = AlertSpec(
     alert="NomadSchedulingSlow",
-    group=Group.SCHEDULER,
+    group=Group.PLANS,
     why="A worker handles one evaluation at a time, so slow scheduling delays every job.",
     expr="outrider:scheduling_milliseconds > $limit",
     onset=_mean,
@@ -100,7 +101,7 @@ STUCK = AlertSpec(
 
 PLAN_QUEUE = AlertSpec(
     alert="NomadPlanQueueBacklog",
-    group=Group.SCHEDULER,
+    group=Group.PLANS,
     why="The leader applies plans one after the other, so a queue delays every placement.",
     expr="outrider:plan_queue > $plans",
     onset=budget.SCRAPE,
@@ -206,10 +207,17 @@ BLOCKED = AlertSpec(
 
 REJECTED = AlertSpec(
     alert="NomadPlanRejections",
-    group=Group.SCHEDULER,
+    group=Group.PLANS,
     why="Single rejections are normal. Many for one client mean that the scheduler and the leader disagree about that"
     " client.",
-    expr=events("nomad_nomad_plan_node_rejected", "$events", "cluster, region, node_id").rstrip() + " >= $rejections",
+    expr="$plan_rejections >= $rejections",
+    parts=(
+        Part(
+            "plan_rejections",
+            events("nomad_nomad_plan_node_rejected", "$events", "cluster, region, node_id"),
+            "Plans that the leader rejected within `windows.events`, by client.",
+        ),
+    ),
     onset=budget.EVENT,
     hold_seconds=0.0,
     hold_why="Not needed, because a single event does not fire.",
@@ -243,9 +251,15 @@ FAILING = AlertSpec(
     why="Outrider's agent counts failed evaluations. Nomad counts only the evaluation that follows a failed one.",
     oldest_nomad="1.8",
     # Outrider's agent counts failed evaluations. Nomad exports the evaluation that follows a failed one.
-    expr="sum by (cluster, region) (increase(outrider_evaluations_failed_total[$events])) >= $evaluations\nor\n"
-    + events(_FOLLOW_UPS, "$events").strip()
-    + " >= $evaluations",
+    expr="sum by (cluster, region) (increase(outrider_evaluations_failed_total[$events])) >= $evaluations"
+    " or $follow_up_evaluations >= $evaluations",
+    parts=(
+        Part(
+            "follow_up_evaluations",
+            events(_FOLLOW_UPS, "$events"),
+            "Evaluations that followed a failed one within `windows.events`.",
+        ),
+    ),
     onset=budget.EVENT,
     hold_seconds=0.0,
     hold_why="Not needed, because a single event does not fire.",

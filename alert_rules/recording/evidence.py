@@ -33,8 +33,5 @@ unless on (cluster, region, instance) present_over_time(outrider:own_has_leader[
 
 def lesser(one: str, other: str) -> str:
     """Return PromQL for the lesser of two values of each region; where one is missing, the other."""
-    return f"""
-    ({one}) <= ({other})
-    or ({other})
-    or ({one})
-    """
+    # The label keeps `or` from dropping the second value.
+    return f'min by (cluster, region) (label_replace({one}, "count", "first", "", "") or ({other}))'

@@ -448,8 +448,9 @@ _SCHEDULER: list[Recorded] = [
         """
           max by (cluster, region) (outrider_evaluations{status="blocked"})
         or
-          max by (cluster, region) (nomad_nomad_blocked_evals_total_blocked)
-          and on (cluster, region) outrider_jobs_without_series > 0
+          max by (cluster, region) (
+            nomad_nomad_blocked_evals_total_blocked and on (cluster, region) outrider_jobs_without_series > 0
+          )
         or
           sum by (cluster, region) (nomad_nomad_job_summary_queued > bool 0)
         or
@@ -458,7 +459,7 @@ _SCHEDULER: list[Recorded] = [
         why="Nomad's gauge of blocked evaluations drifts, also below zero (Nomad issue 17722). It is read only where"
         " the series of single jobs are missing.",
     ),
-    Recorded(recorded.PLAN_QUEUE, Group.SCHEDULER, "max by (cluster, region) (nomad_nomad_plan_queue_depth)"),
+    Recorded(recorded.PLAN_QUEUE, Group.PLANS, "max by (cluster, region) (nomad_nomad_plan_queue_depth)"),
     Recorded(
         recorded.JOB_MISSING,
         Group.JOB_HEALTH,
@@ -488,7 +489,7 @@ _SCHEDULER: list[Recorded] = [
     ),
     Recorded(
         recorded.SCHEDULING_MILLISECONDS,
-        Group.SCHEDULER,
+        Group.PLANS,
         "\n        or".join(_run_milliseconds(scheduler) for scheduler in ("service", "batch", "system", "sysbatch")),
     ),
 ]

@@ -38,11 +38,13 @@ def _recorded(
 
 # Sizes.
 
-SERVERS_EXPECTED = _recorded("outrider:servers_expected", "Servers the region is meant to have, from outrider.yaml.")
+SERVERS_EXPECTED = _recorded(
+    "outrider:servers_expected", "The number of servers that outrider.yaml expects in the region."
+)
 SERVERS_QUORUM = _recorded("outrider:servers_quorum", "The majority of the expected servers.")
 SERVER_UP = _recorded(
     "outrider:server_up",
-    "What `up` says of each server that is scraped still.",
+    "`up` of each server that is still a target.",
     unit=Unit.BOOLEAN,
     labels=_INSTANCE,
     present=Presence.WHEN_CONFIGURED,
@@ -50,41 +52,41 @@ SERVER_UP = _recorded(
 SERVERS_UP = _recorded("outrider:servers_up", "Servers whose last scrape succeeded.")
 SERVERS_BLIND = _recorded(
     "outrider:servers_blind",
-    "Servers that answer scrapes without series about Raft, or lead without the counters that show it.",
+    "Servers that answer scrapes but have no Raft series, and leaders that lack a leader's counters.",
 )
 
 # What our agent and our exporter say, once for each server although both may say it.
 
 OWN_HAS_LEADER = _recorded(
     "outrider:own_has_leader",
-    "What `outrider_server_has_leader` says, from the agent itself or from an exporter beside it.",
+    "`outrider_server_has_leader` of each server, from Outrider's agent or exporter.",
     unit=Unit.BOOLEAN,
     labels=_INSTANCE,
     present=Presence.WHEN_CONFIGURED,
 )
 OWN_IS_LEADER = _recorded(
     "outrider:own_is_leader",
-    "What `outrider_server_is_leader` says, from the agent itself or from an exporter beside it.",
+    "`outrider_server_is_leader` of each server, from Outrider's agent or exporter.",
     unit=Unit.BOOLEAN,
     labels=_INSTANCE,
     present=Presence.WHEN_CONFIGURED,
 )
 OWN_CONTACT = _recorded(
     "outrider:own_contact_seconds",
-    "What `outrider_raft_last_contact_seconds` says, from the agent itself or from an exporter beside it.",
+    "`outrider_raft_last_contact_seconds` of each server, from Outrider's agent or exporter.",
     unit=Unit.SECONDS,
     labels=_INSTANCE,
     present=Presence.WHEN_CONFIGURED,
 )
 OWN_VOTERS = _recorded(
     "outrider:own_voters",
-    "What `outrider_raft_voters` says, from the agent itself or from an exporter beside it.",
+    "`outrider_raft_voters` of each server, from Outrider's agent or exporter.",
     labels=_INSTANCE,
     present=Presence.WHEN_CONFIGURED,
 )
 OWN_VOTERS_HEALTHY = _recorded(
     "outrider:own_voters_healthy",
-    "What `outrider_raft_voters_healthy` says, from the agent itself or from an exporter beside it.",
+    "`outrider_raft_voters_healthy` of each server, from Outrider's agent or exporter.",
     labels=_INSTANCE,
     present=Presence.WHEN_CONFIGURED,
 )
@@ -93,39 +95,41 @@ OWN_VOTERS_HEALTHY = _recorded(
 
 LEADER_HEARD = _recorded(
     "outrider:leader_heard",
-    "1 for each server that proves a live leader: it hears one, or is one.",
+    "1 for each server that is the leader or receives heartbeats from the leader.",
     unit=Unit.BOOLEAN,
     labels=_INSTANCE,
     present=Presence.WHEN_CONFIGURED,
 )
 LEADER = _recorded(
     "outrider:leader",
-    "1 for the server that leads; two for the seconds in which a deposed leader's counters have not been read again.",
+    "1 for the leader. After a failover, the former leader can also have a series for two scrapes.",
     unit=Unit.BOOLEAN,
     labels=_INSTANCE,
     present=Presence.LEADER_ONLY,
 )
-LEADER_SIGNALS = _recorded("outrider:leader_signals", "Servers that prove a live leader; 0 when there is none.")
+LEADER_SIGNALS = _recorded(
+    "outrider:leader_signals", "Servers that are the leader or receive its heartbeats; 0 without a leader."
+)
 QUORUM_LOST_BY_METRICS = _recorded(
     "outrider:quorum_lost_by_metrics",
-    "1 while too few servers answer scrapes and none of them proves a leader; otherwise 0.",
+    "1 while too few servers answer scrapes and none of them has a leader; otherwise 0.",
     unit=Unit.BOOLEAN,
 )
 REGION_FORMS = _recorded(
     "outrider:region_forms",
-    "1 for a region that is watched for less than two minutes and had no leader yet: it has none to lose.",
+    "1 for a region that has been monitored for less than two minutes and has not had a leader yet.",
     unit=Unit.BOOLEAN,
     present=Presence.WHEN_CONFIGURED,
 )
 LEADERLESS_SECONDS = _recorded(
     "outrider:leaderless_seconds",
-    "How long at least those servers have been without a leader that answer and say themselves that they have none.",
+    "The shortest time without a leader, among the servers that report that they have none.",
     unit=Unit.SECONDS,
     present=Presence.WHEN_CONFIGURED,
 )
 ELECTIONS = _recorded(
     "outrider:elections",
-    "Elections won within `windows.events`, counted by births and growth of a series that lives for 60 s.",
+    "Elections won within `windows.events`.",
     present=Presence.AFTER_FIRST_EVENT,
 )
 LEASE_LOSSES = _recorded(
@@ -138,21 +142,21 @@ LEASE_LOSSES = _recorded(
 
 FAILURE_TOLERANCE = _recorded(
     "outrider:failure_tolerance",
-    "Voters that may still be lost, as the live leader counts them; absent without a live leader.",
+    "Voters that can fail without a loss of the quorum; absent without a leader.",
     present=Presence.LEADER_ONLY,
 )
 VOTERS_STUCK = _recorded(
     "outrider:voters_stuck",
-    "Servers that hear the leader and apply nothing, though the others do, as with a full disk.",
+    "Servers that receive heartbeats but apply no entries, while the other servers do.",
 )
 VOTERS_HEALTHY = _recorded(
     "outrider:voters_healthy",
-    "Voters the live leader hears, itself included, without those that are stuck; absent without a live leader.",
+    "The leader, and the voters that answer it and are not stuck; absent without a leader.",
     present=Presence.LEADER_ONLY,
 )
 VOTERS_QUORUM = _recorded(
     "outrider:voters_quorum",
-    "The majority the cluster itself works with; smaller than that of the expected servers once voters were removed.",
+    "The majority of the current voters. It shrinks when autopilot removes voters.",
     present=Presence.LEADER_ONLY,
 )
 AUTOPILOT_HEALTHY = _recorded(
@@ -163,7 +167,7 @@ AUTOPILOT_HEALTHY = _recorded(
 )
 SERVER_LEFT = _recorded(
     "outrider:server_left",
-    "1 for each server that is gone since a graceful leave, until it answers again.",
+    "1 for each server that left gracefully, until it answers again.",
     unit=Unit.BOOLEAN,
     labels=_INSTANCE,
     present=Presence.WHEN_CONFIGURED,
@@ -192,7 +196,7 @@ RAFT_BUSY_RATIO = _recorded(
 )
 RAFT_LAG_ENTRIES = _recorded(
     "outrider:raft_lag_entries",
-    "Entries that the log held two scrapes and ten seconds ago, and a server has not applied yet.",
+    "Log entries that a server has not applied, although they are older than two scrapes plus ten seconds.",
     unit=Unit.INDEX,
     labels=_INSTANCE,
     present=Presence.WHEN_CONFIGURED,
@@ -219,7 +223,7 @@ ZONE_CLIENTS = _recorded(
 )
 CLIENTS_TARGETED = _recorded("outrider:clients_targeted", "Clients that Prometheus scrapes.")
 CLIENTS_DOWN = _recorded(
-    "outrider:clients_down", "Clients whose last scrape failed, without those that were out of service before."
+    "outrider:clients_down", "Clients whose last scrape failed. Clients that were ineligible before do not count."
 )
 CLIENT_SILENT = _recorded(
     "outrider:client_silent",
@@ -230,8 +234,8 @@ CLIENT_SILENT = _recorded(
 )
 CLIENTS_GONE = _recorded(
     "outrider:clients_gone",
-    "Times a client's scrapes began to fail within `windows.events`, those that failed throughout, and clients that are no"
-    " targets any more.",
+    "Times that a client's scrapes began to fail within `windows.events`, plus the clients that stayed down or were"
+    " removed.",
 )
 HEARTBEATS_ACTIVE = _recorded(
     "outrider:heartbeats_active",
@@ -240,22 +244,21 @@ HEARTBEATS_ACTIVE = _recorded(
 )
 CLIENTS_UNHEARD = _recorded(
     "outrider:clients_unheard",
-    "Clients that answer scrapes beyond those whose heartbeat the leader waits for; negative where not all are scraped,"
-    " 0 without a leader.",
+    "Clients that answer scrapes, minus the clients whose heartbeat the leader waits for; 0 without a leader.",
 )
 HEARTBEATS_MISSED = _recorded(
     "outrider:heartbeats_missed",
-    "Clients that missed their heartbeat within `windows.recent`, counted by births and growth.",
+    "Heartbeats that clients missed within `windows.recent`.",
     present=Presence.AFTER_FIRST_EVENT,
 )
 NODES_DRAINING = _recorded(
     "outrider:nodes_draining",
-    "Clients that are draining, from our agent or exporter.",
+    "Clients that are draining, from Outrider's agent or exporter.",
     present=Presence.WHEN_CONFIGURED,
 )
 CLIENTS_CONNECTED = _recorded(
     "outrider:clients_connected",
-    "Clients of ours that have a connection to a server; native ones do not say so.",
+    "Clients that have a connection to a server. Only Outrider's agent exports this.",
 )
 
 _of_task = partial(_recorded, labels=_TASK, present=Presence.WHEN_CONFIGURED)
@@ -270,8 +273,8 @@ TASK_MEMORY_RESERVED = _of_task(
 )
 TASK_MEMORY_RATIO = _of_task(
     "outrider:task_memory_ratio",
-    "Memory that a task holds of what it may have, in its fullest allocation, once a minute; absent below a half, and where"
-    " the driver sets no limit or reports no RSS.",
+    "A task's memory divided by its limit, in its fullest allocation; once a minute. Absent below 0.5, and where the"
+    " driver sets no limit or reports no RSS.",
     unit=Unit.RATIO,
 )
 TASK_MEMORY_FILLING = _of_task(
@@ -344,7 +347,7 @@ SCHEDULING_MILLISECONDS = _recorded(
 
 INCIDENT_NUMBER = _recorded(
     "outrider:incident",
-    "Number of an alert's incident, and half more once it has fired; afterwards that of the next one.",
+    "The number of an alert's current or next incident. 0.5 is added once the incident has fired.",
     labels=(
         "alertname",
         "cluster",

@@ -66,10 +66,11 @@ _FREE = "nomad_client_host_disk_available"
 
 def _largest(what: str) -> str:
     """Return PromQL for node pools in which the work of one client is more than the others have free."""
-    free = f'max by ({_POOL}, instance) (nomad_client_unallocated_{what}{{node_scheduling_eligibility="eligible"}})'
+    free = f'nomad_client_unallocated_{what}{{node_scheduling_eligibility="eligible"}}'
+    client = f"{_POOL}, instance"
     return f"""
-          max by ({_POOL}) (max by ({_POOL}, instance) (nomad_client_allocated_{what}) + {free})
-          / sum by ({_POOL}) ({free})
+          max by ({_POOL}) ({free} + on ({client}) group_left () max by ({client}) (nomad_client_allocated_{what}))
+          / sum by ({_POOL}) (max by ({client}) ({free}))
           > 1"""
 
 

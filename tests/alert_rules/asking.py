@@ -4,6 +4,8 @@ A promtool test prints what it got only when that is not what was expected, so e
 """
 
 import json
+import os
+import random
 import re
 import tempfile
 from collections.abc import Mapping, Sequence
@@ -44,6 +46,21 @@ def rules_in(file: dict[str, Any]) -> list[dict[str, Any]]:
     return [rule for group in file["groups"] for rule in group["rules"]]
 
 
+def group_order(files: Sequence[dict[str, Any]]) -> list[str]:
+    """Return the order in which promtool evaluates the groups: as they stand, or as `OUTRIDER_GROUP_ORDER` says.
+
+    That is `reversed`, or the seed of a random order. A real Prometheus can have any order.
+    """
+    names = [group["name"] for content in files for group in content["groups"]]
+    match os.environ.get("OUTRIDER_GROUP_ORDER", ""):
+        case "":
+            return names
+        case "reversed":
+            return names[::-1]
+        case seed:
+            return random.Random(seed).sample(names, len(names))
+
+
 class RulesFailed(Exception):
     """Rules that Prometheus could not evaluate; *errors* has for each its first error."""
 
@@ -63,7 +80,7 @@ def ask(
 ) -> list[list[Sample]]:
     """Return the answer to each question, in their order.
 
-    *files* are the contents of rule files, whose groups are evaluated in the order they stand; *series* are selectors
+    *files* are the contents of rule files, whose groups are evaluated in `group_order`; *series* are selectors
     and values in promtool's notation, *step* seconds apart; rules are evaluated *every* so many seconds, by default as
     often. What promtool reads stays in *folder* when one is given. Raises RulesFailed when a rule cannot be evaluated at some time before the last question.
     """
@@ -106,7 +123,7 @@ def _write(
         "rule_files": names,
         "evaluation_interval": format_duration(every),
         # Without it promtool takes the groups in any order.
-        "group_eval_order": [group["name"] for content in files for group in content["groups"]],
+        "group_eval_order": group_order(files),
         "tests": [test],
     }
     _dump(folder / "test.yml", document)

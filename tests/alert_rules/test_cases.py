@@ -1,11 +1,14 @@
 """Each alert's cases on promtool, what a case must say, and that a wrong answer is told."""
 
+import re
+
 import pytest
 
 from alert_rules.alertmanager import WATCHDOG
 from alert_rules.alerts import monitoring
+from alert_rules.recording.series import KNOWN
 from alert_rules.rule_set import rule_set
-from tests.alert_rules.asking import Question, RulesFailed, Sample, ask
+from tests.alert_rules.asking import Question, RulesFailed, Sample, ask, rules_in
 from tests.alert_rules.case import Case, Place, fires, recorded
 from tests.alert_rules.case_series import unexplained
 from tests.alert_rules.collection import FOREIGN, case_trials, cases
@@ -46,8 +49,12 @@ def with_marks(*marks):
 
 def only(needed, content):
     """Return the content of a rule file with the rules that write what is *needed*."""
+    kept = set(needed)
+    for rule in reversed(rules_in(content)):
+        if name_of(rule) in kept:  # the named parts of an alert stand above it
+            kept |= {name for name in re.findall(r"outrider:[\w:]+", rule["expr"]) if KNOWN.find(name) is None}
     groups = [
-        group | {"rules": [rule for rule in group["rules"] if name_of(rule) in needed]} for group in content["groups"]
+        group | {"rules": [rule for rule in group["rules"] if name_of(rule) in kept]} for group in content["groups"]
     ]
     return {"groups": [group for group in groups if group["rules"]]}
 

@@ -30,9 +30,10 @@ ALWAYS = {
 """One gap for each way in which a rule can take an old sample as current, or a missing series as proof."""
 
 
-def test_a_gap_causes_no_false_alert_and_delays_no_page():
-    """The rules choose the sample, so that a change of them tries other gaps. `OUTRIDER_GAPS_SEED` replays one."""
+def test_a_gap_causes_no_false_alert_and_delays_no_page(monkeypatch):
+    """The rules choose the sample and the order of the groups, so that a change of them tries other gaps. `OUTRIDER_GAPS_SEED` replays one."""
     seed = int(os.environ.get("OUTRIDER_GAPS_SEED") or zlib.crc32(repr(files_of(settings())).encode()))
+    monkeypatch.setenv("OUTRIDER_GROUP_ORDER", os.environ.get("OUTRIDER_GROUP_ORDER") or str(seed))
     always = [gap for gap in all_gaps() if str(gap) in ALWAYS]
     drawn = random.Random(seed).sample(all_gaps(), 10)
 

@@ -1,24 +1,38 @@
 """The rule file as its reviewer and its ruler see it: groups, comments, and what is read across groups."""
 
+import statistics
+from collections import Counter
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 import yaml
 
+from alert_rules.alerts import SPECS
+from alert_rules.dialect import SELECTORS_WITH_BOTH
 from alert_rules.groups import RULES_MAX, Group
+from alert_rules.output.rules_page import lengths
 from alert_rules.output.yaml_files import commented, to_yaml
+from alert_rules.recording.series import KNOWN
 from alert_rules.rule_set import NOMAD_FILE, rule_comments, rule_files, rule_groups, rule_set
 from alert_rules.rule_types import RuleError
-from alert_rules.settings import ExpectedRegion, Severity
+from alert_rules.settings import Choice, ExpectedRegion, Severity
 from compose.settings.file import parse_settings
 from tests.alert_rules.asking import rules_in
+from tests.alert_rules.mutation_expressions import Aggregation, Selector, parse, walk
 from tests.alert_rules.mutation_graph import RuleGraph, name_of
 from tests.alert_rules.timeline import settings
 
 SERVERS = "servers: [{name: s1, address: 's:1'}, {name: s2, address: 's:2'}, {name: s3, address: 's:3'}]"
+DISCOVERED = parse_settings(f"cluster: c\ndiscovery: http\nserve: {{}}\n{SERVERS}").rules
 SET_UPS = {
     "plain": settings(),
-    "with discovery": parse_settings(f"cluster: c\ndiscovery: http\nserve: {{}}\n{SERVERS}").rules,
+    "with discovery": DISCOVERED,
+    "servers that are clients, and only pages": replace(
+        DISCOVERED,
+        selectors=SELECTORS_WITH_BOTH,
+        choices={spec.alert: Choice(severity=Severity.CRITICAL) for spec in SPECS},
+    ),
     "many regions": replace(
         settings(), regions=tuple(ExpectedRegion(name=f"r{number}", expected_servers=3) for number in range(45))
     ),
@@ -54,7 +68,7 @@ def test_a_page_reads_only_constants_from_other_groups(chosen):
     file = rule_files(chosen)[NOMAD_FILE]
     graph = RuleGraph(rules_in(file))
     group_of = {name_of(rule): group["name"] for group in file["groups"] for rule in group["rules"]}
-    pages = [rule.alert for rule in rule_set(chosen).alerts if rule.severity is Severity.CRITICAL]
+    pages = [spec.alert for spec in SPECS if spec.severity is Severity.CRITICAL]
 
     across = {
         (page, name)
@@ -80,3 +94,49 @@ def test_every_group_and_rule_has_a_comment_and_the_comments_change_nothing(chos
     assert len(file["groups"]) + len(rules_in(file)) == len(starts)
     assert [] == [lines[number] for number in starts if not lines[number - 1].lstrip().startswith("# ")]
     assert file == yaml.load(text, yaml.CSafeLoader)
+
+
+def test_alerts_are_short_enough_to_review():
+    """With the shipped outrider.yaml, the median alert has at most 250 characters, and none has more than 800."""
+    shipped = parse_settings((Path(__file__).parents[2] / "compose" / "outrider.yaml").read_text()).rules
+
+    measured = lengths(shipped)
+
+    assert statistics.median(measured.values()) <= 250
+    assert {} == {alert: length for alert, length in measured.items() if length > 800}
+
+
+@each_set_up
+def test_no_rule_has_an_operand_twice(chosen):
+    """A rule may select a series again, but it does not aggregate or combine the same series twice."""
+
+    def is_compound(node):
+        below = list(walk(node))
+        series = {each.name for each in below if isinstance(each, Selector)}
+        return len(series) > 1 or any(isinstance(each, Aggregation) for each in below)
+
+    twice = {
+        (name_of(rule), text)
+        for rule in rules_in(rule_files(chosen)[NOMAD_FILE])
+        for text, count in Counter(str(node) for node in walk(parse(rule["expr"])) if is_compound(node)).items()
+        if count > 1
+    }
+
+    assert set() == twice
+
+
+@each_set_up
+def test_a_named_part_is_recorded_once_and_above_its_readers(chosen):
+    """So an alert has the same result as with the part in place."""
+    recorded = []
+    for group in rule_files(chosen)[NOMAD_FILE]["groups"]:
+        above = set()
+        for rule in group["rules"]:
+            read = {node.name for node in walk(parse(rule["expr"])) if isinstance(node, Selector)}
+            assert {name for name in read if KNOWN.find(name) is None} <= above, name_of(rule)
+            above.add(name_of(rule))
+            recorded.append(name_of(rule))
+
+    assert {"outrider:servers_expected"} >= {name for name, count in Counter(recorded).items() if count > 1}
+    parts = {part.series for rule in rule_set(chosen).alerts for part in rule.parts}
+    assert [] == [name for name in parts if KNOWN.find(name)]

@@ -12,7 +12,9 @@ from tests.tools import find_or_explain
 PROMTOOLS, ABSENT = find_or_explain("promtool")
 pytestmark = [pytest.mark.integration, pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)]
 
-NEEDED = r"client_target_down|zone_clients|clients_targeted|clients_down|Nomad(ManyClients|Client|Zone)Down"
+NEEDED = (
+    r"targets_lost|client_target_down|zone_clients|clients_targeted|clients_down|Nomad(ManyClients|Client|Zone)Down"
+)
 LOST = "1x2 0x16 stale _x19 1x20"
 """Down from 15 s, no target from 100 s, and up from 200 s."""
 REGIONS = {

@@ -37,12 +37,10 @@ def test_the_reason_is_asked_for_by_the_labels_there_are():
 
 def test_of_the_warnings_about_a_job_each_yields_to_all_others():
     """Whichever was told first silences the rest, and nothing is told beside a job that is down."""
-    warnings = [spec for spec in ALERTS if spec.severity is Severity.WARNING and "ALERTS" in spec.expr]
+    warnings = [spec for spec in ALERTS if spec.severity is Severity.WARNING and "$other_alert" in spec.expr]
 
     assert set(WARNINGS) == {spec.alert for spec in warnings}
     for spec in warnings:
         others = "|".join(name for name in WARNINGS if name != spec.alert)
-        assert f'ALERTS{{alertname=~"{others}", alertstate="firing"}}' in spec.expr
-        assert "unless on (cluster, region, namespace, exported_job) ( (outrider_job_down or" in " ".join(
-            spec.expr.split()
-        )
+        [part] = [part for part in spec.parts if part.name == f"other_alert:{spec.alert}"]
+        assert f'ALERTS{{alertname=~"{others}", alertstate="firing"}} or ( (outrider_job_down or' in part.text

@@ -26,7 +26,7 @@ def test_every_default_has_a_reason_and_is_allowed(spec):
     for number in spec.numbers:
         assert number.why.endswith(".")
         assert number.least <= number.default <= number.most
-        assert f"${number.name}" in spec.expr
+        assert f"${number.name}" in "".join([spec.expr, *(part.expr for part in spec.parts)])
 
 
 @pytest.mark.parametrize("spec", SPECS, ids=lambda spec: spec.alert)

@@ -4,7 +4,7 @@ The targets serve the scrapes of a real Nomad: five servers whose counters grow,
 20,000 in 5,000 jobs, and an exporter. Clients serve only the series that rules read, so that scraping thousands leaves
 the machine time. Rules that look back for half an hour or a day do so by seconds here.
 
-`per_interval` counts the slow group with a twelfth, because it runs once a minute. `all_at_once` is the sum of both.
+`per_interval` counts the slow group with a twelfth, because it runs once a minute. `all_at_once` is the sum of all.
 Baselines are the promises. Run: `python -m tests.bench.rules_bench [CLIENTS...]`.
 """
 

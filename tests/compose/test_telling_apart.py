@@ -9,6 +9,7 @@ from compose.builder.generate import artefacts
 from compose.commands.build import notes
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
+from tests.alert_rules.asking import group_order
 from tests.tools import find_or_explain
 
 PROMTOOLS, PROMTOOL_ABSENT = find_or_explain("promtool")
@@ -247,7 +248,9 @@ def firing(promtool, folder, text, series, moments):
         ],
     }
     path = folder / "test.yml"
-    path.write_text(yaml.safe_dump({"rule_files": ["nomad.yml"], "evaluation_interval": "5s", "tests": [test]}))
+    order = group_order([yaml.load(rules.read_text(), yaml.CSafeLoader)])
+    document = {"rule_files": ["nomad.yml"], "evaluation_interval": "5s", "group_eval_order": order, "tests": [test]}
+    path.write_text(yaml.safe_dump(document))
     said = promtool.run("test", "rules", str(path))
     assert 0 == said.returncode, said.stdout + said.stderr
 

@@ -20,6 +20,7 @@ from alert_rules.rule_set import rule_files
 from alert_rules.settings import Choice, ExpectedRegion, RuleSettings
 from telemetry.scrape.configuration import JOB_ALERTMANAGER, JOB_CLIENTS, JOB_PROMETHEUS, JOB_SERVERS
 from telemetry.scrape.duration import format_duration, parse_duration
+from tests.alert_rules.asking import group_order
 from tests.detection.simulation_runs import SCRAPE_SECONDS, STEPS, Run, Samples, View
 from tests.sim.scrapes import GRID_SECONDS
 from tests.tools import Program
@@ -155,7 +156,7 @@ def _evaluations(watchers: list[Watcher]) -> int:
 
 
 def _document(rules: dict, tests: list[list[Watcher]], clusters: list[str], *, native: bool) -> Iterator[str]:
-    order = json.dumps([group["name"] for group in rules["groups"]])
+    order = json.dumps(group_order([rules]))
     every = format_duration(SCRAPE_SECONDS)
     yield f"rule_files: [rules.yml]\nevaluation_interval: {every}\ngroup_eval_order: {order}\ntests:\n"
     texts = _Texts()

@@ -6,7 +6,7 @@ groups:
   interval: 5s
   rules:
 
-  # Servers the region is meant to have, from outrider.yaml.
+  # The number of servers that outrider.yaml expects in the region.
   - record: outrider:servers_expected
     expr: vector(3)
     labels:
@@ -22,8 +22,8 @@ groups:
   interval: 5s
   rules:
 
-  # Number of an alert's incident, and half more once it has fired; afterwards that of the next one. The five operands,
-  # in order: 1. A firing alert gets the half. 2. An alert that is back within group_interval keeps its number. 3. Every
+  # The number of an alert's current or next incident. 0.5 is added once the incident has fired. The five operands, in
+  # order: 1. A firing alert gets the 0.5. 2. An alert that is back within group_interval keeps its number. 3. Every
   # number stays for a minute after a gap in the evaluations. 4. The next number waits for repeat_interval. 5. The
   # series ends with a 1, so its last sample is always right.
   - record: outrider:incident
@@ -51,8 +51,8 @@ groups:
   interval: 5s
   rules:
 
-  # What `up` says of each server that is scraped still. When a scrape job is removed, the last `up` of its targets
-  # stays for five minutes. The range leaves those out.
+  # `up` of each server that is still a target. When a scrape job is removed, the last `up` of its targets stays for
+  # five minutes. The range leaves those out.
   - record: outrider:server_up
     expr: |-
       max by (cluster, region, instance) (
@@ -71,8 +71,8 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # What `outrider_server_has_leader` says, from the agent itself or from an exporter beside it. A 0 overrules Nomad's
-  # counters, so it must expire before NomadNoLeader fires.
+  # `outrider_server_has_leader` of each server, from Outrider's agent or exporter. A 0 overrules Nomad's counters, so
+  # it must expire before NomadNoLeader fires.
   - record: outrider:own_has_leader
     expr: |-
       max by (cluster, region, instance) (
@@ -85,7 +85,7 @@ groups:
         )
       )
 
-  # What `outrider_server_is_leader` says, from the agent itself or from an exporter beside it.
+  # `outrider_server_is_leader` of each server, from Outrider's agent or exporter.
   - record: outrider:own_is_leader
     expr: |-
       max by (cluster, region, instance) (
@@ -98,7 +98,7 @@ groups:
         )
       )
 
-  # What `outrider_raft_last_contact_seconds` says, from the agent itself or from an exporter beside it.
+  # `outrider_raft_last_contact_seconds` of each server, from Outrider's agent or exporter.
   - record: outrider:own_contact_seconds
     expr: |-
       max by (cluster, region, instance) (
@@ -108,7 +108,7 @@ groups:
         )
       )
 
-  # Servers that answer scrapes without series about Raft, or lead without the counters that show it. Every Nomad server
+  # Servers that answer scrapes but have no Raft series, and leaders that lack a leader's counters. Every Nomad server
   # exports `appliedIndex`, with and without a leader. A leader's gauges and counters expire together, so gauges alone
   # mean that a filter drops the counters.
   - record: outrider:servers_blind
@@ -142,9 +142,9 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 for each server that proves a live leader: it hears one, or is one. These counters grow several times a second,
-  # and stop within a second when the leader is lost. So two scrapes are enough for irate(). A report from Outrider's
-  # agent or exporter overrules the counters.
+  # 1 for each server that is the leader or receives heartbeats from the leader. These counters grow several times a
+  # second, and stop within a second when the leader is lost. So two scrapes are enough for irate(). A report from
+  # Outrider's agent or exporter overrules the counters.
   - record: outrider:leader_heard
     expr: |-
       group by (cluster, region, instance) (
@@ -169,8 +169,8 @@ groups:
         )
       )
 
-  # 1 for the server that leads; two for the seconds in which a deposed leader's counters have not been read again. A
-  # new leader is detected in one scrape, because its counter first appears when it is elected.
+  # 1 for the leader. After a failover, the former leader can also have a series for two scrapes. A new leader is
+  # detected in one scrape, because its counter first appears when it is elected.
   - record: outrider:leader
     expr: |-
       group by (cluster, region, instance) (
@@ -194,7 +194,7 @@ groups:
         and on (cluster, region, instance) outrider:server_up{cluster="demo"} == 1
       )
 
-  # Servers that prove a live leader; 0 when there is none.
+  # Servers that are the leader or receive its heartbeats; 0 without a leader.
   - record: outrider:leader_signals
     expr: |-
       count by (cluster, region) (
@@ -203,8 +203,8 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 for a region that is watched for less than two minutes and had no leader yet: it has none to lose. The range of an
-  # hour covers an outage of Prometheus: a gap must not resolve an open page.
+  # 1 for a region that has been monitored for less than two minutes and has not had a leader yet. The range of an hour
+  # covers an outage of Prometheus: a gap must not resolve an open page.
   - record: outrider:region_forms
     expr: |-
       group by (cluster, region) (
@@ -212,7 +212,7 @@ groups:
         unless present_over_time(outrider:leader_signals{cluster="demo"}[1h] offset 2m)
       )
 
-  # How long at least those servers have been without a leader that answer and say themselves that they have none.
+  # The shortest time without a leader, among the servers that report that they have none.
   - record: outrider:leaderless_seconds
     expr: |-
       min by (cluster, region) (
@@ -221,7 +221,7 @@ groups:
         and on (cluster, region, instance) outrider:server_up{cluster="demo"} == 1
       )
 
-  # Clients of ours that have a connection to a server; native ones do not say so.
+  # Clients that have a connection to a server. Only Outrider's agent exports this.
   - record: outrider:clients_connected
     expr: |-
       count by (cluster, region) (
@@ -230,7 +230,7 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # 1 while too few servers answer scrapes and none of them proves a leader; otherwise 0. If a server has a leader, or
+  # 1 while too few servers answer scrapes and none of them has a leader; otherwise 0. If a server has a leader, or
   # clients reach the servers, only the scrapes fail: NomadMetricsMissing reports that. A new region gets time to form.
   # One or two servers lose their quorum with any restart, so the rule waits for a restart there.
   - record: outrider:quorum_lost_by_metrics
@@ -255,6 +255,27 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
+  # 1 while the exporter's verdict opens NomadQuorumLost or keeps it open; otherwise 0. The exporter sees a leader again
+  # when it counts the failures tolerated. Without an exporter, the last verdict stands until Nomad's metrics show a
+  # leader.
+  - record: outrider:quorum_lost_by_verdict
+    expr: |-
+      group by (cluster, region) (
+        (
+          max by (cluster, region) (last_over_time(outrider_verdict_quorum_lost{cluster="demo"}[22s])) == 1
+          or (
+            max by (cluster, region) (last_over_time(outrider_verdict_quorum_lost{cluster="demo"}[1d])) == 1
+            and on (cluster, region) ALERTS{cluster="demo", alertname="NomadQuorumLost", alertstate="firing"}
+            unless outrider:leader_signals{cluster="demo"} > 0
+          )
+        )
+        unless on (cluster, region) (
+          outrider_verdict_failures_tolerated{cluster="demo"}
+          and present_over_time(outrider_verdict_failures_tolerated{cluster="demo"}[12s])
+        )
+      )
+      or 0 * outrider:servers_expected{cluster="demo"}
+
   # The exporter's verdict pages at once. Nomad's metrics must show the loss in two evaluations, so that one failed
   # scrape of all servers does not page.
   - alert: NomadQuorumLost
@@ -265,20 +286,7 @@ groups:
           outrider:quorum_lost_by_metrics{cluster="demo"} == 1
           and outrider:quorum_lost_by_metrics{cluster="demo"} offset 5s == 1
         )
-        or (
-          (
-            max by (cluster, region) (last_over_time(outrider_verdict_quorum_lost{cluster="demo"}[22s])) == 1
-            or (
-              max by (cluster, region) (last_over_time(outrider_verdict_quorum_lost{cluster="demo"}[1d])) == 1
-              and on (cluster, region) ALERTS{cluster="demo", alertname="NomadQuorumLost", alertstate="firing"}
-              unless outrider:leader_signals{cluster="demo"} > 0
-            )
-          )
-          unless on (cluster, region) (
-            outrider_verdict_failures_tolerated{cluster="demo"}
-            and present_over_time(outrider_verdict_failures_tolerated{cluster="demo"}[12s])
-          )
-        )
+        or outrider:quorum_lost_by_verdict{cluster="demo"} == 1
       )
     keep_firing_for: 1m
     labels:
@@ -301,77 +309,99 @@ groups:
       __dashboardUid__: outrider-cluster
       __panelId__: '233708'
 
-  # No server proves a leader for longer than a failover takes. A server that exports its time without a leader needs
-  # less patience than counters, which can stand still for a moment. NomadMetricsMissing reports servers whose Raft
-  # series are missing.
+  # 1 while no server has had a leader for longer than a failover takes; otherwise 0. A server that exports its time
+  # without a leader needs less patience than counters, which can stand still for a moment. NomadMetricsMissing reports
+  # servers whose Raft series are missing.
+  - record: outrider:no_leader_by_metrics
+    expr: |-
+      group by (cluster, region) (
+        outrider:leader_signals{cluster="demo"} == 0
+        and on (cluster, region) outrider:server_up{cluster="demo"}
+        and on (cluster, region) count_over_time(up{cluster="demo", role="server"}[22s]) > 2
+        unless (
+          outrider:region_forms{cluster="demo"}
+          and present_over_time(outrider:region_forms{cluster="demo"}[22s])
+        )
+        unless (
+          outrider:servers_blind{cluster="demo"} > 0
+          and outrider:servers_blind{cluster="demo"} == outrider:servers_up{cluster="demo"}
+        )
+        unless on (cluster, region) (
+          (
+            present_over_time(nomad_nomad_autopilot_healthy{cluster="demo"}[22s])
+            or present_over_time(nomad_nomad_autopilot_failure_tolerance{cluster="demo"}[22s])
+          )
+          unless on (cluster, region, instance) present_over_time(nomad_raft_leader_lastContact_count{cluster="demo"}[22s])
+          unless on (cluster, region, instance) present_over_time(nomad_nomad_eval_dequeue_count{cluster="demo"}[22s])
+          unless on (cluster, region, instance) present_over_time(outrider:own_has_leader{cluster="demo"}[22s])
+          unless on (cluster, region) present_over_time(nomad_raft_rpc_processHeartbeat_count{cluster="demo"}[22s])
+        )
+        unless (
+          outrider:servers_up{cluster="demo"} == 0
+          and outrider:clients_connected{cluster="demo"} > 0
+        )
+        and (
+          (
+            outrider:leaderless_seconds{cluster="demo"} >= 4
+            and outrider:servers_expected{cluster="demo"} > 2
+          )
+          or (
+            max_over_time(outrider:leader_signals{cluster="demo"}[12s]) == 0
+            and outrider:servers_expected{cluster="demo"} > 2
+          )
+          or max_over_time(outrider:leader_signals{cluster="demo"}[37s500ms]) == 0
+        )
+      )
+      or 0 * outrider:servers_expected{cluster="demo"}
+
+  # 1 while the exporter's verdict opens NomadNoLeader or keeps it open; otherwise 0. The exporter sees a leader again
+  # when it counts the failures tolerated. Without an exporter, the last verdict stands until Nomad's metrics show a
+  # leader.
+  - record: outrider:no_leader_by_verdict
+    expr: |-
+      group by (cluster, region) (
+        (
+          max by (cluster, region) (last_over_time(outrider_verdict_no_leader{cluster="demo"}[22s])) == 1
+          or (
+            max by (cluster, region) (last_over_time(outrider_verdict_no_leader{cluster="demo"}[1d])) == 1
+            and on (cluster, region) ALERTS{cluster="demo", alertname="NomadNoLeader", alertstate="firing"}
+            unless outrider:leader_signals{cluster="demo"} > 0
+          )
+        )
+        unless on (cluster, region) (
+          outrider_verdict_failures_tolerated{cluster="demo"}
+          and present_over_time(outrider_verdict_failures_tolerated{cluster="demo"}[12s])
+        )
+      )
+      or 0 * outrider:servers_expected{cluster="demo"}
+
+  # 1 for each region in which an alert fires that inhibits NomadNoLeader. Otherwise 0. Samples from before a restart of
+  # Prometheus do not count.
+  - record: outrider:inhibited:NomadNoLeader
+    expr: |-
+      group by (cluster, region) (
+        timestamp(ALERTS{cluster="demo", alertname=~"NomadQuorumLost", alertstate="firing"}) > time() - 22
+      )
+      or 0 * outrider:servers_expected{cluster="demo"}
+
+  # Nomad's metrics and the exporter's verdict can each open this page. The page ends when neither reports the fault.
   - alert: NomadNoLeader
     expr: |-
       (
         (
           (
-            outrider:leader_signals{cluster="demo"} == 0
-            and on (cluster, region) outrider:server_up{cluster="demo"}
-            and on (cluster, region) count_over_time(up{cluster="demo", role="server"}[22s]) > 2
-            unless (
-              outrider:region_forms{cluster="demo"}
-              and present_over_time(outrider:region_forms{cluster="demo"}[22s])
-            )
-            unless (
-              outrider:servers_blind{cluster="demo"} > 0
-              and outrider:servers_blind{cluster="demo"} == outrider:servers_up{cluster="demo"}
-            )
-            unless on (cluster, region) (
-              (
-                present_over_time(nomad_nomad_autopilot_healthy{cluster="demo"}[22s])
-                or present_over_time(nomad_nomad_autopilot_failure_tolerance{cluster="demo"}[22s])
-              )
-              unless on (cluster, region, instance) present_over_time(nomad_raft_leader_lastContact_count{cluster="demo"}[22s])
-              unless on (cluster, region, instance) present_over_time(nomad_nomad_eval_dequeue_count{cluster="demo"}[22s])
-              unless on (cluster, region, instance) present_over_time(outrider:own_has_leader{cluster="demo"}[22s])
-              unless on (cluster, region) present_over_time(nomad_raft_rpc_processHeartbeat_count{cluster="demo"}[22s])
-            )
-            unless (
-              outrider:servers_up{cluster="demo"} == 0
-              and outrider:clients_connected{cluster="demo"} > 0
-            )
-            and (
-              (
-                outrider:leaderless_seconds{cluster="demo"} >= 4
-                and outrider:servers_expected{cluster="demo"} > 2
-              )
-              or (
-                max_over_time(outrider:leader_signals{cluster="demo"}[12s]) == 0
-                and outrider:servers_expected{cluster="demo"} > 2
-              )
-              or max_over_time(outrider:leader_signals{cluster="demo"}[37s500ms]) == 0
-            )
+            outrider:leader_signals{cluster="demo"}
+            and outrider:no_leader_by_metrics{cluster="demo"} == 1
           )
-          or (
-            (
-              max by (cluster, region) (last_over_time(outrider_verdict_no_leader{cluster="demo"}[22s])) == 1
-              or (
-                max by (cluster, region) (last_over_time(outrider_verdict_no_leader{cluster="demo"}[1d])) == 1
-                and on (cluster, region) ALERTS{cluster="demo", alertname="NomadNoLeader", alertstate="firing"}
-                unless outrider:leader_signals{cluster="demo"} > 0
-              )
-            )
-            unless on (cluster, region) (
-              outrider_verdict_failures_tolerated{cluster="demo"}
-              and present_over_time(outrider_verdict_failures_tolerated{cluster="demo"}[12s])
-            )
-          )
+          or outrider:no_leader_by_verdict{cluster="demo"} == 1
         )
-        unless on (cluster, region) timestamp(
-          ALERTS{cluster="demo", alertname=~"NomadQuorumLost", alertstate="firing"}
-        ) > time() - 22
+        unless on (cluster, region) outrider:inhibited:NomadNoLeader{cluster="demo"} == 1
       )
       or (
         max without (alertname, alertstate, severity, incident) (
           ALERTS{cluster="demo", alertname="NomadNoLeader", alertstate="firing"}
         )
-        and on (cluster, region) timestamp(
-          ALERTS{cluster="demo", alertname=~"NomadQuorumLost", alertstate="firing"}
-        ) > time() - 22
+        and on (cluster, region) outrider:inhibited:NomadNoLeader{cluster="demo"} == 1
       )
     for: 5s
     keep_firing_for: 20s
@@ -442,7 +472,7 @@ groups:
       sum by (cluster, region) (outrider:zone_clients{cluster="demo"})
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # Clients whose last scrape failed, without those that were out of service before.
+  # Clients whose last scrape failed. Clients that were ineligible before do not count.
   - record: outrider:clients_down
     expr: |-
       count by (cluster, region) (
@@ -452,9 +482,17 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # Clients that are draining, from our agent or exporter.
+  # Clients that are draining, from Outrider's agent or exporter.
   - record: outrider:nodes_draining
     expr: max by (cluster, region) (outrider_nodes_draining{cluster="demo"})
+
+  # Keeps NomadClientNotReady open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadClientNotReady
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadClientNotReady", alertstate="firing"}
+      )
+      and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader", alertstate="firing"}
 
   # A client exports `initializing` until it has registered. After that, only the servers know that the client is down.
   # Clients are matched by ID, because a target may have another name than its node.
@@ -473,12 +511,7 @@ groups:
         )
         unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader", alertstate="firing"}
       )
-      or (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadClientNotReady", alertstate="firing"}
-        )
-        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader", alertstate="firing"}
-      )
+      or outrider:kept_open:NomadClientNotReady{cluster="demo"}
     for: 2m
     keep_firing_for: 1m
     labels:
@@ -513,21 +546,29 @@ groups:
       __dashboardUid__: outrider-clients
       __panelId__: '642719'
 
-  # The value is the number of allocations that still run on the client.
+  # Allocations that still run on each ineligible client.
+  - record: outrider:ineligible_client_allocations
+    expr: |-
+      max by (cluster, region, instance) (
+        nomad_client_allocations_running{cluster="demo", node_scheduling_eligibility="ineligible"}
+      )
+
+  # Keeps NomadClientIneligible open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadClientIneligible
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadClientIneligible", alertstate="firing"}
+      )
+      and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadDrainStuck", alertstate="firing"}
+
+  # An ineligible client gets no new work, so its capacity is lost to the cluster.
   - alert: NomadClientIneligible
     expr: |-
       (
-        max by (cluster, region, instance) (
-          nomad_client_allocations_running{cluster="demo", node_scheduling_eligibility="ineligible"}
-        )
+        outrider:ineligible_client_allocations{cluster="demo"}
         unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadDrainStuck", alertstate="firing"}
       )
-      or (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadClientIneligible", alertstate="firing"}
-        )
-        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadDrainStuck", alertstate="firing"}
-      )
+      or outrider:kept_open:NomadClientIneligible{cluster="demo"}
     for: 1h
     keep_firing_for: 10s
     labels:
@@ -543,6 +584,17 @@ groups:
       __dashboardUid__: outrider-clients
       __panelId__: '642719'
 
+  # Servers whose last scrape succeeded. A page cannot read `outrider:servers_up` from another group.
+  - record: outrider:servers_answering
+    expr: |-
+      sum by (cluster, region) (
+        max by (cluster, region, instance) (
+          up{cluster="demo", role="server"}
+          and present_over_time(up{cluster="demo", role="server"}[22s])
+        )
+      )
+      or 0 * outrider:servers_expected{cluster="demo"}
+
   # Every server and client with this `datacenter` label is down. A single agent is not a zone. Without a majority of
   # servers, NomadQuorumLost pages instead. An alert that already fires stays open.
   - alert: NomadZoneDown
@@ -557,12 +609,7 @@ groups:
         and present_over_time(outrider:client_target_down{cluster="demo"}[22s])
       ) == outrider:zone_clients{cluster="demo"}
       and on (cluster, region) (
-        count by (cluster, region) (
-          max by (cluster, region, instance) (
-            up{cluster="demo", role="server"}
-            and present_over_time(up{cluster="demo", role="server"}[22s])
-          ) == 1
-        ) >= outrider:servers_quorum{cluster="demo"}
+        outrider:servers_answering{cluster="demo"} >= outrider:servers_quorum{cluster="demo"}
         or ALERTS{cluster="demo", alertname="NomadZoneDown", alertstate="firing"}
       )
     for: 15s
@@ -583,6 +630,15 @@ groups:
       __dashboardUid__: outrider-cluster
       __panelId__: '829603'
 
+  # 1 for each region in which an alert fires that inhibits NomadManyClientsDown. Otherwise 0. Samples from before a
+  # restart of Prometheus do not count.
+  - record: outrider:inhibited:NomadManyClientsDown
+    expr: |-
+      group by (cluster, region) (
+        timestamp(ALERTS{cluster="demo", alertname=~"NomadZoneDown", alertstate="firing"}) > time() - 22
+      )
+      or 0 * outrider:servers_expected{cluster="demo"}
+
   # The number of clients and their share must both be reached, so that one client of a small region does not page.
   - alert: NomadManyClientsDown
     expr: |-
@@ -590,16 +646,13 @@ groups:
         outrider:clients_down{cluster="demo"}
         and outrider:clients_down{cluster="demo"} >= 2
         and outrider:clients_down{cluster="demo"} / outrider:clients_targeted{cluster="demo"} >= 0.2
-        unless on (cluster, region) timestamp(
-          ALERTS{cluster="demo", alertname=~"NomadZoneDown", alertstate="firing"}
-        ) > time() - 22
+        unless on (cluster, region) outrider:inhibited:NomadManyClientsDown{cluster="demo"} == 1
       )
       or (
         max without (alertname, alertstate, severity, incident) (
           ALERTS{cluster="demo", alertname="NomadManyClientsDown", alertstate="firing"}
         )
-        and on (cluster, region) timestamp(ALERTS{cluster="demo", alertname=~"NomadZoneDown", alertstate="firing"})
-          > time() - 22
+        and on (cluster, region) outrider:inhibited:NomadManyClientsDown{cluster="demo"} == 1
       )
     for: 20s
     keep_firing_for: 10s
@@ -618,6 +671,14 @@ groups:
       __dashboardUid__: outrider-clients
       __panelId__: '491490'
 
+  # Keeps NomadClientDown open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadClientDown
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadClientDown", alertstate="firing"}
+      )
+      and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadZoneDown|NomadManyClientsDown", alertstate="firing"}
+
   # A client that was ineligible before it stopped is left out. A drained client stays a target until the discovery
   # notices.
   - alert: NomadClientDown
@@ -630,12 +691,7 @@ groups:
         unless on (cluster, region, instance) last_over_time(nomad_client_allocations_running{cluster="demo", node_scheduling_eligibility="ineligible"}[5m])
         unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadZoneDown|NomadManyClientsDown", alertstate="firing"}
       )
-      or (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadClientDown", alertstate="firing"}
-        )
-        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadZoneDown|NomadManyClientsDown", alertstate="firing"}
-      )
+      or outrider:kept_open:NomadClientDown{cluster="demo"}
     for: 25s
     keep_firing_for: 10s
     labels:
@@ -660,8 +716,8 @@ groups:
   interval: 5s
   rules:
 
-  # Times a client's scrapes began to fail within `windows.events`, those that failed throughout, and clients that are
-  # no targets any more. A client can miss a heartbeat each time it fails, so each failure counts.
+  # Times that a client's scrapes began to fail within `windows.events`, plus the clients that stayed down or were
+  # removed. A client can miss a heartbeat each time it fails, so each failure counts.
   - record: outrider:clients_gone
     expr: |-
       sum by (cluster, region) (
@@ -685,8 +741,8 @@ groups:
         )
       )
 
-  # Clients that answer scrapes beyond those whose heartbeat the leader waits for; negative where not all are scraped, 0
-  # without a leader. The series is never absent, because a range across an outage would then hold only its last sample.
+  # Clients that answer scrapes, minus the clients whose heartbeat the leader waits for; 0 without a leader. The series
+  # is never absent, because a range across an outage would then hold only its last sample.
   - record: outrider:clients_unheard
     expr: |-
       (
@@ -698,8 +754,8 @@ groups:
       ) - outrider:heartbeats_active{cluster="demo"}
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # Clients that missed their heartbeat within `windows.recent`, counted by births and growth. A frozen leader finds all
-  # its timers expired when it continues. So only a leader that was scraped without a break counts.
+  # Heartbeats that clients missed within `windows.recent`. A frozen leader finds all its timers expired when it
+  # continues. So only a leader that was scraped without a break counts.
   - record: outrider:heartbeats_missed
     expr: |-
       sum by (cluster, region) (
@@ -777,7 +833,7 @@ groups:
   interval: 5s
   rules:
 
-  # What `outrider_raft_voters` says, from the agent itself or from an exporter beside it.
+  # `outrider_raft_voters` of each server, from Outrider's agent or exporter.
   - record: outrider:own_voters
     expr: |-
       max by (cluster, region, instance) (
@@ -787,7 +843,7 @@ groups:
         )
       )
 
-  # What `outrider_raft_voters_healthy` says, from the agent itself or from an exporter beside it.
+  # `outrider_raft_voters_healthy` of each server, from Outrider's agent or exporter.
   - record: outrider:own_voters_healthy
     expr: |-
       max by (cluster, region, instance) (
@@ -800,8 +856,8 @@ groups:
         )
       )
 
-  # Servers that hear the leader and apply nothing, though the others do, as with a full disk. A server with a full disk
-  # still answers heartbeats. Autopilot calls it healthy until it is 250 entries behind.
+  # Servers that receive heartbeats but apply no entries, while the other servers do. A server with a full disk still
+  # answers heartbeats. Autopilot calls it healthy until it is 250 entries behind.
   - record: outrider:voters_stuck
     expr: |-
       count by (cluster, region) (
@@ -814,20 +870,24 @@ groups:
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
-  # Voters the live leader hears, itself included, without those that are stuck; absent without a live leader. The lower
-  # of two counts. Answered heartbeats stop at once when a peer dies. Autopilot, which the exporter reads, calls that
-  # peer healthy for another 37 to 66 s.
+  # The leader, and the voters that answer it and are not stuck; absent without a leader. The lower of two counts.
+  # Answered heartbeats stop at once when a peer dies. Autopilot, which the exporter reads, calls that peer healthy for
+  # another 37 to 66 s.
   - record: outrider:voters_healthy
     expr: |-
-      max by (cluster, region) (
-        outrider:own_voters_healthy{cluster="demo"}
-        and present_over_time(outrider:own_voters_healthy{cluster="demo"}[22s])
-        and on (cluster, region, instance) (
-          outrider:leader{cluster="demo"}
-          and present_over_time(outrider:leader{cluster="demo"}[22s])
+      min by (cluster, region) (
+        label_replace(
+          max by (cluster, region) (
+            outrider:own_voters_healthy{cluster="demo"}
+            and present_over_time(outrider:own_voters_healthy{cluster="demo"}[22s])
+            and on (cluster, region, instance) (
+              outrider:leader{cluster="demo"}
+              and present_over_time(outrider:leader{cluster="demo"}[22s])
+            )
+          ),
+          "count", "first", "", ""
         )
-      )
-        <= 1
+        or 1
           + count by (cluster, region) (
             irate(nomad_raft_replication_heartbeat_count{cluster="demo"}[22s]) > 0
             and on (cluster, region, instance) (
@@ -836,108 +896,58 @@ groups:
             )
           )
           - on (cluster, region) outrider:voters_stuck{cluster="demo"}
-      or 1
-        + count by (cluster, region) (
-          irate(nomad_raft_replication_heartbeat_count{cluster="demo"}[22s]) > 0
-          and on (cluster, region, instance) (
-            outrider:leader{cluster="demo"}
-            and present_over_time(outrider:leader{cluster="demo"}[22s])
-          )
-        )
-        - on (cluster, region) outrider:voters_stuck{cluster="demo"}
-      or max by (cluster, region) (
-        outrider:own_voters_healthy{cluster="demo"}
-        and present_over_time(outrider:own_voters_healthy{cluster="demo"}[22s])
-        and on (cluster, region, instance) (
-          outrider:leader{cluster="demo"}
-          and present_over_time(outrider:leader{cluster="demo"}[22s])
-        )
       )
 
-  # Voters that may still be lost, as the live leader counts them; absent without a live leader. The lower of two
-  # counts: the healthy voters beyond a majority, and autopilot's own count. Autopilot knows which servers lag or have
-  # no vote.
+  # Voters that can fail without a loss of the quorum; absent without a leader. The lower of two counts: the healthy
+  # voters beyond a majority, and autopilot's own count. Autopilot knows which servers lag or have no vote.
   - record: outrider:failure_tolerance
     expr: |-
-      clamp_min(
-        outrider:voters_healthy{cluster="demo"}
-        - floor(
-          (
-            max by (cluster, region) (
-              outrider:own_voters{cluster="demo"}
-              and on (cluster, region, instance) (
-                outrider:leader{cluster="demo"}
-                and present_over_time(outrider:leader{cluster="demo"}[22s])
-              )
-            )
-            or max by (cluster, region) (
-              nomad_raft_peers{cluster="demo"}
-              and on (cluster, region, instance) (
-                outrider:leader{cluster="demo"}
-                and present_over_time(outrider:leader{cluster="demo"}[22s])
-              )
-            )
-            or 1
-              + count by (cluster, region) (
-                nomad_raft_replication_heartbeat_count{cluster="demo"}
-                and on (cluster, region, instance) (
-                  outrider:leader{cluster="demo"}
-                  and present_over_time(outrider:leader{cluster="demo"}[22s])
+      min by (cluster, region) (
+        label_replace(
+          clamp_min(
+            outrider:voters_healthy{cluster="demo"}
+            - floor(
+              (
+                max by (cluster, region) (
+                  outrider:own_voters{cluster="demo"}
+                  and on (cluster, region, instance) (
+                    outrider:leader{cluster="demo"}
+                    and present_over_time(outrider:leader{cluster="demo"}[22s])
+                  )
                 )
-              )
-          ) / 2
+                or max by (cluster, region) (
+                  nomad_raft_peers{cluster="demo"}
+                  and on (cluster, region, instance) (
+                    outrider:leader{cluster="demo"}
+                    and present_over_time(outrider:leader{cluster="demo"}[22s])
+                  )
+                )
+                or 1
+                  + count by (cluster, region) (
+                    nomad_raft_replication_heartbeat_count{cluster="demo"}
+                    and on (cluster, region, instance) (
+                      outrider:leader{cluster="demo"}
+                      and present_over_time(outrider:leader{cluster="demo"}[22s])
+                    )
+                  )
+              ) / 2
+            )
+            - 1,
+            0
+          ),
+          "count", "first", "", ""
         )
-        - 1,
-        0
-      )
-        <= max by (cluster, region) (
+        or max by (cluster, region) (
           nomad_nomad_autopilot_failure_tolerance{cluster="demo"}
           and on (cluster, region, instance) (
             outrider:leader{cluster="demo"}
             and present_over_time(outrider:leader{cluster="demo"}[22s])
           )
         )
-      or max by (cluster, region) (
-        nomad_nomad_autopilot_failure_tolerance{cluster="demo"}
-        and on (cluster, region, instance) (
-          outrider:leader{cluster="demo"}
-          and present_over_time(outrider:leader{cluster="demo"}[22s])
-        )
-      )
-      or clamp_min(
-        outrider:voters_healthy{cluster="demo"}
-        - floor(
-          (
-            max by (cluster, region) (
-              outrider:own_voters{cluster="demo"}
-              and on (cluster, region, instance) (
-                outrider:leader{cluster="demo"}
-                and present_over_time(outrider:leader{cluster="demo"}[22s])
-              )
-            )
-            or max by (cluster, region) (
-              nomad_raft_peers{cluster="demo"}
-              and on (cluster, region, instance) (
-                outrider:leader{cluster="demo"}
-                and present_over_time(outrider:leader{cluster="demo"}[22s])
-              )
-            )
-            or 1
-              + count by (cluster, region) (
-                nomad_raft_replication_heartbeat_count{cluster="demo"}
-                and on (cluster, region, instance) (
-                  outrider:leader{cluster="demo"}
-                  and present_over_time(outrider:leader{cluster="demo"}[22s])
-                )
-              )
-          ) / 2
-        )
-        - 1,
-        0
       )
 
-  # The majority the cluster itself works with; smaller than that of the expected servers once voters were removed.
-  # Nomad does not export its number of voters. Its majority is the healthy voters minus the failures tolerated.
+  # The majority of the current voters. It shrinks when autopilot removes voters. Nomad does not export its number of
+  # voters. Its majority is the healthy voters minus the failures tolerated.
   - record: outrider:voters_quorum
     expr: |-
       floor(
@@ -962,46 +972,60 @@ groups:
         )
       )
 
-  # The leader's count comes first, because it knows of servers that autopilot removed. Without a leader, the servers
-  # that answer count. With three or more healthy voters, the alert waits for autopilot to remove the dead ones. A
-  # rolling restart starts the wait again for each server. One or two servers never tolerate a failure, so they are
-  # never at risk.
+  # 1 while one more failed server would cost the quorum; otherwise 0. With three or more healthy voters, the rule waits
+  # for autopilot to remove the dead ones. Without a leader, the servers that answer count.
+  - record: outrider:no_failure_tolerated
+    expr: |-
+      group by (cluster, region) (
+        (
+          outrider:failure_tolerance{cluster="demo"} == 0
+          unless outrider:voters_healthy{cluster="demo"} > 2
+        )
+        or max_over_time(outrider:failure_tolerance{cluster="demo"}[1m15s]) == 0
+        or (
+          outrider:servers_up{cluster="demo"} <= outrider:servers_quorum{cluster="demo"}
+          and max_over_time(outrider:servers_up{cluster="demo"}[12s]) >= outrider:servers_quorum{cluster="demo"}
+          unless outrider:failure_tolerance{cluster="demo"}
+        )
+      )
+      or 0 * outrider:servers_expected{cluster="demo"}
+
+  # 1 when a server has just stopped and another server has just restarted; otherwise 0.
+  - record: outrider:rolling_restart
+    expr: |-
+      group by (cluster, region) (
+        outrider:server_up{cluster="demo"} == 0
+        and max_over_time(outrider:server_up{cluster="demo"}[12s500ms]) == 1
+        and on (cluster, region) (
+          outrider:server_up{cluster="demo"} == 1
+          and min_over_time(outrider:server_up{cluster="demo"}[22s]) == 0
+          unless on (cluster, region, instance) changes(process_start_time_seconds{cluster="demo", role="server"}[1m])
+            == 0
+        )
+      )
+      or 0 * outrider:servers_expected{cluster="demo"}
+
+  # Keeps NomadQuorumAtRisk open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadQuorumAtRisk
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadQuorumAtRisk", alertstate="firing"}
+      )
+      and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown", alertstate="firing"}
+
+  # One or two servers never tolerate a failure, so they are never at risk. A rolling restart starts `for` again for
+  # each server.
   - alert: NomadQuorumAtRisk
     expr: |-
       (
         outrider:servers_up{cluster="demo"}
         and outrider:servers_expected{cluster="demo"} > 2
         and on (cluster, region) outrider:server_up{cluster="demo"}
-        and (
-          (
-            outrider:failure_tolerance{cluster="demo"} == 0
-            unless outrider:voters_healthy{cluster="demo"} > 2
-          )
-          or max_over_time(outrider:failure_tolerance{cluster="demo"}[1m15s]) == 0
-          or (
-            outrider:servers_up{cluster="demo"} <= outrider:servers_quorum{cluster="demo"}
-            and max_over_time(outrider:servers_up{cluster="demo"}[12s]) >= outrider:servers_quorum{cluster="demo"}
-            unless outrider:failure_tolerance{cluster="demo"}
-          )
-        )
-        unless on (cluster, region) (
-          outrider:server_up{cluster="demo"} == 0
-          and max_over_time(outrider:server_up{cluster="demo"}[12s500ms]) == 1
-          and on (cluster, region) (
-            outrider:server_up{cluster="demo"} == 1
-            and min_over_time(outrider:server_up{cluster="demo"}[22s]) == 0
-            unless on (cluster, region, instance) changes(process_start_time_seconds{cluster="demo", role="server"}[1m])
-              == 0
-          )
-        )
+        and outrider:no_failure_tolerated{cluster="demo"} == 1
+        unless outrider:rolling_restart{cluster="demo"} == 1
         unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown", alertstate="firing"}
       )
-      or (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadQuorumAtRisk", alertstate="firing"}
-        )
-        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown", alertstate="firing"}
-      )
+      or outrider:kept_open:NomadQuorumAtRisk{cluster="demo"}
     for: 40s
     keep_firing_for: 10s
     labels:
@@ -1022,6 +1046,14 @@ groups:
       __dashboardUid__: outrider-cluster
       __panelId__: '829603'
 
+  # Keeps NomadClusterShrunk open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadClusterShrunk
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadClusterShrunk", alertstate="firing"}
+      )
+      and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown", alertstate="firing"}
+
   # Autopilot removes dead servers, and the cluster then counts as healthy with a smaller majority. The removed servers
   # can form a second cluster if they come back with their old data.
   - alert: NomadClusterShrunk
@@ -1032,12 +1064,7 @@ groups:
         and outrider:voters_quorum{cluster="demo"} > 0
         unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown", alertstate="firing"}
       )
-      or (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadClusterShrunk", alertstate="firing"}
-        )
-        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown", alertstate="firing"}
-      )
+      or outrider:kept_open:NomadClusterShrunk{cluster="demo"}
     for: 45s
     keep_firing_for: 10s
     labels:
@@ -1099,54 +1126,14 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '256574'
 
-  # Autopilot reports an unhealthy server. Or all servers answer, but the leader tolerates fewer failures than their
-  # number allows.
-  - alert: NomadServerUnhealthy
-    expr: |-
-      (
-        outrider:failure_tolerance{cluster="demo"}
-        and outrider:servers_expected{cluster="demo"} > 1
-        and (
-          outrider:autopilot_healthy{cluster="demo"} == 0
-          or (
-            outrider:servers_up{cluster="demo"} >= outrider:servers_expected{cluster="demo"}
-            and outrider:failure_tolerance{cluster="demo"}
-              < outrider:servers_expected{cluster="demo"} - outrider:servers_quorum{cluster="demo"}
-          )
-        )
-        unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadFollowersSlow", alertstate="firing"}
-      )
-      or (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadServerUnhealthy", alertstate="firing"}
-        )
-        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadFollowersSlow", alertstate="firing"}
-      )
-    for: 3m35s
-    keep_firing_for: 10s
-    labels:
-      severity: warning
-      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadServerUnhealthy'', cluster=%q,
-        region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
-    annotations:
-      summary: A server of Nomad cluster {{ $labels.cluster }} is unhealthy or has no vote in region {{ $labels.region }}.
-      description: 'Run `nomad operator autopilot health` to find the server. That server answers too slowly, lags behind
-        or is not a voter. The region tolerates fewer failures than it should. Failures tolerated: {{ $value }}.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadServerUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
-      dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
-        | urlquery }}&viewPanel=350998
-      __dashboardUid__: outrider-raft
-      __panelId__: '350998'
-
-# Single servers that are down, and the number of servers.
+# Single servers that are down or unhealthy, and the number of servers.
 - name: outrider-servers
   interval: 5s
   rules:
 
-  # 1 for each server that is gone since a graceful leave, until it answers again. Nomad reports for 60 s that a member
-  # left, but not which one. The rule reads its own last value to remember the server. A server that dies in the same
-  # minute also counts as having left.
+  # 1 for each server that left gracefully, until it answers again. Nomad reports for 60 s that a member left, but not
+  # which one. The rule reads its own last value to remember the server. A server that dies in the same minute also
+  # counts as having left.
   - record: outrider:server_left
     expr: |-
       group by (cluster, region, instance) (
@@ -1199,6 +1186,21 @@ groups:
       __dashboardUid__: outrider-fleet
       __panelId__: '846591'
 
+  # 1 for each region in which an alert fires that inhibits NomadServerDown.
+  - record: outrider:inhibited:NomadServerDown
+    expr: |-
+      group by (cluster, region) (
+        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadMetricsMissing|NomadClusterShrunk", alertstate="firing"}
+      )
+
+  # Keeps NomadServerDown open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadServerDown
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadServerDown", alertstate="firing"}
+      )
+      and on (cluster, region) outrider:inhibited:NomadServerDown{cluster="demo"}
+
   # A server that left the cluster gracefully is not down. NomadQuorumAtRisk fires if the region needs that server.
   - alert: NomadServerDown
     expr: |-
@@ -1208,14 +1210,9 @@ groups:
           and present_over_time(up{cluster="demo", role="server"}[22s])
         ) == 0
         unless on (cluster, region, instance) outrider:server_left{cluster="demo"}
-        unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadMetricsMissing|NomadClusterShrunk", alertstate="firing"}
+        unless on (cluster, region) outrider:inhibited:NomadServerDown{cluster="demo"}
       )
-      or (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadServerDown", alertstate="firing"}
-        )
-        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadMetricsMissing|NomadClusterShrunk", alertstate="firing"}
-      )
+      or outrider:kept_open:NomadServerDown{cluster="demo"}
     for: 2m10s
     keep_firing_for: 10s
     labels:
@@ -1234,13 +1231,63 @@ groups:
       __dashboardUid__: outrider-cluster
       __panelId__: '62430'
 
+  # 1 for each region in which an alert fires that inhibits NomadServerUnhealthy.
+  - record: outrider:inhibited:NomadServerUnhealthy
+    expr: |-
+      group by (cluster, region) (
+        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadFollowersSlow", alertstate="firing"}
+      )
+
+  # Keeps NomadServerUnhealthy open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadServerUnhealthy
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadServerUnhealthy", alertstate="firing"}
+      )
+      and on (cluster, region) outrider:inhibited:NomadServerUnhealthy{cluster="demo"}
+
+  # Autopilot reports an unhealthy server. Or all servers answer, but the leader tolerates fewer failures than their
+  # number allows.
+  - alert: NomadServerUnhealthy
+    expr: |-
+      (
+        outrider:failure_tolerance{cluster="demo"}
+        and outrider:servers_expected{cluster="demo"} > 1
+        and (
+          outrider:autopilot_healthy{cluster="demo"} == 0
+          or (
+            outrider:servers_up{cluster="demo"} >= outrider:servers_expected{cluster="demo"}
+            and outrider:failure_tolerance{cluster="demo"}
+              < outrider:servers_expected{cluster="demo"} - outrider:servers_quorum{cluster="demo"}
+          )
+        )
+        unless on (cluster, region) outrider:inhibited:NomadServerUnhealthy{cluster="demo"}
+      )
+      or outrider:kept_open:NomadServerUnhealthy{cluster="demo"}
+    for: 3m35s
+    keep_firing_for: 10s
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadServerUnhealthy'', cluster=%q,
+        region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: A server of Nomad cluster {{ $labels.cluster }} is unhealthy or has no vote in region {{ $labels.region }}.
+      description: 'Run `nomad operator autopilot health` to find the server. That server answers too slowly, lags behind
+        or is not a voter. The region tolerates fewer failures than it should. Failures tolerated: {{ $value }}.'
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadServerUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&viewPanel=350998
+      __dashboardUid__: outrider-raft
+      __panelId__: '350998'
+
 # Elections and the leader's lease.
 - name: outrider-elections
   interval: 5s
   rules:
 
-  # Elections won within `windows.events`, counted by births and growth of a series that lives for 60 s. increase()
-  # misses the first event, because the series starts at 1. So the subquery adds up the growth of each step.
+  # Elections won within `windows.events`. increase() misses the first event, because the series starts at 1. So the
+  # subquery adds up the growth of each step.
   - record: outrider:elections
     expr: |-
       sum by (cluster, region) (
@@ -1272,22 +1319,30 @@ groups:
         )
       )
 
+  # 1 for each region in which NomadLeaseLost must not begin, because another alert's fault caused its events.
+  - record: outrider:explained:NomadLeaseLost
+    expr: |-
+      group by (cluster, region) (
+        max_over_time(ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader", alertstate="firing"}[10m])
+      )
+      unless on (cluster, region) ALERTS{cluster="demo", alertname="NomadLeaseLost", alertstate="firing"}
+
+  # Keeps NomadLeaseLost open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadLeaseLost
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadLeaseLost", alertstate="firing"}
+      )
+      and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader", alertstate="firing"}
+
   # A leader steps down when it does not reach a majority within its lease.
   - alert: NomadLeaseLost
     expr: |-
       (
         outrider:lease_losses{cluster="demo"} >= 3
-        unless on (cluster, region) (
-          max_over_time(ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader", alertstate="firing"}[10m])
-          unless on (cluster, region) ALERTS{cluster="demo", alertname="NomadLeaseLost", alertstate="firing"}
-        )
+        unless on (cluster, region) outrider:explained:NomadLeaseLost{cluster="demo"}
       )
-      or (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadLeaseLost", alertstate="firing"}
-        )
-        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader", alertstate="firing"}
-      )
+      or outrider:kept_open:NomadLeaseLost{cluster="demo"}
     for: 1m
     keep_firing_for: 10s
     labels:
@@ -1305,22 +1360,30 @@ groups:
       __dashboardUid__: outrider-review
       __panelId__: '12275'
 
+  # 1 for each region in which NomadLeaderFlapping must not begin, because another alert's fault caused its events.
+  - record: outrider:explained:NomadLeaderFlapping
+    expr: |-
+      group by (cluster, region) (
+        max_over_time(ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadLeaseLost", alertstate="firing"}[10m])
+      )
+      unless on (cluster, region) ALERTS{cluster="demo", alertname="NomadLeaderFlapping", alertstate="firing"}
+
+  # Keeps NomadLeaderFlapping open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadLeaderFlapping
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadLeaderFlapping", alertstate="firing"}
+      )
+      and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadLeaseLost", alertstate="firing"}
+
   # A rolling restart can cause one election for each server, so the limit is at least the number of servers.
   - alert: NomadLeaderFlapping
     expr: |-
       (
         outrider:elections{cluster="demo"} > clamp_min(outrider:servers_expected{cluster="demo"}, 3)
-        unless on (cluster, region) (
-          max_over_time(ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadLeaseLost", alertstate="firing"}[10m])
-          unless on (cluster, region) ALERTS{cluster="demo", alertname="NomadLeaderFlapping", alertstate="firing"}
-        )
+        unless on (cluster, region) outrider:explained:NomadLeaderFlapping{cluster="demo"}
       )
-      or (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadLeaderFlapping", alertstate="firing"}
-        )
-        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadLeaseLost", alertstate="firing"}
-      )
+      or outrider:kept_open:NomadLeaderFlapping{cluster="demo"}
     for: 1m30s
     keep_firing_for: 10s
     labels:
@@ -1384,8 +1447,8 @@ groups:
         )
       )
 
-  # Entries that the log held two scrapes and ten seconds ago, and a server has not applied yet. The offset is needed
-  # because Nomad refreshes both gauges every 10 s, and servers are scraped at different moments.
+  # Log entries that a server has not applied, although they are older than two scrapes plus ten seconds. The offset is
+  # needed because Nomad refreshes both gauges every 10 s, and servers are scraped at different moments.
   - record: outrider:raft_lag_entries
     expr: |-
       clamp_min(
@@ -1417,6 +1480,14 @@ groups:
       __dashboardUid__: outrider-raft
       __panelId__: '473465'
 
+  # Keeps NomadCommitSlow open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadCommitSlow
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadCommitSlow", alertstate="firing"}
+      )
+      and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadRaftSaturated", alertstate="firing"}
+
   # Every change in Nomad waits for a Raft commit.
   - alert: NomadCommitSlow
     expr: |-
@@ -1424,12 +1495,7 @@ groups:
         outrider:commit_milliseconds{cluster="demo"} > 100
         unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadRaftSaturated", alertstate="firing"}
       )
-      or (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadCommitSlow", alertstate="firing"}
-        )
-        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadRaftSaturated", alertstate="firing"}
-      )
+      or outrider:kept_open:NomadCommitSlow{cluster="demo"}
     for: 2m
     keep_firing_for: 10s
     labels:
@@ -1447,30 +1513,39 @@ groups:
       __dashboardUid__: outrider-raft
       __panelId__: '403519'
 
-  # Outrider's agent exports the length of its log. Nomad exports only its index, which must not grow this much without
-  # a snapshot. Each minute counts for at most a quarter of the limit, because the index jumps when a snapshot is
+  # Entries in a server's Raft log. Nomad does not export this number, so the growth of its index counts, or 0 after a
+  # snapshot. A minute counts for at most a quarter of the alert's limit, because the index jumps when a snapshot is
   # restored.
-  - alert: NomadRaftLogGrowing
+  - record: outrider:raft_log_entries
     expr: |-
       max by (cluster, region, instance) (
         label_replace(
           max by (cluster, region, server) (outrider_raft_log_entries{cluster="demo"}),
           "instance", "$1", "server", "(.+)"
         )
-      ) > 40000
-      or on (cluster, region, instance) (
-        max by (cluster, region, instance) (
-          sum_over_time(
-            clamp(
-              nomad_raft_lastIndex{cluster="demo"} - nomad_raft_lastIndex{cluster="demo"} offset 1m,
-              0,
-              40000 / 4
-            )[1h:1m]
+      )
+      or (
+        (
+          0
+            * group by (cluster, region, instance) (
+              present_over_time(nomad_raft_snapshot_persist_count{cluster="demo"}[1h])
+            )
+          or max by (cluster, region, instance) (
+            sum_over_time(
+              clamp(
+                nomad_raft_lastIndex{cluster="demo"} - nomad_raft_lastIndex{cluster="demo"} offset 1m,
+                0,
+                40000 / 4
+              )[1h:1m]
+            )
           )
-        ) > 40000
-        unless on (cluster, region, instance) present_over_time(nomad_raft_snapshot_persist_count{cluster="demo"}[1h])
+        )
         unless on (cluster, region, instance) outrider:own_has_leader{cluster="demo"}
       )
+
+  # A server that takes no snapshots fills its disk, and restarts slowly.
+  - alert: NomadRaftLogGrowing
+    expr: outrider:raft_log_entries{cluster="demo"} > 40000
     for: 1m
     keep_firing_for: 10s
     labels:
@@ -1489,19 +1564,29 @@ groups:
       __dashboardUid__: outrider-raft
       __panelId__: '822565'
 
+  # 1 for each region in which an alert fires that inhibits NomadFollowersSlow.
+  - record: outrider:inhibited:NomadFollowersSlow
+    expr: |-
+      group by (cluster, region) (
+        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadServerDown|NomadRaftSaturated", alertstate="firing"}
+      )
+
+  # Keeps NomadFollowersSlow open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadFollowersSlow
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadFollowersSlow", alertstate="firing"}
+      )
+      and on (cluster, region) outrider:inhibited:NomadFollowersSlow{cluster="demo"}
+
   # The mean grows without limit while a follower is dead. The upper bound leaves that case to other alerts.
   - alert: NomadFollowersSlow
     expr: |-
       (
         outrider:contact_milliseconds{cluster="demo"} > 250 < 20 * 250
-        unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadServerDown|NomadRaftSaturated", alertstate="firing"}
+        unless on (cluster, region) outrider:inhibited:NomadFollowersSlow{cluster="demo"}
       )
-      or (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadFollowersSlow", alertstate="firing"}
-        )
-        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadServerDown|NomadRaftSaturated", alertstate="firing"}
-      )
+      or outrider:kept_open:NomadFollowersSlow{cluster="demo"}
     for: 2m30s
     keep_firing_for: 10s
     labels:
@@ -1519,20 +1604,30 @@ groups:
       __dashboardUid__: outrider-raft
       __panelId__: '230874'
 
+  # 1 for each region in which an alert fires that inhibits NomadFollowerLagging.
+  - record: outrider:inhibited:NomadFollowerLagging
+    expr: |-
+      group by (cluster, region) (
+        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadServerDown", alertstate="firing"}
+      )
+
+  # Keeps NomadFollowerLagging open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadFollowerLagging
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadFollowerLagging", alertstate="firing"}
+      )
+      and on (cluster, region) outrider:inhibited:NomadFollowerLagging{cluster="demo"}
+
   # Only servers that answer count. NomadServerDown reports the others.
   - alert: NomadFollowerLagging
     expr: |-
       (
         outrider:raft_lag_entries{cluster="demo"} > 1000
         and on (cluster, region, instance) outrider:server_up{cluster="demo"} == 1
-        unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadServerDown", alertstate="firing"}
+        unless on (cluster, region) outrider:inhibited:NomadFollowerLagging{cluster="demo"}
       )
-      or (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadFollowerLagging", alertstate="firing"}
-        )
-        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadServerDown", alertstate="firing"}
-      )
+      or outrider:kept_open:NomadFollowerLagging{cluster="demo"}
     for: 2m30s
     keep_firing_for: 10s
     labels:
@@ -1551,30 +1646,10 @@ groups:
       __dashboardUid__: outrider-raft
       __panelId__: '570953'
 
-# Evaluations, plans and the scheduler's workers.
-- name: outrider-scheduler
+# The speed of the scheduler, and its plans.
+- name: outrider-plans
   interval: 5s
   rules:
-
-  # Evaluations that wait for a worker. Every server exports this gauge, and all but the leader report 0.
-  - record: outrider:evaluations_ready
-    expr: max by (cluster, region) (nomad_nomad_broker_total_ready{cluster="demo"})
-
-  # Evaluations that workers hold.
-  - record: outrider:evaluations_unacked
-    expr: max by (cluster, region) (nomad_nomad_broker_total_unacked{cluster="demo"})
-
-  # Evaluations that wait for capacity. Nomad's gauge of blocked evaluations drifts, also below zero (Nomad issue
-  # 17722). It is read only where the series of single jobs are missing.
-  - record: outrider:evaluations_blocked
-    expr: |-
-      max by (cluster, region) (outrider_evaluations{cluster="demo", status="blocked"})
-      or (
-        max by (cluster, region) (nomad_nomad_blocked_evals_total_blocked{cluster="demo"})
-        and on (cluster, region) outrider_jobs_without_series{cluster="demo"} > 0
-      )
-      or sum by (cluster, region) (nomad_nomad_job_summary_queued{cluster="demo"} > bool 0)
-      or clamp_min(max by (cluster, region) (nomad_nomad_blocked_evals_total_blocked{cluster="demo"}), 0)
 
   # Plans that wait to be applied.
   - record: outrider:plan_queue
@@ -1615,6 +1690,14 @@ groups:
         "scheduler", "sysbatch", "", ""
       )
 
+  # Keeps NomadSchedulingSlow open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadSchedulingSlow
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadSchedulingSlow", alertstate="firing"}
+      )
+      and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadCommitSlow", alertstate="firing"}
+
   # A worker handles one evaluation at a time, so slow scheduling delays every job.
   - alert: NomadSchedulingSlow
     expr: |-
@@ -1622,12 +1705,7 @@ groups:
         outrider:scheduling_milliseconds{cluster="demo"} > 2000
         unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadCommitSlow", alertstate="firing"}
       )
-      or (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadSchedulingSlow", alertstate="firing"}
-        )
-        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadCommitSlow", alertstate="firing"}
-      )
+      or outrider:kept_open:NomadSchedulingSlow{cluster="demo"}
     for: 2m
     keep_firing_for: 10s
     labels:
@@ -1646,6 +1724,99 @@ groups:
         | urlquery }}&viewPanel=563244
       __dashboardUid__: outrider-scheduler
       __panelId__: '563244'
+
+  # Keeps NomadPlanQueueBacklog open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadPlanQueueBacklog
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadPlanQueueBacklog", alertstate="firing"}
+      )
+      and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadCommitSlow|NomadSchedulingSlow", alertstate="firing"}
+
+  # The leader applies plans one after the other, so a queue delays every placement.
+  - alert: NomadPlanQueueBacklog
+    expr: |-
+      (
+        outrider:plan_queue{cluster="demo"} > 10
+        unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadCommitSlow|NomadSchedulingSlow", alertstate="firing"}
+      )
+      or outrider:kept_open:NomadPlanQueueBacklog{cluster="demo"}
+    for: 3m10s
+    keep_firing_for: 10s
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadPlanQueueBacklog'', cluster=%q,
+        region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: Plans pile up on the leader of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
+      description: 'Check the leader''s CPU and the servers'' disks. {{ $value }} plans are waiting in the plan queue (alert
+        threshold: 10). The leader cannot keep up, because it must apply and commit plans one at a time.'
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanQueueBacklog.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&viewPanel=74418
+      __dashboardUid__: outrider-scheduler
+      __panelId__: '74418'
+
+  # Plans that the leader rejected within `windows.events`, by client.
+  - record: outrider:plan_rejections
+    expr: |-
+      sum by (cluster, region, node_id) (
+        sum_over_time(
+          clamp_min(
+            last_over_time(nomad_nomad_plan_node_rejected{cluster="demo"}[12s])
+            - (
+              last_over_time(nomad_nomad_plan_node_rejected{cluster="demo"}[12s] offset 5s)
+              or 0 * nomad_nomad_plan_node_rejected{cluster="demo"}
+            ),
+            0
+          )[10m:5s]
+        )
+      )
+
+  # Single rejections are normal. Many for one client mean that the scheduler and the leader disagree about that client.
+  - alert: NomadPlanRejections
+    expr: outrider:plan_rejections{cluster="demo"} >= 15
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadPlanRejections'', cluster=%q,
+        region=%q, node_id=%q}[4h])) > 1" $labels.cluster $labels.region $labels.node_id) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: Nomad cluster {{ $labels.cluster }} keeps rejecting plans for one client.
+      description: 'Drain client {{ $labels.node_id | reReplaceAll "[`\\pC]" "?" }} in region {{ $labels.region }}, and see
+        whether the rejections stop. The leader rejected {{ $value | printf "%.0f" }} plans for this client within 10m (alert
+        threshold: 15). The servers'' view of this client differs from its real state.'
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanRejections.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&viewPanel=303348
+      __dashboardUid__: outrider-scheduler
+      __panelId__: '303348'
+
+# Evaluations that wait, hang or fail.
+- name: outrider-scheduler
+  interval: 5s
+  rules:
+
+  # Evaluations that wait for a worker. Every server exports this gauge, and all but the leader report 0.
+  - record: outrider:evaluations_ready
+    expr: max by (cluster, region) (nomad_nomad_broker_total_ready{cluster="demo"})
+
+  # Evaluations that workers hold.
+  - record: outrider:evaluations_unacked
+    expr: max by (cluster, region) (nomad_nomad_broker_total_unacked{cluster="demo"})
+
+  # Evaluations that wait for capacity. Nomad's gauge of blocked evaluations drifts, also below zero (Nomad issue
+  # 17722). It is read only where the series of single jobs are missing.
+  - record: outrider:evaluations_blocked
+    expr: |-
+      max by (cluster, region) (outrider_evaluations{cluster="demo", status="blocked"})
+      or max by (cluster, region) (
+        nomad_nomad_blocked_evals_total_blocked{cluster="demo"}
+        and on (cluster, region) outrider_jobs_without_series{cluster="demo"} > 0
+      )
+      or sum by (cluster, region) (nomad_nomad_job_summary_queued{cluster="demo"} > bool 0)
+      or clamp_min(max by (cluster, region) (nomad_nomad_blocked_evals_total_blocked{cluster="demo"}), 0)
 
   # Workers hold evaluations and finish none. Nomad takes an evaluation from a hung worker after a minute, and the next
   # worker hangs on it too.
@@ -1671,49 +1842,29 @@ groups:
       __dashboardUid__: outrider-scheduler
       __panelId__: '108733'
 
-  # The leader applies plans one after the other, so a queue delays every placement.
-  - alert: NomadPlanQueueBacklog
+  # 1 for each region in which an alert fires that inhibits NomadEvaluationBacklog.
+  - record: outrider:inhibited:NomadEvaluationBacklog
     expr: |-
-      (
-        outrider:plan_queue{cluster="demo"} > 10
-        unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadCommitSlow|NomadSchedulingSlow", alertstate="firing"}
+      group by (cluster, region) (
+        ALERTS{cluster="demo", alertname=~"NomadCommitSlow|NomadSchedulingSlow|NomadPlanQueueBacklog|NomadEvaluationsStuck", alertstate="firing"}
       )
-      or (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadPlanQueueBacklog", alertstate="firing"}
-        )
-        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadCommitSlow|NomadSchedulingSlow", alertstate="firing"}
+
+  # Keeps NomadEvaluationBacklog open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadEvaluationBacklog
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadEvaluationBacklog", alertstate="firing"}
       )
-    for: 3m10s
-    keep_firing_for: 10s
-    labels:
-      severity: warning
-      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadPlanQueueBacklog'', cluster=%q,
-        region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
-    annotations:
-      summary: Plans pile up on the leader of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
-      description: 'Check the leader''s CPU and the servers'' disks. {{ $value }} plans are waiting in the plan queue (alert
-        threshold: 10). The leader cannot keep up, because it must apply and commit plans one at a time.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanQueueBacklog.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
-      dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
-        | urlquery }}&viewPanel=74418
-      __dashboardUid__: outrider-scheduler
-      __panelId__: '74418'
+      and on (cluster, region) outrider:inhibited:NomadEvaluationBacklog{cluster="demo"}
 
   # Evaluations arrive faster than the workers finish them.
   - alert: NomadEvaluationBacklog
     expr: |-
       (
         outrider:evaluations_ready{cluster="demo"} > 100
-        unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadCommitSlow|NomadSchedulingSlow|NomadPlanQueueBacklog|NomadEvaluationsStuck", alertstate="firing"}
+        unless on (cluster, region) outrider:inhibited:NomadEvaluationBacklog{cluster="demo"}
       )
-      or (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadEvaluationBacklog", alertstate="firing"}
-        )
-        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadCommitSlow|NomadSchedulingSlow|NomadPlanQueueBacklog|NomadEvaluationsStuck", alertstate="firing"}
-      )
+      or outrider:kept_open:NomadEvaluationBacklog{cluster="demo"}
     for: 3m20s
     keep_firing_for: 10s
     labels:
@@ -1749,42 +1900,10 @@ groups:
       __dashboardUid__: outrider-jobs
       __panelId__: '802776'
 
-  # Single rejections are normal. Many for one client mean that the scheduler and the leader disagree about that client.
-  - alert: NomadPlanRejections
+  # Evaluations that followed a failed one within `windows.events`.
+  - record: outrider:follow_up_evaluations
     expr: |-
-      sum by (cluster, region, node_id) (
-        sum_over_time(
-          clamp_min(
-            last_over_time(nomad_nomad_plan_node_rejected{cluster="demo"}[12s])
-            - (
-              last_over_time(nomad_nomad_plan_node_rejected{cluster="demo"}[12s] offset 5s)
-              or 0 * nomad_nomad_plan_node_rejected{cluster="demo"}
-            ),
-            0
-          )[10m:5s]
-        )
-      ) >= 15
-    labels:
-      severity: warning
-      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadPlanRejections'', cluster=%q,
-        region=%q, node_id=%q}[4h])) > 1" $labels.cluster $labels.region $labels.node_id) }}{{ .Value }}{{ end }}'
-    annotations:
-      summary: Nomad cluster {{ $labels.cluster }} keeps rejecting plans for one client.
-      description: 'Drain client {{ $labels.node_id | reReplaceAll "[`\\pC]" "?" }} in region {{ $labels.region }}, and see
-        whether the rejections stop. The leader rejected {{ $value | printf "%.0f" }} plans for this client within 10m (alert
-        threshold: 15). The servers'' view of this client differs from its real state.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanRejections.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}
-      dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
-        | urlquery }}&viewPanel=303348
-      __dashboardUid__: outrider-scheduler
-      __panelId__: '303348'
-
-  # Outrider's agent counts failed evaluations. Nomad counts only the evaluation that follows a failed one.
-  - alert: NomadEvaluationsFailing
-    expr: |-
-      sum by (cluster, region) (increase(outrider_evaluations_failed_total{cluster="demo"}[10m])) >= 3
-      or sum by (cluster, region) (
+      sum by (cluster, region) (
         sum_over_time(
           clamp_min(
             last_over_time(nomad_nomad_broker_wait_time_count{cluster="demo", triggered_by="failed-follow-up"}[12s])
@@ -1795,7 +1914,13 @@ groups:
             0
           )[10m:5s]
         )
-      ) >= 3
+      )
+
+  # Outrider's agent counts failed evaluations. Nomad counts only the evaluation that follows a failed one.
+  - alert: NomadEvaluationsFailing
+    expr: |-
+      sum by (cluster, region) (increase(outrider_evaluations_failed_total{cluster="demo"}[10m])) >= 3
+      or outrider:follow_up_evaluations{cluster="demo"} >= 3
     labels:
       severity: warning
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadEvaluationsFailing'', cluster=%q,
@@ -1816,6 +1941,22 @@ groups:
   interval: 5s
   rules:
 
+  # Members of other regions that a region listed within `windows.events`; absent unless a member failed.
+  - record: outrider:federated_members
+    expr: |-
+      max by (cluster, region) (
+        max_over_time(nomad_memberlist_node_instances{cluster="demo", node_state="alive"}[10m])
+      ) - max_over_time(outrider:servers_up{cluster="demo"}[10m])
+      and on (cluster, region) last_over_time(nomad_serf_member_failed{cluster="demo"}[10m])
+
+  # Keeps NomadRegionCutOff open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadRegionCutOff
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadRegionCutOff", alertstate="firing"}
+      )
+      and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader", alertstate="firing"}
+
   # The servers list only their own region as alive. They listed more members before, and those failed instead of
   # leaving. Another region has a leader, so the other servers are not dead.
   - alert: NomadRegionCutOff
@@ -1825,24 +1966,14 @@ groups:
           last_over_time(nomad_memberlist_node_instances{cluster="demo", node_state="alive"}[3m])
         ) <= outrider:servers_up{cluster="demo"}
         and on (cluster, region) (
-          (
-            max by (cluster, region) (
-              max_over_time(nomad_memberlist_node_instances{cluster="demo", node_state="alive"}[10m])
-            ) > max_over_time(outrider:servers_up{cluster="demo"}[10m])
-            and on (cluster, region) last_over_time(nomad_serf_member_failed{cluster="demo"}[10m])
-          )
+          outrider:federated_members{cluster="demo"} > 0
           or ALERTS{cluster="demo", alertname="NomadRegionCutOff", alertstate="firing"}
         )
         and on (cluster) count by (cluster) (outrider:leader_signals{cluster="demo"} > 0) > 1
         unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader", alertstate="firing"}
       )
-      or (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadRegionCutOff", alertstate="firing"}
-        )
-        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader", alertstate="firing"}
-      )
-    for: 2m40s
+      or outrider:kept_open:NomadRegionCutOff{cluster="demo"}
+    for: 2m35s
     keep_firing_for: 10s
     labels:
       severity: warning
@@ -1860,15 +1991,18 @@ groups:
       __dashboardUid__: outrider-raft
       __panelId__: '574770'
 
+  # Each region of a cluster in which any region has an outage, unless NomadAclReplicationStalled fires there.
+  - record: outrider:outage_in_cluster
+    expr: |-
+      outrider:servers_up{cluster="demo"}
+      and on (cluster) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadRegionCutOff"}
+      unless on (cluster, region) ALERTS{cluster="demo", alertname="NomadAclReplicationStalled", alertstate="firing"}
+
   # An outage in any region of the cluster explains a stall, so this alert does not begin during one.
   - alert: NomadAclReplicationStalled
     expr: |-
       max by (cluster, region) (outrider_acl_replication_age_seconds{cluster="demo"}) > 30
-      unless on (cluster, region) (
-        outrider:servers_up{cluster="demo"}
-        and on (cluster) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadRegionCutOff"}
-        unless on (cluster, region) ALERTS{cluster="demo", alertname="NomadAclReplicationStalled", alertstate="firing"}
-      )
+      unless on (cluster, region) outrider:outage_in_cluster{cluster="demo"}
     for: 3m
     keep_firing_for: 1m
     labels:
@@ -1919,45 +2053,60 @@ groups:
       sum by (cluster, region) (resets(up{cluster="demo", role="server"}[10m]))
       or 0 * outrider:servers_expected{cluster="demo"}
 
+  # Gossip flaps within `windows.events` that at least two servers saw. Members that return together count once.
+  - record: outrider:member_flaps
+    expr: |-
+      min by (cluster, region) (
+        topk by (cluster, region) (
+          2,
+          max by (cluster, region, instance) (
+            sum_over_time(
+              clamp(
+                last_over_time(nomad_serf_member_flap{cluster="demo"}[12s])
+                - (
+                  last_over_time(nomad_serf_member_flap{cluster="demo"}[12s] offset 5s)
+                  or 0 * nomad_serf_member_flap{cluster="demo"}
+                ),
+                0,
+                1
+              )[10m:5s]
+            )
+          )
+          or 0 * outrider:server_up{cluster="demo"}
+        )
+      )
+
+  # 1 for each region in which NomadMemberFlapping must not begin, because another alert's fault caused its events.
+  - record: outrider:explained:NomadMemberFlapping
+    expr: |-
+      group by (cluster, region) (
+        max_over_time(ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk", alertstate="firing"}[10m])
+      )
+      unless on (cluster, region) ALERTS{cluster="demo", alertname="NomadMemberFlapping", alertstate="firing"}
+
+  # Keeps NomadMemberFlapping open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadMemberFlapping
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadMemberFlapping", alertstate="firing"}
+      )
+      and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk", alertstate="firing"}
+
   # Two servers must see the flaps, because a server that loses packets sees all others come and go. Restarts are
   # subtracted, in all regions, because federated regions share one gossip. A server that stayed unhealthy for long is
   # unreachable, not flapping.
   - alert: NomadMemberFlapping
     expr: |-
       (
-        min by (cluster, region) (
-          topk by (cluster, region) (
-            2,
-            max by (cluster, region, instance) (
-              sum_over_time(
-                clamp(
-                  last_over_time(nomad_serf_member_flap{cluster="demo"}[12s])
-                  - (
-                    last_over_time(nomad_serf_member_flap{cluster="demo"}[12s] offset 5s)
-                    or 0 * nomad_serf_member_flap{cluster="demo"}
-                  ),
-                  0,
-                  1
-                )[10m:5s]
-              )
-            )
-            or 0 * outrider:server_up{cluster="demo"}
-          )
-        ) - on (cluster) group_left () sum by (cluster) (outrider:servers_gone{cluster="demo"}) >= 3
+        outrider:member_flaps{cluster="demo"}
+          - on (cluster) group_left () sum by (cluster) (outrider:servers_gone{cluster="demo"})
+          >= 3
         unless on (cluster, region) min_over_time(
           max_over_time(outrider:autopilot_healthy{cluster="demo"}[1m])[10m:5s]
         ) == 0
-        unless on (cluster, region) (
-          max_over_time(ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk", alertstate="firing"}[10m])
-          unless on (cluster, region) ALERTS{cluster="demo", alertname="NomadMemberFlapping", alertstate="firing"}
-        )
+        unless on (cluster, region) outrider:explained:NomadMemberFlapping{cluster="demo"}
       )
-      or (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadMemberFlapping", alertstate="firing"}
-        )
-        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk", alertstate="firing"}
-      )
+      or outrider:kept_open:NomadMemberFlapping{cluster="demo"}
     for: 1m
     keep_firing_for: 10s
     labels:
@@ -1975,59 +2124,82 @@ groups:
       __dashboardUid__: outrider-raft
       __panelId__: '191202'
 
+  # Times that gossip marked a member as failed within `windows.events`.
+  - record: outrider:member_failures
+    expr: |-
+      max by (cluster, region) (
+        sum_over_time(
+          clamp_min(
+            last_over_time(nomad_serf_member_failed{cluster="demo"}[12s])
+            - (
+              last_over_time(nomad_serf_member_failed{cluster="demo"}[12s] offset 5s)
+              or 0 * nomad_serf_member_failed{cluster="demo"}
+            ),
+            0
+          )[10m:5s]
+        )
+      )
+
+  # Live members that two servers have lost from their lists, minus the servers that Prometheus has lost.
+  - record: outrider:members_lost
+    expr: |-
+      min by (cluster, region) (
+        topk by (cluster, region) (
+          2,
+          max_over_time(nomad_memberlist_node_instances{cluster="demo", node_state="alive"}[10m])
+          - last_over_time(nomad_memberlist_node_instances{cluster="demo", node_state="alive"}[3m])
+        )
+      )
+      - on (cluster) group_left () sum by (cluster) (
+        max_over_time(outrider:servers_up{cluster="demo"}[10m])
+        - outrider:servers_up{cluster="demo"}
+      )
+
+  # Servers of the cluster that answer scrapes, minus the live members on the second shortest list of a region.
+  - record: outrider:members_unlisted
+    expr: |-
+      sum by (cluster) (outrider:servers_up{cluster="demo"})
+      - on (cluster) group_right () max by (cluster, region) (
+        bottomk by (cluster, region) (
+          2,
+          last_over_time(nomad_memberlist_node_instances{cluster="demo", node_state="alive"}[3m])
+        )
+      )
+
+  # 1 for each region in which NomadMemberFailed must not begin, because another alert's fault caused its events.
+  - record: outrider:explained:NomadMemberFailed
+    expr: |-
+      group by (cluster, region) (
+        max_over_time(ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadMemberFlapping", alertstate="firing"}[10m])
+      )
+      unless on (cluster, region) ALERTS{cluster="demo", alertname="NomadMemberFailed", alertstate="firing"}
+
+  # Keeps NomadMemberFailed open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadMemberFailed
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadMemberFailed", alertstate="firing"}
+      )
+      and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadMemberFlapping", alertstate="firing"}
+
   # All servers answer and are healthy, but two of them list fewer live members than before. Federated regions share one
   # gossip. So the lists must have lost more members than Prometheus lost servers, and be shorter than the number of
   # servers that answer.
   - alert: NomadMemberFailed
     expr: |-
       (
-        max by (cluster, region) (
-          sum_over_time(
-            clamp_min(
-              last_over_time(nomad_serf_member_failed{cluster="demo"}[12s])
-              - (
-                last_over_time(nomad_serf_member_failed{cluster="demo"}[12s] offset 5s)
-                or 0 * nomad_serf_member_failed{cluster="demo"}
-              ),
-              0
-            )[10m:5s]
-          )
-        ) > 0
-        and on (cluster, region) min by (cluster, region) (
-          topk by (cluster, region) (
-            2,
-            max_over_time(nomad_memberlist_node_instances{cluster="demo", node_state="alive"}[10m])
-            - last_over_time(nomad_memberlist_node_instances{cluster="demo", node_state="alive"}[3m])
-          )
-        )
-          > on (cluster) group_left () sum by (cluster) (
-            max_over_time(outrider:servers_up{cluster="demo"}[10m])
-            - outrider:servers_up{cluster="demo"}
-          )
-        and on (cluster, region) max by (cluster, region) (
-          bottomk by (cluster, region) (
-            2,
-            last_over_time(nomad_memberlist_node_instances{cluster="demo", node_state="alive"}[3m])
-          )
-        )
-          < on (cluster) group_left () sum by (cluster) (outrider:servers_up{cluster="demo"})
+        outrider:member_failures{cluster="demo"} > 0
+        and on (cluster, region) outrider:members_lost{cluster="demo"} > 0
+        and on (cluster, region) outrider:members_unlisted{cluster="demo"} > 0
         and outrider:servers_up{cluster="demo"} >= outrider:servers_expected{cluster="demo"}
         unless on (cluster, region) outrider:autopilot_healthy{cluster="demo"} == 0
         unless on (cluster, region) outrider:failure_tolerance{cluster="demo"}
           < outrider:servers_expected{cluster="demo"}
             - outrider:servers_quorum{cluster="demo"}
         unless on (cluster) ALERTS{cluster="demo", alertname="NomadRegionCutOff"}
-        unless on (cluster, region) (
-          max_over_time(ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadMemberFlapping", alertstate="firing"}[10m])
-          unless on (cluster, region) ALERTS{cluster="demo", alertname="NomadMemberFailed", alertstate="firing"}
-        )
+        unless on (cluster, region) outrider:explained:NomadMemberFailed{cluster="demo"}
       )
-      or (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadMemberFailed", alertstate="firing"}
-        )
-        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadMemberFlapping", alertstate="firing"}
-      )
+      or outrider:kept_open:NomadMemberFailed{cluster="demo"}
     for: 2m30s
     keep_firing_for: 10s
     labels:
@@ -2046,25 +2218,39 @@ groups:
       __dashboardUid__: outrider-raft
       __panelId__: '191202'
 
+  # The most live members that a server of the region lists, minus the fewest.
+  - record: outrider:member_count_spread
+    expr: |-
+      max by (cluster, region) (
+        max_over_time(nomad_memberlist_node_instances{cluster="demo", node_state="alive"}[3m])
+      )
+      - min by (cluster, region) (
+        max_over_time(nomad_memberlist_node_instances{cluster="demo", node_state="alive"}[3m])
+      )
+
+  # 1 for each region in which an alert fires that inhibits NomadMembersDisagree.
+  - record: outrider:inhibited:NomadMembersDisagree
+    expr: |-
+      group by (cluster, region) (
+        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadServerDown|NomadServerUnhealthy|NomadMemberFlapping|NomadMemberFailed", alertstate="firing"}
+      )
+
+  # Keeps NomadMembersDisagree open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadMembersDisagree
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadMembersDisagree", alertstate="firing"}
+      )
+      and on (cluster, region) outrider:inhibited:NomadMembersDisagree{cluster="demo"}
+
   # A server exports its member count only every one to two minutes, so each count is read over a window.
   - alert: NomadMembersDisagree
     expr: |-
       (
-        max by (cluster, region) (
-          max_over_time(nomad_memberlist_node_instances{cluster="demo", node_state="alive"}[3m])
-        )
-          - min by (cluster, region) (
-            max_over_time(nomad_memberlist_node_instances{cluster="demo", node_state="alive"}[3m])
-          )
-          > 0
-        unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadServerDown|NomadServerUnhealthy|NomadMemberFlapping|NomadMemberFailed", alertstate="firing"}
+        outrider:member_count_spread{cluster="demo"} > 0
+        unless on (cluster, region) outrider:inhibited:NomadMembersDisagree{cluster="demo"}
       )
-      or (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadMembersDisagree", alertstate="firing"}
-        )
-        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadServerDown|NomadServerUnhealthy|NomadMemberFlapping|NomadMemberFailed", alertstate="firing"}
-      )
+      or outrider:kept_open:NomadMembersDisagree{cluster="demo"}
     for: 10m
     keep_firing_for: 10s
     labels:
@@ -2115,6 +2301,14 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '409389'
 
+  # Keeps NomadMetricsFrozen open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadMetricsFrozen
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadMetricsFrozen", alertstate="firing"}
+      )
+      and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadMetricsMissing|NomadScrapeSlow", alertstate="firing"}
+
   # The server answers, but its values do not change or have vanished. Two heap counters are read, because the first
   # loses precision on an agent that is months old. Series are matched by instance, because an agent can drop its label
   # `host`.
@@ -2135,12 +2329,7 @@ groups:
         )
         unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadMetricsMissing|NomadScrapeSlow", alertstate="firing"}
       )
-      or (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadMetricsFrozen", alertstate="firing"}
-        )
-        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadMetricsMissing|NomadScrapeSlow", alertstate="firing"}
-      )
+      or outrider:kept_open:NomadMetricsFrozen{cluster="demo"}
     for: 1m15s
     keep_firing_for: 10s
     labels:
@@ -2158,23 +2347,32 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '970548'
 
+  # Time until an agent's certificate or its authority expires. The exporter reports it where Nomad does not.
+  - record: outrider:certificate_seconds
+    expr: |-
+      min by (cluster, region, instance) (
+        label_replace(nomad_agent_tls_cert_expiration_seconds{cluster="demo"}, "of", "agent", "", "")
+        or label_replace(nomad_agent_tls_ca_expiration_seconds{cluster="demo"}, "of", "authority", "", "")
+        or label_replace(
+          max by (cluster, region, instance) (
+            label_replace(
+              max by (cluster, region, server) (outrider_tls_cert_expiration_seconds{cluster="demo"}),
+              "instance", "$1", "server", "(.+)"
+            )
+          ),
+          "of", "server", "", ""
+        )
+        or max by (cluster, region, instance) (
+          label_replace(
+            max by (cluster, region, server) (outrider_tls_ca_expiration_seconds{cluster="demo"}),
+            "instance", "$1", "server", "(.+)"
+          )
+        )
+      )
+
   # The same condition as NomadCertificateExpiring, with a shorter limit.
   - alert: NomadCertificateAlmostExpired
-    expr: |-
-      min by (cluster, region, instance) (nomad_agent_tls_cert_expiration_seconds{cluster="demo"}) < 86400
-      or min by (cluster, region, instance) (nomad_agent_tls_ca_expiration_seconds{cluster="demo"}) < 86400
-      or max by (cluster, region, instance) (
-        label_replace(
-          max by (cluster, region, server) (outrider_tls_cert_expiration_seconds{cluster="demo"}),
-          "instance", "$1", "server", "(.+)"
-        )
-      ) < 86400
-      or max by (cluster, region, instance) (
-        label_replace(
-          max by (cluster, region, server) (outrider_tls_ca_expiration_seconds{cluster="demo"}),
-          "instance", "$1", "server", "(.+)"
-        )
-      ) < 86400
+    expr: outrider:certificate_seconds{cluster="demo"} < 86400
     for: 20s
     keep_firing_for: 10s
     labels:
@@ -2194,34 +2392,22 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '307734'
 
+  # Keeps NomadCertificateExpiring open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadCertificateExpiring
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadCertificateExpiring", alertstate="firing"}
+      )
+      and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadCertificateAlmostExpired", alertstate="firing"}
+
   # An agent with an expired certificate cannot connect to the other agents.
   - alert: NomadCertificateExpiring
     expr: |-
       (
-        (
-          min by (cluster, region, instance) (nomad_agent_tls_cert_expiration_seconds{cluster="demo"}) < 1209600
-          or min by (cluster, region, instance) (nomad_agent_tls_ca_expiration_seconds{cluster="demo"}) < 1209600
-          or max by (cluster, region, instance) (
-            label_replace(
-              max by (cluster, region, server) (outrider_tls_cert_expiration_seconds{cluster="demo"}),
-              "instance", "$1", "server", "(.+)"
-            )
-          ) < 1209600
-          or max by (cluster, region, instance) (
-            label_replace(
-              max by (cluster, region, server) (outrider_tls_ca_expiration_seconds{cluster="demo"}),
-              "instance", "$1", "server", "(.+)"
-            )
-          ) < 1209600
-        )
+        outrider:certificate_seconds{cluster="demo"} < 1209600
         unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadCertificateAlmostExpired", alertstate="firing"}
       )
-      or (
-        max without (alertname, alertstate, severity, incident) (
-          ALERTS{cluster="demo", alertname="NomadCertificateExpiring", alertstate="firing"}
-        )
-        and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadCertificateAlmostExpired", alertstate="firing"}
-      )
+      or outrider:kept_open:NomadCertificateExpiring{cluster="demo"}
     for: 4m
     keep_firing_for: 10s
     labels:
@@ -2265,21 +2451,29 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '581939'
 
+  # Different versions among the servers of a region.
+  - record: outrider:server_versions
+    expr: |-
+      max by (cluster, region) (
+        label_replace(
+          count by (cluster, region) (
+            count by (cluster, region, version) (
+              outrider_agent_info{cluster="demo", role="server"}
+              or outrider_server_info{cluster="demo"}
+            )
+          ),
+          "of", "nomad", "", ""
+        )
+        or (
+          count by (cluster, region) (count by (cluster, region, version) (go_info{cluster="demo", role="server"}))
+          unless on (cluster, region) outrider_server_info{cluster="demo"}
+        )
+      )
+
   # Nomad does not export its version, but the exporter does. Without an exporter, the rule compares the Go version,
   # which differs between most releases.
   - alert: NomadVersionSkew
-    expr: |-
-      count by (cluster, region) (
-        count by (cluster, region, version) (
-          outrider_agent_info{cluster="demo", role="server"}
-          or outrider_server_info{cluster="demo"}
-        )
-      ) > 1
-      or (
-        count by (cluster, region) (count by (cluster, region, version) (go_info{cluster="demo", role="server"}))
-          > 1
-        unless on (cluster, region) outrider_server_info{cluster="demo"}
-      )
+    expr: outrider:server_versions{cluster="demo"} > 1
     for: 1h
     labels:
       severity: warning
@@ -2427,10 +2621,14 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '628172'
 
+  # Sources in Nomad's API that an exporter's token cannot read.
+  - record: outrider:denied_sources
+    expr: sum by (cluster, region, instance) (outrider_exporter_source_denied{cluster="demo"})
+
   # OutriderJobsUnwatched reports a token that cannot read the jobs either.
   - alert: OutriderExporterDenied
     expr: |-
-      count by (cluster, region, instance) (outrider_exporter_source_denied{cluster="demo"} == 1)
+      outrider:denied_sources{cluster="demo"} > 0
       unless on (cluster, region, instance) (
         outrider_jobs_blind{cluster="demo", reason="denied"}
         or outrider_exporter_source_denied{cluster="demo", source="workload"} == 1
@@ -2482,6 +2680,474 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '256574'
 
+# Jobs that fail, stall or lack allocations. A job has one of these warnings at a time.
+- name: outrider-job-warnings
+  interval: 5s
+  rules:
+
+  # Lower bound of a group's out-of-memory kills within the last hour; absent in a region with an exporter. Nomad's
+  # counter expires a minute after the last kill and restarts at 1. Runs of periodic and dispatched jobs are left out,
+  # because each run has a new name. Only the exporter knows which owners turned alerts off.
+  - record: outrider:group_oom_kills
+    expr: |-
+      sum by (cluster, region, namespace, exported_job, task_group) (
+        max_over_time(nomad_client_allocs_oom_killed{cluster="demo", parent_id=""}[1h])
+      )
+      unless on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1h])
+
+  # 1 for each job that has another alert instead of NomadJobCrashLooping. An outage or a more precise warning that
+  # comes later does not end an open alert.
+  - record: outrider:other_alert:NomadJobCrashLooping
+    expr: |-
+      group by (cluster, region, namespace, exported_job) (
+        ALERTS{cluster="demo", alertname=~"NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
+        or (
+          (
+            outrider_job_down{cluster="demo"}
+            or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+          )
+          unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadJobCrashLooping", alertstate="firing"}
+        )
+      )
+
+  # 1 while no exporter sees the jobs of a region that had one; otherwise 0. Alerts about jobs that fire then stay open,
+  # with the value -1.
+  - record: outrider:jobs_unseen:job_warnings
+    expr: |-
+      0
+        * group by (cluster, region) (
+          outrider_jobs_left_out{cluster="demo"}
+          unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"}
+        )
+      or group by (cluster, region) (present_over_time(outrider_jobs_left_out{cluster="demo"}[1d]))
+
+  # The exporter counts the failures, because Nomad's metrics count a restart by an operator like a crash.
+  - alert: NomadJobCrashLooping
+    expr: |-
+      (
+        max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (
+          outrider_job_failures{cluster="demo"}
+        ) >= 3
+        unless on (cluster, region, namespace, exported_job) outrider:other_alert:NomadJobCrashLooping{cluster="demo"}
+      )
+      or on (cluster, region, namespace, exported_job, task_group) (
+        -max without (alertname, alertstate, incident) (
+          ALERTS{cluster="demo", alertname="NomadJobCrashLooping", alertstate="firing"}
+        )
+        and on (cluster, region) outrider:jobs_unseen:job_warnings{cluster="demo"} == 1
+      )
+    labels:
+      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadJobCrashLooping'', cluster=%q,
+        region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
+        }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} keeps failing (namespace {{ $labels.namespace
+        }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
+        It keeps firing until an exporter sees the job again.{{ else }}An allocation failed {{ $value }} times in a row, counting
+        both restarts and reschedules. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
+        }}Last failure of task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]"
+        "?" }}.{{ end }} {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad
+        automatically reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `nomad
+        alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q,
+        task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task
+        {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-"
+        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace
+        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
+        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobCrashLooping.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
+      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
+      __dashboardUid__: outrider-job
+      __panelId__: '594281'
+
+  # 1 for each job that has another alert instead of NomadJobOutOfMemory. An outage or a more precise warning that comes
+  # later does not end an open alert.
+  - record: outrider:other_alert:NomadJobOutOfMemory
+    expr: |-
+      group by (cluster, region, namespace, exported_job) (
+        ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
+        or (
+          (
+            outrider_job_down{cluster="demo"}
+            or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+          )
+          unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadJobOutOfMemory", alertstate="firing"}
+        )
+      )
+
+  # The exporter counts the kills. Without an exporter, the rule uses Nomad's own counter.
+  - alert: NomadJobOutOfMemory
+    expr: |-
+      (
+        (
+          max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (
+            outrider_job_oom_kills{cluster="demo"}
+          ) > 0
+          or outrider:group_oom_kills{cluster="demo"}
+        )
+        unless on (cluster, region, namespace, exported_job) outrider:other_alert:NomadJobOutOfMemory{cluster="demo"}
+      )
+      or on (cluster, region, namespace, exported_job, task_group) (
+        -max without (alertname, alertstate, incident) (
+          ALERTS{cluster="demo", alertname="NomadJobOutOfMemory", alertstate="firing"}
+        )
+        and on (cluster, region) outrider:jobs_unseen:job_warnings{cluster="demo"} == 1
+      )
+    labels:
+      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadJobOutOfMemory'', cluster=%q,
+        region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
+        }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} ran out of memory (namespace {{ $labels.namespace
+        }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
+        It keeps firing until an exporter sees the job again.{{ else }}The kernel killed at least {{ $value }} of the group''s
+        tasks within the last hour, because they reached their memory limit. `nomad alloc logs -stderr{{ range query (printf
+        "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster
+        $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task {{ template "word" .Labels.task
+        }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{
+        end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace {{ template "word"
+        $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}`
+        lists the allocations. Raise `memory` in the task''s `resources`, or fix the leak.{{ end }}{{ define "word" }}{{ if
+        match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]"
+        "\\$0" . }}{{ end }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobOutOfMemory.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
+      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
+      __dashboardUid__: outrider-job
+      __panelId__: '170570'
+
+  # 1 for each job that has another alert instead of NomadDeploymentFailed. An outage or a more precise warning that
+  # comes later does not end an open alert.
+  - record: outrider:other_alert:NomadDeploymentFailed
+    expr: |-
+      group by (cluster, region, namespace, exported_job) (
+        ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
+        or (
+          (
+            outrider_job_down{cluster="demo"}
+            or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+          )
+          unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadDeploymentFailed", alertstate="firing"}
+        )
+      )
+
+  # Nomad has no metric of deployments. The exporter reports the last deployment of each job.
+  - alert: NomadDeploymentFailed
+    expr: |-
+      (
+        max by (cluster, region, namespace, exported_job, team, severity, runbook) (
+          outrider_job_deployment_seconds{cluster="demo", status="failed"}
+        )
+        unless on (cluster, region, namespace, exported_job) outrider:other_alert:NomadDeploymentFailed{cluster="demo"}
+      )
+      or on (cluster, region, namespace, exported_job) (
+        -max without (alertname, alertstate, incident) (
+          ALERTS{cluster="demo", alertname="NomadDeploymentFailed", alertstate="firing"}
+        )
+        and on (cluster, region) outrider:jobs_unseen:job_warnings{cluster="demo"} == 1
+      )
+    labels:
+      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadDeploymentFailed'', cluster=%q,
+        region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
+        }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: The last deployment of Nomad job {{ $labels.exported_job }} failed (namespace {{ $labels.namespace }}, cluster
+        {{ $labels.cluster }}, region {{ $labels.region }}).
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
+        It keeps firing until an exporter sees the job again.{{ else }}The deployment failed {{ $value | humanizeDuration
+        }} ago, because the new version did not become healthy. {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
+        }}Nomad automatically reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
+        {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster
+        $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group | reReplaceAll
+        "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} Without `auto_revert`, old and new allocations
+        run side by side until the next deployment. `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
+        $labels.task_group) }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace
+        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the
+        logs. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}--
+        {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match
+        "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0"
+        . }}{{ end }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadDeploymentFailed.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}{{ end }}'
+      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
+      __dashboardUid__: outrider-job
+      __panelId__: '510759'
+
+  # Duration of each deployment that has exceeded its limit.
+  - record: outrider:deployment_stuck_seconds
+    expr: |-
+      max by (cluster, region, namespace, exported_job, team, severity, runbook) (
+        outrider_job_deployment_seconds{cluster="demo", status!~"failed|promotion"}
+      ) > 900
+      or max by (cluster, region, namespace, exported_job, team, severity, runbook) (
+        outrider_job_deployment_seconds{cluster="demo", status="promotion"}
+      ) > 3600
+
+  # 1 for each job that has another alert instead of NomadDeploymentStuck. An outage or a more precise warning that
+  # comes later does not end an open alert.
+  - record: outrider:other_alert:NomadDeploymentStuck
+    expr: |-
+      group by (cluster, region, namespace, exported_job) (
+        ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
+        or (
+          (
+            outrider_job_down{cluster="demo"}
+            or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+          )
+          unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadDeploymentStuck", alertstate="firing"}
+        )
+      )
+
+  # A deployment that waits for a manual promotion has its own limit.
+  - alert: NomadDeploymentStuck
+    expr: |-
+      (
+        outrider:deployment_stuck_seconds{cluster="demo"}
+        unless on (cluster, region, namespace, exported_job) outrider:other_alert:NomadDeploymentStuck{cluster="demo"}
+      )
+      or on (cluster, region, namespace, exported_job) (
+        -max without (alertname, alertstate, incident) (
+          ALERTS{cluster="demo", alertname="NomadDeploymentStuck", alertstate="firing"}
+        )
+        and on (cluster, region) outrider:jobs_unseen:job_warnings{cluster="demo"} == 1
+      )
+    labels:
+      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadDeploymentStuck'', cluster=%q,
+        region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
+        }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: The deployment of Nomad job {{ $labels.exported_job }} is stuck (namespace {{ $labels.namespace }}, cluster
+        {{ $labels.cluster }}, region {{ $labels.region }}).
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
+        It keeps firing until an exporter sees the job again.{{ else }}The deployment has made no progress for {{ $value |
+        humanizeDuration }}. It may be paused, or unable to place its allocations. Healthy canaries may also be waiting for
+        `nomad deployment promote`. {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group
+        {{ .Labels.task_group | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
+        `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
+        }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if
+        match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job
+        status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
+        "word" $labels.exported_job }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
+        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadDeploymentStuck.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}{{ end }}'
+      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
+      __dashboardUid__: outrider-job
+      __panelId__: '510759'
+
+  # 1 for each job that has another alert instead of NomadAllocationNotStarting. An outage or a more precise warning
+  # that comes later does not end an open alert.
+  - record: outrider:other_alert:NomadAllocationNotStarting
+    expr: |-
+      group by (cluster, region, namespace, exported_job) (
+        ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
+        or (
+          (
+            outrider_job_down{cluster="demo"}
+            or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+          )
+          unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadAllocationNotStarting", alertstate="firing"}
+        )
+      )
+
+  # The value is how long an allocation of the group has been pending.
+  - alert: NomadAllocationNotStarting
+    expr: |-
+      (
+        max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (
+          outrider_job_pending_seconds{cluster="demo"}
+        ) > 240
+        unless on (cluster, region, namespace, exported_job) outrider:other_alert:NomadAllocationNotStarting{cluster="demo"}
+      )
+      or on (cluster, region, namespace, exported_job, task_group) (
+        -max without (alertname, alertstate, incident) (
+          ALERTS{cluster="demo", alertname="NomadAllocationNotStarting", alertstate="firing"}
+        )
+        and on (cluster, region) outrider:jobs_unseen:job_warnings{cluster="demo"} == 1
+      )
+    labels:
+      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadAllocationNotStarting'',
+        cluster=%q, region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace
+        $labels.exported_job) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} does not start (namespace {{ $labels.namespace
+        }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
+        It keeps firing until an exporter sees the job again.{{ else }}An allocation was placed {{ $value | humanizeDuration
+        }} ago, and a main task has not started. Either a prestart task hangs, or an image, artifact, template, secret or
+        volume is missing. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations, and `nomad alloc status ID` shows
+        what an allocation is waiting for.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . |
+        reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadAllocationNotStarting.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
+      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
+      __dashboardUid__: outrider-job
+      __panelId__: '520670'
+
+  # Allocations that a group of a service job lacks.
+  - record: outrider:allocations_missing
+    expr: |-
+      max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (
+        outrider_job_missing{cluster="demo", type="service", cause=""}
+        or (
+          outrider_job_missing{cluster="demo", type="service"}
+          unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadClientDown|NomadManyClientsDown|NomadZoneDown", alertstate="firing"}
+        )
+        or (
+          outrider_job_unplaced{cluster="demo"}
+          and on (cluster, region, namespace, exported_job) outrider_job_deployment_seconds{cluster="demo"}
+        )
+      )
+
+  # 1 for each job that has another alert instead of NomadJobAllocationsMissing. An outage or a more precise warning
+  # that comes later does not end an open alert.
+  - record: outrider:other_alert:NomadJobAllocationsMissing
+    expr: |-
+      group by (cluster, region, namespace, exported_job) (
+        ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadSystemJobMissing", alertstate="firing"}
+        or (
+          (
+            outrider_job_down{cluster="demo"}
+            or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+          )
+          unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadJobAllocationsMissing", alertstate="firing"}
+        )
+      )
+
+  # Allocations that were lost with a client do not count while an alert about clients fires. During a deployment, only
+  # `outrider_job_unplaced` counts the missing allocations.
+  - alert: NomadJobAllocationsMissing
+    expr: |-
+      (
+        outrider:allocations_missing{cluster="demo"} > 0
+        unless on (cluster, region, namespace, exported_job) outrider:other_alert:NomadJobAllocationsMissing{cluster="demo"}
+      )
+      or on (cluster, region, namespace, exported_job, task_group) (
+        -max without (alertname, alertstate, incident) (
+          ALERTS{cluster="demo", alertname="NomadJobAllocationsMissing", alertstate="firing"}
+        )
+        and on (cluster, region) outrider:jobs_unseen:job_warnings{cluster="demo"} == 1
+      )
+    for: 2m
+    labels:
+      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadJobAllocationsMissing'',
+        cluster=%q, region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace
+        $labels.exported_job) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} runs too few allocations (namespace
+        {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
+        It keeps firing until an exporter sees the job again.{{ else }}Missing allocations: {{ $value }}. {{ range query (printf
+        "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region
+        $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group | reReplaceAll "[`\\pC]"
+        "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} {{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
+        $labels.task_group) }}Last failure of task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll
+        "[`\\pC]" "?" }}.{{ end }} Either no client can take the missing allocations, or Nomad is waiting to reschedule them.
+        `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
+        }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if
+        match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job
+        status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
+        "word" $labels.exported_job }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
+        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAllocationsMissing.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
+      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
+      __dashboardUid__: outrider-job
+      __panelId__: '520670'
+
+  # 1 for each job that has another alert instead of NomadSystemJobMissing. An outage or a more precise warning that
+  # comes later does not end an open alert.
+  - record: outrider:other_alert:NomadSystemJobMissing
+    expr: |-
+      group by (cluster, region, namespace, exported_job) (
+        ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing", alertstate="firing"}
+        or (
+          (
+            outrider_job_down{cluster="demo"}
+            or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+          )
+          unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadSystemJobMissing", alertstate="firing"}
+        )
+      )
+
+  # The exporter counts the missing allocations, because Nomad's metrics do not say how many a job wants.
+  - alert: NomadSystemJobMissing
+    expr: |-
+      (
+        max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (
+          outrider_job_missing{cluster="demo", type="system"}
+        ) > 0
+        unless on (cluster, region, namespace, exported_job) outrider:other_alert:NomadSystemJobMissing{cluster="demo"}
+      )
+      or on (cluster, region, namespace, exported_job, task_group) (
+        -max without (alertname, alertstate, incident) (
+          ALERTS{cluster="demo", alertname="NomadSystemJobMissing", alertstate="firing"}
+        )
+        and on (cluster, region) outrider:jobs_unseen:job_warnings{cluster="demo"} == 1
+      )
+    for: 1m
+    labels:
+      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadSystemJobMissing'', cluster=%q,
+        region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
+        }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is missing on clients (namespace {{
+        $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
+      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
+        It keeps firing until an exporter sees the job again.{{ else }}The group should run on every client, but is missing
+        on {{ $value }} of them. Either those clients have no capacity, or the allocation failed there. Nomad does not reschedule
+        failed system allocations. {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group
+        {{ .Labels.task_group | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
+        {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Last failure of task {{
+        .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `nomad alloc
+        logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q,
+        task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task
+        {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-"
+        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace
+        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
+        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadSystemJobMissing.md?cluster={{
+        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
+        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
+      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
+      __dashboardUid__: outrider-job
+      __panelId__: '520670'
+
 # Jobs that are down, or that run with a broken part.
 - name: outrider-job-health
   interval: 5s
@@ -2506,6 +3172,14 @@ groups:
         ) > 0
       )
 
+  # 1 if the newest view that any exporter has of the namespace contains this outage of a job; otherwise 0.
+  - record: outrider:outage_in_newest_view
+    expr: |-
+      last_over_time(outrider_job_outage_seen_seconds{cluster="demo"}[1d])
+      >= bool on (cluster, region, namespace) group_left () max by (cluster, region, namespace) (
+        last_over_time(outrider_namespace_seen_seconds{cluster="demo"}[1d])
+      )
+
   # The page is open while the newest view of the namespace has the outage. The exporter that opened the page decides
   # `together`, and 0 means that the outage has ended. The last operand covers an exporter without these series, and two
   # exporters whose clocks differ.
@@ -2518,10 +3192,8 @@ groups:
             last_over_time(outrider_job_paged_seconds{cluster="demo"}[1d])
           ) > 0
         )
-        and on (cluster, region, namespace, exported_job, task_group, team, severity, runbook) last_over_time(outrider_job_outage_seen_seconds{cluster="demo"}[1d])
-          >= on (cluster, region, namespace) group_left () max by (cluster, region, namespace) (
-            last_over_time(outrider_namespace_seen_seconds{cluster="demo"}[1d])
-          )
+        and on (cluster, region, namespace, exported_job, task_group, team, severity, runbook) outrider:outage_in_newest_view{cluster="demo"}
+          == 1
       )
       or on (cluster, region, namespace, exported_job, task_group, team, severity, runbook) max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook, together) (
         outrider_job_down{cluster="demo"}
@@ -2666,431 +3338,21 @@ groups:
       __dashboardUid__: outrider-job
       __panelId__: '184241'
 
-# Jobs that fail, stall or lack allocations. A job has one of these warnings at a time.
-- name: outrider-job-warnings
-  interval: 5s
-  rules:
-
-  # Lower bound of a group's out-of-memory kills within the last hour; absent in a region with an exporter. Nomad's
-  # counter expires a minute after the last kill and restarts at 1. Runs of periodic and dispatched jobs are left out,
-  # because each run has a new name. Only the exporter knows which owners turned alerts off.
-  - record: outrider:group_oom_kills
-    expr: |-
-      sum by (cluster, region, namespace, exported_job, task_group) (
-        max_over_time(nomad_client_allocs_oom_killed{cluster="demo", parent_id=""}[1h])
-      )
-      unless on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1h])
-
-  # The exporter counts the failures, because Nomad's metrics count a restart by an operator like a crash.
-  - alert: NomadJobCrashLooping
-    expr: |-
-      (
-        max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (
-          outrider_job_failures{cluster="demo"}
-        ) >= 3
-        unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
-        unless on (cluster, region, namespace, exported_job) (
-          (
-            outrider_job_down{cluster="demo"}
-            or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
-          )
-          unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadJobCrashLooping", alertstate="firing"}
-        )
-      )
-      or on (cluster, region, namespace, exported_job, task_group) (
-        -max without (alertname, alertstate, incident) (
-          ALERTS{cluster="demo", alertname="NomadJobCrashLooping", alertstate="firing"}
-        )
-        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
-        unless on (cluster, region) (
-          outrider_jobs_left_out{cluster="demo"}
-          unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"}
-        )
-      )
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadJobCrashLooping'', cluster=%q,
-        region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
-        }}{{ .Value }}{{ end }}'
-    annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} keeps failing (namespace {{ $labels.namespace
-        }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}An allocation failed {{ $value }} times in a row, counting
-        both restarts and reschedules. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
-        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }}Last failure of task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]"
-        "?" }}.{{ end }} {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q, region=%q, namespace=%q,
-        exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad
-        automatically reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `nomad
-        alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q,
-        task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task
-        {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-"
-        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace
-        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
-        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobCrashLooping.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
-        | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '594281'
-
-  # The exporter counts the kills. Without an exporter, the rule uses Nomad's own counter.
-  - alert: NomadJobOutOfMemory
-    expr: |-
-      (
-        (
-          max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (
-            outrider_job_oom_kills{cluster="demo"}
-          ) > 0
-          or outrider:group_oom_kills{cluster="demo"}
-        )
-        unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
-        unless on (cluster, region, namespace, exported_job) (
-          (
-            outrider_job_down{cluster="demo"}
-            or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
-          )
-          unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadJobOutOfMemory", alertstate="firing"}
-        )
-      )
-      or on (cluster, region, namespace, exported_job, task_group) (
-        -max without (alertname, alertstate, incident) (
-          ALERTS{cluster="demo", alertname="NomadJobOutOfMemory", alertstate="firing"}
-        )
-        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
-        unless on (cluster, region) (
-          outrider_jobs_left_out{cluster="demo"}
-          unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"}
-        )
-      )
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadJobOutOfMemory'', cluster=%q,
-        region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
-        }}{{ .Value }}{{ end }}'
-    annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} ran out of memory (namespace {{ $labels.namespace
-        }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}The kernel killed at least {{ $value }} of the group''s
-        tasks within the last hour, because they reached their memory limit. `nomad alloc logs -stderr{{ range query (printf
-        "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster
-        $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task {{ template "word" .Labels.task
-        }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{
-        end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace {{ template "word"
-        $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}`
-        lists the allocations. Raise `memory` in the task''s `resources`, or fix the leak.{{ end }}{{ define "word" }}{{ if
-        match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]"
-        "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobOutOfMemory.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
-        | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '170570'
-
-  # Nomad has no metric of deployments. The exporter reports the last deployment of each job.
-  - alert: NomadDeploymentFailed
-    expr: |-
-      (
-        max by (cluster, region, namespace, exported_job, team, severity, runbook) (
-          outrider_job_deployment_seconds{cluster="demo", status="failed"}
-        )
-        unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
-        unless on (cluster, region, namespace, exported_job) (
-          (
-            outrider_job_down{cluster="demo"}
-            or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
-          )
-          unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadDeploymentFailed", alertstate="firing"}
-        )
-      )
-      or on (cluster, region, namespace, exported_job) (
-        -max without (alertname, alertstate, incident) (
-          ALERTS{cluster="demo", alertname="NomadDeploymentFailed", alertstate="firing"}
-        )
-        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
-        unless on (cluster, region) (
-          outrider_jobs_left_out{cluster="demo"}
-          unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"}
-        )
-      )
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadDeploymentFailed'', cluster=%q,
-        region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
-        }}{{ .Value }}{{ end }}'
-    annotations:
-      summary: The last deployment of Nomad job {{ $labels.exported_job }} failed (namespace {{ $labels.namespace }}, cluster
-        {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}The deployment failed {{ $value | humanizeDuration
-        }} ago, because the new version did not become healthy. {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q,
-        region=%q, namespace=%q, exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
-        }}Nomad automatically reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
-        {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster
-        $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group | reReplaceAll
-        "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} Without `auto_revert`, old and new allocations
-        run side by side until the next deployment. `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
-        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace
-        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the
-        logs. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}--
-        {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match
-        "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0"
-        . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadDeploymentFailed.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
-        | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '510759'
-
-  # A deployment that waits for a manual promotion has its own limit.
-  - alert: NomadDeploymentStuck
-    expr: |-
-      (
-        (
-          max by (cluster, region, namespace, exported_job, team, severity, runbook) (
-            outrider_job_deployment_seconds{cluster="demo", status!~"failed|promotion"}
-          ) > 900
-          or max by (cluster, region, namespace, exported_job, team, severity, runbook) (
-            outrider_job_deployment_seconds{cluster="demo", status="promotion"}
-          ) > 3600
-        )
-        unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadAllocationNotStarting|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
-        unless on (cluster, region, namespace, exported_job) (
-          (
-            outrider_job_down{cluster="demo"}
-            or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
-          )
-          unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadDeploymentStuck", alertstate="firing"}
-        )
-      )
-      or on (cluster, region, namespace, exported_job) (
-        -max without (alertname, alertstate, incident) (
-          ALERTS{cluster="demo", alertname="NomadDeploymentStuck", alertstate="firing"}
-        )
-        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
-        unless on (cluster, region) (
-          outrider_jobs_left_out{cluster="demo"}
-          unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"}
-        )
-      )
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadDeploymentStuck'', cluster=%q,
-        region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
-        }}{{ .Value }}{{ end }}'
-    annotations:
-      summary: The deployment of Nomad job {{ $labels.exported_job }} is stuck (namespace {{ $labels.namespace }}, cluster
-        {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}The deployment has made no progress for {{ $value |
-        humanizeDuration }}. It may be paused, or unable to place its allocations. Healthy canaries may also be waiting for
-        `nomad deployment promote`. {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q,
-        exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group
-        {{ .Labels.task_group | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
-        `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
-        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if
-        match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job
-        status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
-        "word" $labels.exported_job }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
-        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadDeploymentStuck.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
-        | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '510759'
-
-  # The value is how long an allocation of the group has been pending.
-  - alert: NomadAllocationNotStarting
-    expr: |-
-      (
-        max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (
-          outrider_job_pending_seconds{cluster="demo"}
-        ) > 240
-        unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadJobAllocationsMissing|NomadSystemJobMissing", alertstate="firing"}
-        unless on (cluster, region, namespace, exported_job) (
-          (
-            outrider_job_down{cluster="demo"}
-            or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
-          )
-          unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadAllocationNotStarting", alertstate="firing"}
-        )
-      )
-      or on (cluster, region, namespace, exported_job, task_group) (
-        -max without (alertname, alertstate, incident) (
-          ALERTS{cluster="demo", alertname="NomadAllocationNotStarting", alertstate="firing"}
-        )
-        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
-        unless on (cluster, region) (
-          outrider_jobs_left_out{cluster="demo"}
-          unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"}
-        )
-      )
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadAllocationNotStarting'',
-        cluster=%q, region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace
-        $labels.exported_job) }}{{ .Value }}{{ end }}'
-    annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} does not start (namespace {{ $labels.namespace
-        }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}An allocation was placed {{ $value | humanizeDuration
-        }} ago, and a main task has not started. Either a prestart task hangs, or an image, artifact, template, secret or
-        volume is missing. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations, and `nomad alloc status ID` shows
-        what an allocation is waiting for.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . |
-        reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadAllocationNotStarting.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
-        | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '520670'
-
-  # Allocations that were lost with a client do not count while an alert about clients fires. During a deployment, only
-  # `outrider_job_unplaced` counts the missing allocations.
-  - alert: NomadJobAllocationsMissing
-    expr: |-
-      (
-        max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (
-          outrider_job_missing{cluster="demo", type="service", cause=""}
-          or (
-            outrider_job_missing{cluster="demo", type="service"}
-            unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadClientDown|NomadManyClientsDown|NomadZoneDown", alertstate="firing"}
-          )
-          or (
-            outrider_job_unplaced{cluster="demo"}
-            and on (cluster, region, namespace, exported_job) outrider_job_deployment_seconds{cluster="demo"}
-          )
-        ) > 0
-        unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadSystemJobMissing", alertstate="firing"}
-        unless on (cluster, region, namespace, exported_job) (
-          (
-            outrider_job_down{cluster="demo"}
-            or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
-          )
-          unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadJobAllocationsMissing", alertstate="firing"}
-        )
-      )
-      or on (cluster, region, namespace, exported_job, task_group) (
-        -max without (alertname, alertstate, incident) (
-          ALERTS{cluster="demo", alertname="NomadJobAllocationsMissing", alertstate="firing"}
-        )
-        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
-        unless on (cluster, region) (
-          outrider_jobs_left_out{cluster="demo"}
-          unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"}
-        )
-      )
-    for: 2m
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadJobAllocationsMissing'',
-        cluster=%q, region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace
-        $labels.exported_job) }}{{ .Value }}{{ end }}'
-    annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} runs too few allocations (namespace
-        {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}Missing allocations: {{ $value }}. {{ range query (printf
-        "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region
-        $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group | reReplaceAll "[`\\pC]"
-        "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} {{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
-        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }}Last failure of task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll
-        "[`\\pC]" "?" }}.{{ end }} Either no client can take the missing allocations, or Nomad is waiting to reschedule them.
-        `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
-        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if
-        match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job
-        status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
-        "word" $labels.exported_job }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
-        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAllocationsMissing.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
-        | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '520670'
-
-  # The exporter counts the missing allocations, because Nomad's metrics do not say how many a job wants.
-  - alert: NomadSystemJobMissing
-    expr: |-
-      (
-        max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook) (
-          outrider_job_missing{cluster="demo", type="system"}
-        ) > 0
-        unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname=~"NomadJobCrashLooping|NomadJobOutOfMemory|NomadDeploymentFailed|NomadDeploymentStuck|NomadAllocationNotStarting|NomadJobAllocationsMissing", alertstate="firing"}
-        unless on (cluster, region, namespace, exported_job) (
-          (
-            outrider_job_down{cluster="demo"}
-            or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
-          )
-          unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadSystemJobMissing", alertstate="firing"}
-        )
-      )
-      or on (cluster, region, namespace, exported_job, task_group) (
-        -max without (alertname, alertstate, incident) (
-          ALERTS{cluster="demo", alertname="NomadSystemJobMissing", alertstate="firing"}
-        )
-        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
-        unless on (cluster, region) (
-          outrider_jobs_left_out{cluster="demo"}
-          unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"}
-        )
-      )
-    for: 1m
-    labels:
-      severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
-      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadSystemJobMissing'', cluster=%q,
-        region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
-        }}{{ .Value }}{{ end }}'
-    annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is missing on clients (namespace {{
-        $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}The group should run on every client, but is missing
-        on {{ $value }} of them. Either those clients have no capacity, or the allocation failed there. Nomad does not reschedule
-        failed system allocations. {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q,
-        exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group
-        {{ .Labels.task_group | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
-        {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
-        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Last failure of task {{
-        .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `nomad alloc
-        logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q,
-        task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task
-        {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-"
-        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace
-        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
-        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
-      runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadSystemJobMissing.md?cluster={{
-        $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
-        $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
-      dashboard: http://127.0.0.1:3000/d/outrider-job?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
-        | urlquery }}&var-namespace={{ $labels.namespace | urlquery }}&var-job={{ $labels.exported_job | urlquery }}
-      __dashboardUid__: outrider-job
-      __panelId__: '520670'
-
 # Batch and periodic jobs.
 - name: outrider-batch
   interval: 5s
   rules:
+
+  # 1 while no exporter sees the jobs of a region that had one; otherwise 0. Alerts about jobs that fire then stay open,
+  # with the value -1.
+  - record: outrider:jobs_unseen:batch
+    expr: |-
+      0
+        * group by (cluster, region) (
+          outrider_jobs_left_out{cluster="demo"}
+          unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"}
+        )
+      or group by (cluster, region) (present_over_time(outrider_jobs_left_out{cluster="demo"}[1d]))
 
   # The exporter counts failed runs under their parent job, so that each run is not a new alert.
   - alert: NomadBatchJobFailed
@@ -3102,11 +3364,7 @@ groups:
         -max without (alertname, alertstate, incident) (
           ALERTS{cluster="demo", alertname="NomadBatchJobFailed", alertstate="firing"}
         )
-        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
-        unless on (cluster, region) (
-          outrider_jobs_left_out{cluster="demo"}
-          unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"}
-        )
+        and on (cluster, region) outrider:jobs_unseen:batch{cluster="demo"} == 1
       )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
@@ -3142,11 +3400,7 @@ groups:
         -max without (alertname, alertstate, incident) (
           ALERTS{cluster="demo", alertname="NomadPeriodicJobMissed", alertstate="firing"}
         )
-        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
-        unless on (cluster, region) (
-          outrider_jobs_left_out{cluster="demo"}
-          unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"}
-        )
+        and on (cluster, region) outrider:jobs_unseen:batch{cluster="demo"} == 1
       )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
@@ -3190,11 +3444,7 @@ groups:
         -max without (alertname, alertstate, incident) (
           ALERTS{cluster="demo", alertname="NomadBatchJobSlow", alertstate="firing"}
         )
-        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
-        unless on (cluster, region) (
-          outrider_jobs_left_out{cluster="demo"}
-          unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"}
-        )
+        and on (cluster, region) outrider:jobs_unseen:batch{cluster="demo"} == 1
       )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
@@ -3303,9 +3553,9 @@ groups:
         last_over_time(nomad_client_allocs_memory_allocated{cluster="demo"}[1m])
       )
 
-  # Memory that a task holds of what it may have, in its fullest allocation, once a minute; absent below a half, and
-  # where the driver sets no limit or reports no RSS. A driver that reports the same value for RSS and usage includes
-  # the file cache, so its tasks are left out.
+  # A task's memory divided by its limit, in its fullest allocation; once a minute. Absent below 0.5, and where the
+  # driver sets no limit or reports no RSS. A driver that reports the same value for RSS and usage includes the file
+  # cache, so its tasks are left out.
   - record: outrider:task_memory_ratio
     expr: |-
       (
@@ -3347,9 +3597,9 @@ groups:
     expr: |-
       (
         max by (cluster, region, node_pool) (
-          max by (cluster, region, node_pool, instance) (nomad_client_allocated_memory{cluster="demo"})
-          + max by (cluster, region, node_pool, instance) (
-            nomad_client_unallocated_memory{cluster="demo", node_scheduling_eligibility="eligible"}
+          nomad_client_unallocated_memory{cluster="demo", node_scheduling_eligibility="eligible"}
+          + on (cluster, region, node_pool, instance) group_left () max by (cluster, region, node_pool, instance) (
+            nomad_client_allocated_memory{cluster="demo"}
           )
         )
           / sum by (cluster, region, node_pool) (
@@ -3359,9 +3609,9 @@ groups:
           )
           > 1
         or max by (cluster, region, node_pool) (
-          max by (cluster, region, node_pool, instance) (nomad_client_allocated_cpu{cluster="demo"})
-          + max by (cluster, region, node_pool, instance) (
-            nomad_client_unallocated_cpu{cluster="demo", node_scheduling_eligibility="eligible"}
+          nomad_client_unallocated_cpu{cluster="demo", node_scheduling_eligibility="eligible"}
+          + on (cluster, region, node_pool, instance) group_left () max by (cluster, region, node_pool, instance) (
+            nomad_client_allocated_cpu{cluster="demo"}
           )
         )
           / sum by (cluster, region, node_pool) (
@@ -3516,6 +3766,17 @@ groups:
       __dashboardUid__: outrider-clients
       __panelId__: '206879'
 
+  # 1 while no exporter sees the jobs of a region that had one; otherwise 0. Alerts about jobs that fire then stay open,
+  # with the value -1.
+  - record: outrider:jobs_unseen:capacity
+    expr: |-
+      0
+        * group by (cluster, region) (
+          outrider_jobs_left_out{cluster="demo"}
+          unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"}
+        )
+      or group by (cluster, region) (present_over_time(outrider_jobs_left_out{cluster="demo"}[1d]))
+
   # The autoscaler cannot add allocations to a group at its maximum.
   - alert: NomadJobAtMaximum
     expr: |-
@@ -3526,11 +3787,7 @@ groups:
         -max without (alertname, alertstate, incident) (
           ALERTS{cluster="demo", alertname="NomadJobAtMaximum", alertstate="firing"}
         )
-        and on (cluster, region) present_over_time(outrider_jobs_left_out{cluster="demo"}[1d])
-        unless on (cluster, region) (
-          outrider_jobs_left_out{cluster="demo"}
-          unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason=~"starting|denied|unreachable|no leader|unreadable"}
-        )
+        and on (cluster, region) outrider:jobs_unseen:capacity{cluster="demo"} == 1
       )
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}warning{{ end }}'
