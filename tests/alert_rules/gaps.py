@@ -45,7 +45,9 @@ class Course:
             kind = "page" if BY_NAME[alert].severity is Severity.CRITICAL else "warning"
             times = self._times(alert)
             yield f"false {kind} {alert} from {times[0] - BACK} s to {times[-1] - BACK} s"
-        for alert, within in gap.due.items():
+        for alert, due in gap.due.items():
+            # A warning may read another group, one evaluation late. A page may not.
+            within = due if BY_NAME[alert].severity is Severity.CRITICAL else due + STEP
             times = self._times(alert)
             if not times or times[0] > BACK + within:
                 yield f"{alert} is due within {within} s, and fires {f'at {times[0] - BACK} s' if times else 'never'}"
