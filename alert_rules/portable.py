@@ -32,7 +32,10 @@ LEFT_OUT = {
 _EXPECT_FAILED_SCRAPES = ("NomadMetricsMissing", "OutriderJobsUnwatched", "OutriderDiscoveryStale")
 """They stay silent in an outage because the servers' scrapes fail. A scraper that dies with its host reports no failure."""
 
-_WHY = "This form rests on the series of `outrider serve`, so that it is right with slow scrapes and with remote write."
+_WHY = (
+    "This form of the rule uses the series of `outrider serve`, so that it works with slow scrapes and with remote "
+    "write."
+)
 
 _HOLD_SCRAPES = 3
 """The least hold of a warning. Targets are scraped at different moments, and a counter needs two samples to show growth."""

@@ -33,8 +33,8 @@ def outlasting(rule: AlertRule) -> AlertRule:
         0 * group by (cluster, region) ({SEEING})
         or group by (cluster, region) (present_over_time(outrider_jobs_left_out[{_MEMORY}]))
         """,
-        "1 while no exporter sees the jobs of a region that had one; otherwise 0. Alerts about jobs that fire then stay"
-        " open, with the value -1.",
+        "1 while no exporter sees the jobs of a region that had one; otherwise 0. Job alerts that are already firing "
+        "stay open, with the value -1.",
     )
     return _kept(rule, ("cluster", "region", "namespace", "exported_job", "task_group"), unseen, _UNSEEN)
 
@@ -50,8 +50,8 @@ def outlasting_targets(rule: AlertRule, window_seconds: float) -> AlertRule:
     lost = Part(
         "targets_lost",
         f"min by (cluster, region) ({listed}) > bool count by (cluster, region) ({scraped})",
-        "1 while Prometheus has fewer agents than the discovery listed; otherwise 0. Alerts about clients that fire then"
-        " stay open, with the value -1.",
+        "1 while Prometheus has fewer agents than the discovery listed; otherwise 0. Client alerts that are already "
+        "firing stay open, with the value -1.",
     )
     subject = next((name for name in ("instance", "datacenter") if name in rule.surely_labelled), "")
     return _kept(rule, ("cluster", "region", subject), lost, _UNLISTED)

@@ -83,8 +83,8 @@ EXPORTER_DOWN = AlertSpec(
 JOBS_UNWATCHED = AlertSpec(
     alert="OutriderJobsUnwatched",
     group=Group.EXPORTER,
-    why="Neither an election nor a restart of the exporter starts `for` again. An outage of the servers has its own"
-    " page. `source_denied` covers an exporter that has no `outrider_jobs_blind`.",
+    why="An election or a restart of the exporter does not reset `for`. An outage of the servers has its own page. "
+    "`source_denied` covers an exporter that has no `outrider_jobs_blind`.",
     expr=f"""
     group by ({_EXPORTER}) (
       (outrider_jobs_blind and on ({_EXPORTER}) present_over_time(outrider_jobs_blind{{reason!="no leader"}}[$restart]))
@@ -122,8 +122,8 @@ JOBS_UNWATCHED = AlertSpec(
 BLIND = AlertSpec(
     alert="OutriderBlind",
     group=Group.EXPORTER,
-    why="The region had an exporter, and none sees its jobs now. A region that stays without a leader has its own"
-    " page. An election does not start `for` again.",
+    why="The region had an exporter, but no exporter sees its jobs now. A region that stays without a leader has its "
+    "own page. An election does not reset `for`.",
     expr=f"""
     group by (cluster, region) (present_over_time(up{{role="exporter"}}[$memory]))
     unless on (cluster, region) ({SEEING})

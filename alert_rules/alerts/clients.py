@@ -223,9 +223,9 @@ HEARTBEATS_MISSED = AlertSpec(
     severity=Severity.WARNING,
     summary="Clients of Nomad cluster {{ $labels.cluster }} run but miss heartbeats in region {{ $labels.region }}.",
     description="""
-    Check the network between clients and servers, and the load on the clients. The servers marked clients down that
-    Prometheus did not see fail. Nomad reschedules their allocations, which may then run twice. `nomad node status` lists
-    the clients. Missed heartbeats within $recent: {{ $value }}.
+    Check the network between clients and servers, and the load on the clients. The servers marked some clients as down,
+    but Prometheus did not see those clients fail. Nomad reschedules their allocations, which may then run twice. `nomad
+    node status` lists the clients. Missed heartbeats within $recent: {{ $value }}.
     """,
     dashboard=SCHEDULER,
     panels=(

@@ -158,9 +158,9 @@ NO_LEADER = AlertSpec(
             )
             or 0 * outrider:servers_expected
             """,
-            "1 while no server has had a leader for longer than a failover takes; otherwise 0. A server that exports its time"
-            " without a leader needs less patience than counters, which can stand still for a moment. NomadMetricsMissing"
-            " reports servers whose Raft series are missing.",
+            "1 while no server has had a leader for longer than a failover takes; otherwise 0. The wait is shorter if a "
+            "server exports its time without a leader. The wait is longer with only Raft counters, which can stand "
+            "still for a moment. NomadMetricsMissing reports servers whose Raft series are missing.",
         ),
         _by_verdict("no_leader", "NomadNoLeader"),
     ),
@@ -260,8 +260,8 @@ TWO_LEADERS = AlertSpec(
 AT_RISK = AlertSpec(
     alert="NomadQuorumAtRisk",
     group=Group.VOTERS,
-    why="One or two servers never tolerate a failure, so they are never at risk. A rolling restart starts `for` again for"
-    " each server.",
+    why="One or two servers never tolerate a failure, so they are never at risk. In a rolling restart, each server's "
+    "restart resets `for`.",
     expr="""
     outrider:servers_up
     and outrider:servers_expected > 2
@@ -378,8 +378,8 @@ SERVER_DOWN = AlertSpec(
         expr=warned("outrider_verdict_server_down", "server"),
         onset=after(_GOSSIP_SECONDS + verdicts.RESTART_SECONDS),
         description="""
-        Bring this server back before another one fails. The server has not answered `outrider serve` for longer than a
-        restart takes. The other servers of region {{ $labels.region }} still have a quorum.
+        Bring this server back before another one fails. `outrider serve` has been unable to reach the server for longer
+        than a restart takes. The other servers of region {{ $labels.region }} still have a quorum.
         """,
     ),
     onset=budget.GONE,

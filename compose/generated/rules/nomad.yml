@@ -309,9 +309,9 @@ groups:
       __dashboardUid__: outrider-cluster
       __panelId__: '233708'
 
-  # 1 while no server has had a leader for longer than a failover takes; otherwise 0. A server that exports its time
-  # without a leader needs less patience than counters, which can stand still for a moment. NomadMetricsMissing reports
-  # servers whose Raft series are missing.
+  # 1 while no server has had a leader for longer than a failover takes; otherwise 0. The wait is shorter if a server
+  # exports its time without a leader. The wait is longer with only Raft counters, which can stand still for a moment.
+  # NomadMetricsMissing reports servers whose Raft series are missing.
   - record: outrider:no_leader_by_metrics
     expr: |-
       group by (cluster, region) (
@@ -799,9 +799,9 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Clients of Nomad cluster {{ $labels.cluster }} run but miss heartbeats in region {{ $labels.region }}.
-      description: 'Check the network between clients and servers, and the load on the clients. The servers marked clients
-        down that Prometheus did not see fail. Nomad reschedules their allocations, which may then run twice. `nomad node
-        status` lists the clients. Missed heartbeats within 5m: {{ $value }}.'
+      description: 'Check the network between clients and servers, and the load on the clients. The servers marked some clients
+        as down, but Prometheus did not see those clients fail. Nomad reschedules their allocations, which may then run twice.
+        `nomad node status` lists the clients. Missed heartbeats within 5m: {{ $value }}.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsMissed.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1013,8 +1013,8 @@ groups:
       )
       and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown", alertstate="firing"}
 
-  # One or two servers never tolerate a failure, so they are never at risk. A rolling restart starts `for` again for
-  # each server.
+  # One or two servers never tolerate a failure, so they are never at risk. In a rolling restart, each server's restart
+  # resets `for`.
   - alert: NomadQuorumAtRisk
     expr: |-
       (
@@ -2517,7 +2517,7 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '256574'
 
-  # Neither an election nor a restart of the exporter starts `for` again. An outage of the servers has its own page.
+  # An election or a restart of the exporter does not reset `for`. An outage of the servers has its own page.
   # `source_denied` covers an exporter that has no `outrider_jobs_blind`.
   - alert: OutriderJobsUnwatched
     expr: |-
@@ -2562,8 +2562,8 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '628172'
 
-  # The region had an exporter, and none sees its jobs now. A region that stays without a leader has its own page. An
-  # election does not start `for` again.
+  # The region had an exporter, but no exporter sees its jobs now. A region that stays without a leader has its own
+  # page. An election does not reset `for`.
   - alert: OutriderBlind
     expr: |-
       group by (cluster, region) (present_over_time(up{cluster="demo", role="exporter"}[1d]))
@@ -2710,8 +2710,8 @@ groups:
         )
       )
 
-  # 1 while no exporter sees the jobs of a region that had one; otherwise 0. Alerts about jobs that fire then stay open,
-  # with the value -1.
+  # 1 while no exporter sees the jobs of a region that had one; otherwise 0. Job alerts that are already firing stay
+  # open, with the value -1.
   - record: outrider:jobs_unseen:job_warnings
     expr: |-
       0
@@ -3343,8 +3343,8 @@ groups:
   interval: 5s
   rules:
 
-  # 1 while no exporter sees the jobs of a region that had one; otherwise 0. Alerts about jobs that fire then stay open,
-  # with the value -1.
+  # 1 while no exporter sees the jobs of a region that had one; otherwise 0. Job alerts that are already firing stay
+  # open, with the value -1.
   - record: outrider:jobs_unseen:batch
     expr: |-
       0
@@ -3766,8 +3766,8 @@ groups:
       __dashboardUid__: outrider-clients
       __panelId__: '206879'
 
-  # 1 while no exporter sees the jobs of a region that had one; otherwise 0. Alerts about jobs that fire then stay open,
-  # with the value -1.
+  # 1 while no exporter sees the jobs of a region that had one; otherwise 0. Job alerts that are already firing stay
+  # open, with the value -1.
   - record: outrider:jobs_unseen:capacity
     expr: |-
       0
