@@ -234,4 +234,26 @@ DISCOVERY_STALE = AlertSpec(
     no_fault="The drill's clusters list their agents in outrider.yaml.",
 )
 
-ALERTS = (EXPORTER_DOWN, JOBS_UNWATCHED, BLIND, NAMESPACES_UNWATCHED, EXPORTER_DENIED, DISCOVERY_STALE)
+HISTORY_FAILING = AlertSpec(
+    alert="OutriderHistoryFailing",
+    group=Group.EXPORTER,
+    why="Without this alert, a missing history would be noticed only during the next outage.",
+    expr=f"max by ({_EXPORTER}, reason) (outrider_history_failing)",
+    onset=Onset(scrapes=1, seconds=60.0),
+    hold_seconds=180.0,
+    hold_why="One failed write is reported for two minutes, and is tried again.",
+    unit=Unit.BOOLEAN,
+    oldest_nomad=None,
+    works_with_exporter=True,
+    severity=Severity.WARNING,
+    summary=f"The exporter {_NAMED} cannot keep the history of failures.",
+    description="""
+    Check the disk and the log of `outrider serve`. The reason is "{{ $labels.reason }}". Alerts are not affected, but
+    `outrider why` may not find the cause of a failure after garbage collection.
+    """,
+    dashboard=TELEMETRY,
+    panels=(_SIGHT,),
+    no_fault="The drill gives `outrider serve` no disk of its own.",
+)
+
+ALERTS = (EXPORTER_DOWN, JOBS_UNWATCHED, BLIND, NAMESPACES_UNWATCHED, EXPORTER_DENIED, DISCOVERY_STALE, HISTORY_FAILING)

@@ -21,6 +21,7 @@ _NAMES_SHOWN = 10
 
 _OF_ITS_VIEW = (
     workload.BLIND,
+    workload.HISTORY_FAILING,
     workload.PARTIAL,
     workload.NAMESPACE_SEEN,
     workload.SERVICES_UNWATCHED,
@@ -110,7 +111,7 @@ class Watched:
 
     def gaps(self) -> list[Gap]:
         """Return everything that it does not see."""
-        return [*_blindness(self), *_namespaces(self), *_services(self), *_round(self), *_state(self)]
+        return [*_blindness(self), *_namespaces(self), *_services(self), *_round(self), *_state(self), *_history(self)]
 
 
 def exporters_of(prometheus: PrometheusFacts, facts: Facts, region: str = "") -> list[Watched]:
@@ -215,6 +216,17 @@ def _state(watched: Watched) -> Iterator[Gap]:
             (),
             why="After the exporter restarts, a failing check may cause only a warning instead of a page. The "
             "exporter may also miss dead clients.",
+        )
+
+
+def _history(watched: Watched) -> Iterator[Gap]:
+    for reason in sorted(_label(each, "reason") for each in watched.of(workload.HISTORY_FAILING)):
+        yield Gap(
+            Weight.WARNING,
+            f"cannot keep a complete history of failures ({reason})",
+            "read the runbook: `outrider runbook OutriderHistoryFailing`",
+            (),
+            why="`outrider why` may not know why a job failed after Nomad has collected the job's allocations.",
         )
 
 

@@ -47,8 +47,8 @@ log = logging.getLogger("outrider.serve")
     "--state-dir",
     type=click.Path(path_type=Path, file_okay=False),
     help="Directory for the state. The state records the known agents and which services have passed their checks, so "
-    "that no alert is lost after a restart.  [default: the folder that systemd or Nomad provides, else "
-    "~/.local/state/outrider/PORT]",
+    "that no alert is lost after a restart. The history for `outrider why` is kept there, too.  [default: the folder "
+    "that systemd or Nomad provides, else ~/.local/state/outrider/PORT]",
 )
 @click.option(
     "--token-file",
@@ -77,8 +77,8 @@ def serve_command(
 ) -> None:
     """Run the exporter, service discovery and the runbook pages for all regions of outrider.yaml.
 
-    Serves /metrics, /targets and /runbooks on one port. The command only reads from Nomad. With ACLs, it needs a token
-    that has the policy in generated/policy.hcl. SIGHUP reloads the settings file.
+    Serves /metrics, /targets, /history and /runbooks on one port. The command only reads from Nomad. With ACLs, it needs
+    a token that has the policy in generated/policy.hcl. SIGHUP reloads the settings file.
     """
     logging.basicConfig(level=log_level, format="%(asctime)s [%(levelname)s] %(name)s: %(message)s")
     credentials = taken_credentials(options)

@@ -9,6 +9,7 @@ from typing import Any
 from compose.configure.found import ConfigureError
 from compose.configure.refusals import explained, is_denied
 from compose.serve.files import POLICY_NAME, policy_text
+from compose.settings.serve import HistorySettings, ServeSettings
 from telemetry.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 from telemetry.tokens import TokenError, read_token
 from telemetry.whole_files import File, NotWritten, Way, write_files
@@ -63,7 +64,7 @@ def _apply_policy(session: NomadApi) -> None:
         if error.status != HTTPStatus.NOT_FOUND:
             raise
         policy = {"Name": POLICY_NAME, "Description": _DESCRIPTION}
-    if policy.get("Rules") == policy_text():
+    if policy.get("Rules") in {policy_text(), policy_text(ServeSettings(history=HistorySettings(logs=True)))}:
         return
     if policy.get("Description") != _DESCRIPTION:
         raise ConfigureError(

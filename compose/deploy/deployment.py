@@ -12,6 +12,7 @@ from compose.deploy.cluster import Body, Cluster, Deployed
 from compose.deploy.document import Document
 from compose.deploy.errors import DeployError
 from compose.deploy.steps import Planner, Step, Wish, misfit, uploads
+from compose.serve.files import policy_text
 from compose.settings.deploy import Driver
 from compose.settings.file import Settings, parse_settings
 from telemetry.scrape.description import Discovery
@@ -94,6 +95,7 @@ def _wish(settings: Settings, node: Body, deployed: Deployed) -> Wish:
         needs_volume=choices.needs_volume(settings.deploy, node, deployed.volumes),
         regions=len(settings.description.regions),
         build=json.dumps([version("outrider"), artefacts(parse_settings(inside.text))]),
+        policy=policy_text(settings.serve),
     )
 
 

@@ -3,7 +3,7 @@
 import difflib
 import hashlib
 from collections.abc import Callable, Iterator, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from pathlib import Path
 
@@ -41,6 +41,7 @@ class Wish:
     needs_volume: bool
     regions: int
     build: str
+    policy: str = field(default_factory=policy_text)
 
 
 def uploads(inside: Carried, given: Mapping[str, str], deployed: Deployed) -> dict[str, tuple[str, str]]:
@@ -150,7 +151,7 @@ class Planner:
     def _policy(self, wish: Wish) -> Iterator[Step]:
         name, old = self._cluster.policy_name, self._deployed.policy
         task = {"Namespace": self._cluster.namespace, "JobID": JOB, "Group": GROUP, "Task": SERVE.name}
-        new = {"Rules": policy_text(), "JobACL": task if wish.deploy.has_identity else None}
+        new = {"Rules": wish.policy, "JobACL": task if wish.deploy.has_identity else None}
         if self._deployed.has_acl and (old is None or any(old.get(key) != value for key, value in new.items())):
             body = {"Name": name, "Description": "Written by outrider deploy", **new}
             line = f"{'~' if old else '+'} ACL policy {name}: read-only access to the cluster for the task `serve`"

@@ -251,5 +251,5 @@ inhibit_rules:
   - exported_job
   - disk
 time_intervals:
-- name: outrider/demo/built-62cf1214
+- name: outrider/demo/built-6a29c050
   time_intervals: []

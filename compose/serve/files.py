@@ -62,18 +62,21 @@ UMask=0077
 [Install]
 WantedBy=multi-user.target
 """
+_NAMESPACES = 'namespace "*" {\n  policy = "read"\n'
+_LOGS = '\n  # For serve.history.logs in outrider.yaml.\n  capabilities = ["read-logs"]\n'
 _CREDENTIALS = "# systemd reads these files as root, at the start. Restart the service after one has changed.\n"
 
 
-def policy_text() -> str:
-    """Return the ACL policy that all commands need."""
-    return files("compose.exporter").joinpath(POLICY_FILE).read_text(encoding="utf-8")
+def policy_text(serve: ServeSettings | None = None) -> str:
+    """Return the ACL policy that all commands need. It allows reading logs only if *serve* keeps them."""
+    text = files("compose.exporter").joinpath(POLICY_FILE).read_text(encoding="utf-8")
+    return text.replace(_NAMESPACES, _NAMESPACES + _LOGS) if serve and serve.history.logs else text
 
 
 def serve_files(settings: Settings) -> dict[str, str]:
     """Return the files by name: the policy, and the unit if the settings have `serve`."""
     unit = {UNIT_FILE: _unit(settings.serve, settings.description.access)} if settings.serve else {}
-    return {POLICY_FILE: policy_text(), **unit}
+    return {POLICY_FILE: policy_text(settings.serve), **unit}
 
 
 def _unit(serve: ServeSettings, access: Access) -> str:

@@ -7,6 +7,7 @@ from compose.api_access import named, with_access
 from compose.serve.state import RegionState
 from compose.settings.file import Settings, load_settings
 from compose.settings.jobs import load_job_defaults
+from compose.settings.serve import HistorySettings
 from compose.settings.topology import load_consuls
 from compose.settings.yaml_reader import SettingsError
 from telemetry.exporting.settings import CHECKS_PER_SECOND, ExporterSettings
@@ -48,6 +49,11 @@ class Plan:
     regions: dict[Key, RegionPlan]
     token: str
     token_file: Path | None
+
+    @property
+    def history(self) -> HistorySettings:
+        """What is kept for `outrider why`."""
+        return self.settings.serve.history if self.settings.serve else HistorySettings()
 
     def with_token(self, token: str) -> "Plan":
         """Return the same plan with another token."""

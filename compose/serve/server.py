@@ -8,6 +8,7 @@ from typing import Any, cast
 from urllib.parse import urlencode
 
 from compose.serve import runbooks
+from compose.serve.history import HistoryEndpoint
 from compose.serve.service import Service
 from compose.settings.serve import RUNBOOKS_PATH
 from telemetry.bounded_http import BoundedHandler, BoundedServer
@@ -17,7 +18,7 @@ CONNECTIONS_MAX = 64
 """Each Prometheus has up to three requests for each region at a time."""
 
 _HTML = "text/html; charset=utf-8"
-_PATHS = f"Outrider: see /metrics, /targets, {RUNBOOKS_PATH}, /healthz and /livez.\n"
+_PATHS = f"Outrider: see /metrics, /targets, /history, {RUNBOOKS_PATH}, /healthz and /livez.\n"
 
 log = logging.getLogger("outrider.serve")
 
@@ -29,6 +30,7 @@ class Server(BoundedServer):
     request_queue_size = CONNECTIONS_MAX
 
     def __init__(self, address: tuple[str, int]) -> None:
+        self.history = HistoryEndpoint()
         super().__init__(address, _Handler, connections_max=CONNECTIONS_MAX)
 
     def handle_error(self, request: Any, client_address: Any) -> None:  # noqa: ARG002, the base class calls it so
@@ -50,6 +52,9 @@ class _Handler(BoundedHandler):
                 self._metrics(query)
             case "/targets":
                 self._targets(query)
+            case "/history":
+                token = self.headers.get("X-Nomad-Token", "")
+                self.answer(*cast("Server", self.server).history.answer(self._service, query, token))
             case "/healthz" | "/livez":
                 self._health(is_about_sight=path == "/healthz")
             case "/":
@@ -76,8 +81,9 @@ class _Handler(BoundedHandler):
             self.answer(status, f"ask for one of the regions of outrider.yaml:\n{paths}".encode())
             return
         discovery = found[0].discovery
+        more = found[0].history.metrics() + (discovery.metrics() if discovery else b"")
         # Always Prometheus' text format: the discovery writes no OpenMetrics.
-        self.answer(HTTPStatus.OK, *found[0].exporter.metrics("", discovery.metrics() if discovery else b""))
+        self.answer(HTTPStatus.OK, *found[0].exporter.metrics("", more))
 
     def _targets(self, query: Mapping[str, str]) -> None:
         discoveries = [found for watched in self._service.regions.values() if (found := watched.discovery)]

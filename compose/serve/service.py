@@ -8,9 +8,12 @@ from pathlib import Path
 
 from compose.serve.plan import Key, Plan, RegionPlan, token_from
 from compose.serve.state import RegionState
+from compose.settings.serve import HistorySettings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.clock import Clock
 from telemetry.exporter import RegionExporter
+from telemetry.history.keeper import Keeper
+from telemetry.history.store import Store
 from telemetry.nomad_api import NomadApi
 from telemetry.scrape.description import ClusterDescription
 from telemetry.scrape.discovery import ROUND_SECONDS, TIMEOUT_SECONDS, Discovery, Place
@@ -64,6 +67,7 @@ class Watched:
 
     def __init__(self, plan: RegionPlan, state: RegionState, clock: Clock, version: str) -> None:
         self.exporter = RegionExporter(plan.exporter, clock, version)
+        self.history = Keeper(Store(state.history_file), clock)
         self._state = state
         self._clock = clock
         self._following: Following | None = None
@@ -74,9 +78,11 @@ class Watched:
         following = self._following
         return None if following is None else following.discovery
 
-    def watch(self, plan: RegionPlan, description: ClusterDescription) -> None:
+    def watch(self, plan: RegionPlan, description: ClusterDescription, history: HistorySettings | None = None) -> None:
         """Follow *plan* from now on. What is known about jobs and agents stays."""
-        self.exporter.watch(plan.with_state(self._state))
+        history = history or HistorySettings()
+        self.history.follow(plan.exporter if history.enabled else None, keeps_logs=history.logs)
+        self.exporter.watch(replace(plan.with_state(self._state), observer=self.history.offer))
         before = self._following
         if before is not None:
             before.stop()
@@ -97,6 +103,7 @@ class Watched:
     def stop(self) -> None:
         """Stop reading."""
         self.exporter.stop()
+        self.history.stop()
         if self._following is not None:
             self._following.stop()
 
@@ -128,7 +135,7 @@ class Service:
         for key, each in plan.regions.items():
             state = RegionState(self._folder, *key)
             regions[key] = self.regions.get(key) or Watched(each, state, self._clock, self._version)
-            regions[key].watch(each, plan.settings.description)
+            regions[key].watch(each, plan.settings.description, plan.history)
         gone = [watched for key, watched in self.regions.items() if key not in regions]
         self.plan, self.regions = plan, regions
         for watched in gone:

@@ -44,6 +44,11 @@ class RegionState:
         """The file that the exporter writes."""
         return self._file("checks")
 
+    @property
+    def history_file(self) -> Path:
+        """The SQLite file with the failures."""
+        return self._file("history").with_suffix(".sqlite")
+
     def memory(self) -> Memory:
         """Return the groups that had served, and the services that had passed their checks."""
         try:

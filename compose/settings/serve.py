@@ -13,6 +13,17 @@ RUNBOOKS_PATH = "/runbooks"
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class HistorySettings:
+    """What `serve` keeps for `outrider why`."""
+
+    enabled: bool = True
+    logs: bool = False
+    """Whether the end of a failed task's stderr is kept, too."""
+    anonymous: bool = False
+    """Whether callers without a token are answered although Nomad asks for a client certificate or a login."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ServeSettings:
     """*addresses* are as Prometheus reaches each process, and *url* is as people reach one of them."""
 
@@ -21,6 +32,7 @@ class ServeSettings:
     """Empty for the first address."""
     token_file: str = ""
     name: str = "serve"
+    history: HistorySettings = HistorySettings()
 
     @property
     def targets(self) -> tuple[Target, ...]:
@@ -79,6 +91,7 @@ def read_serve(top: Section) -> ServeSettings | None:
         url=_url(section),
         token_file=section.optional_text("token_file") or "",
         name=section.optional_text("name") or shipped.name,
+        history=_history(section),
     )
     if section.has("token"):
         raise section.error(
@@ -86,6 +99,21 @@ def read_serve(top: Section) -> ServeSettings | None:
         )
     section.finish()
     return serve
+
+
+def _history(serve: Section) -> HistorySettings:
+    section = serve.section("history")
+    if section is None:
+        return HistorySettings()
+    history = HistorySettings(
+        enabled=section.boolean("enabled", default=True),
+        logs=section.boolean("logs", default=False),
+        anonymous=section.boolean("anonymous", default=False),
+    )
+    if history.logs and not history.enabled:
+        raise section.error("logs", "is true, but the history is off; set `enabled: true` or `logs: false`")
+    section.finish()
+    return history
 
 
 def _url(section: Section) -> str:

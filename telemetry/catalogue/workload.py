@@ -53,6 +53,13 @@ BLIND = _said(
     " no leader, unreadable, too many jobs, checks or consul.",
     "reason",
 )
+HISTORY_FAILING = _said(
+    "outrider_history_failing",
+    Unit.BOOLEAN,
+    "1 while `outrider serve` cannot keep the history for `outrider why`; absent otherwise. `reason` is unwritable, slow,"
+    " damaged or logs denied.",
+    "reason",
+)
 PARTIAL = _said(
     "outrider_jobs_partial",
     Unit.COUNT,

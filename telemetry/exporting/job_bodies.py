@@ -34,6 +34,7 @@ class TaskEvent(msgspec.Struct, frozen=True):
     RestartReason: str = ""
     Details: dict[str, str] | None = None
     DisplayMessage: str = ""
+    FailsTask: bool = False
 
 
 class TaskState(msgspec.Struct, frozen=True):
@@ -87,6 +88,9 @@ class Allocation(msgspec.Struct, frozen=True):
     CreateIndex: int = 0
     RescheduleTracker: Reschedules | None = None
     DesiredDescription: str = ""
+    NodeName: str = ""
+    JobVersion: int | None = None
+    """Only lists have it."""
 
     @property
     def was_lost(self) -> bool:
@@ -294,6 +298,9 @@ class GroupSummary(msgspec.Struct, frozen=True):
     Complete: int = 0
     Failed: int = 0
     Lost: int = 0
+    Running: int = 0
+    Starting: int = 0
+    Unknown: int = 0
 
 
 class ChildrenSummary(msgspec.Struct, frozen=True):

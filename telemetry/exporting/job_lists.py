@@ -33,6 +33,9 @@ _LISTS = ("/v1/jobs", "/v1/allocations", "/v1/deployments")
 
 T = TypeVar("T")
 
+Observer = Callable[[Allocation | Evaluation], None]
+"""Is called with each allocation and evaluation that is read. It must return at once."""
+
 
 class NoLeader(ApiFailure):
     """The server answers, but its state is not kept current."""
@@ -41,7 +44,8 @@ class NoLeader(ApiFailure):
 class JobLists:
     """One server's lists. Every method raises ApiFailure."""
 
-    def __init__(self, api: NomadApi, is_over: Callable[[], bool]) -> None:
+    def __init__(self, api: NomadApi, is_over: Callable[[], bool], observer: Observer | None = None) -> None:
+        self._observer = observer
         self._api = api
         self._is_over = is_over
         self._explained: dict[JobKey, int] = {}
@@ -111,6 +115,8 @@ class JobLists:
         self._explained = {key: index for key, index in self._explained.items() if queued.get(key) == index}
         for key in [key for key in queued if key not in self._explained][:EXPLAINED_MAX]:
             evaluations = self._of_job(key, "/evaluations", partial(decode_list, Evaluation)) or []
+            for each in evaluations:
+                self._show(each)
             done = [each for each in evaluations if each.QueuedAllocations]
             workload.take(sorted(done, key=lambda each: each.ModifyIndex)[-1:], now)
             self._explained[key] = queued[key]
@@ -142,11 +148,16 @@ class JobLists:
         for item in self._api.pages(path, params, per_page=PAGE_ITEMS, decode=partial(decode_list, kind)):
             self._check_is_wanted()
             filled.add(item.Namespace)
+            self._show(item)
             yield item
         self._check_is_wanted()
         before, self._filled[path] = self._filled.get(path, set()), filled
         if not all(self.allows(namespace) for namespace in before - filled):
             raise ApiError(DENIED, "the token has lost access to a namespace")
+
+    def _show(self, item: object) -> None:
+        if self._observer is not None and isinstance(item, Allocation | Evaluation):
+            self._observer(item)
 
     def _check_is_wanted(self) -> None:
         if self._is_over():

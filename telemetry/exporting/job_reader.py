@@ -124,7 +124,7 @@ class JobsReader:
     def _connect(self) -> None:
         """Find out what the token may read, open the stream and read the lists."""
         lists, probes = (
-            JobLists(self._api(seconds), lambda: self._reading.is_over)
+            JobLists(self._api(seconds), lambda: self._reading.is_over, self._settings.observer)
             for seconds in (LIST_TIMEOUT_SECONDS, PROBE_TIMEOUT_SECONDS)
         )
         connection = self._connection = _Connection(lists, probes)
@@ -207,6 +207,9 @@ class JobsReader:
         for line in connection.stream.take() if connection.stream is not None else ():
             events = decode_events(line)
             self._workload.apply(events, self._reading.clock.wall())
+            for event in events:
+                if self._settings.observer and (item := event.Payload.allocation or event.Payload.evaluation):
+                    self._settings.observer(item)
             connection.news.difference_update(_subjects(events) if connection.news else ())
 
     def _confirm(self, connection: _Connection) -> None:

@@ -3,6 +3,7 @@
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from telemetry.exporting.job_lists import Observer
 from telemetry.exporting.owner import Default
 from telemetry.exporting.source import LIST_SECONDS
 from telemetry.exporting.workload import Memory
@@ -65,6 +66,7 @@ class ExporterSettings:
     scrape_seconds: float = _SLOWEST_SECONDS
     evaluation_seconds: float = _SLOWEST_SECONDS
     """The intervals at which the series are scraped, and the rules evaluated."""
+    observer: Observer | None = None
 
     def __post_init__(self) -> None:
         if not self.servers:

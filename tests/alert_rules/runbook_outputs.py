@@ -131,6 +131,8 @@ OUTPUTS = {
     "Plan queue": _above("NomadPlanQueueBacklog", "plans"),
     "Rejections by client": _LISTS,
     # Jobs.
+    "Most likely cause": Output(r" has been healthy since ", r"^Cause .* exited with code 1\."),
+    "History problems": _LISTS,
     "Groups that are down": _LISTS,
     "Failing tasks": _LISTS,
     "Failing services": _LISTS,

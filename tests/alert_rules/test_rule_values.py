@@ -21,7 +21,7 @@ ALERTS = rule_set(SHIPPED).alerts
 BY_NAME = {rule.alert: rule for rule in ALERTS}
 WITHOUT_A_VALUE = {
     "NomadQuorumLost", "NomadNoLeader", "NomadQuorumAtRisk", "NomadClientNotReady",
-    "NomadJobDown", "OutriderJobsUnwatched", "OutriderBlind", "OutriderDiscoveryStale",
+    "NomadJobDown", "OutriderJobsUnwatched", "OutriderBlind", "OutriderDiscoveryStale", "OutriderHistoryFailing",
 }  # fmt: skip
 """Their value says nothing; their description looks up the cause, or says where it is."""
 ACTIONS = {

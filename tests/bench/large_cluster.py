@@ -1,7 +1,8 @@
 """A faked Nomad with 5,000 jobs and 20,000 allocations whose services have checks, and a faked Consul beside it.
 
 Bodies have the size of recorded ones. Each allocation has a main task and a sidecar. Every second, one allocation sends
-an event and Consul's index changes, so that no reader can skip its work because nothing happens.
+an event and Consul's index changes, so that no reader can skip its work because nothing happens. Another allocation
+fails, which the history saves.
 """
 
 import gzip
@@ -75,7 +76,10 @@ class LargeNomad(FakeNomad):
         allocation["ModifyIndex"] = self.index
         event = {"Topic": "Allocation", "Type": "AllocationUpdated", "Key": allocation["ID"], "Namespace": "default"}
         event |= {"Index": self.index, "Payload": {"Allocation": allocation}}
-        self.events.append({"Index": self.index, "Events": [event]})
+        # Of a job that was purged, so that only the history has work to do.
+        failed = {"ID": _id(self.index), "JobID": f"purged-{self.index % JOBS}", "ClientStatus": "failed"}
+        failed = allocation | failed | {"ModifyTime": time.time_ns()}
+        self.events.append({"Index": self.index, "Events": [event, event | {"Payload": {"Allocation": failed}}]})
 
     def is_released(self):
         """Pace the stream's heartbeats at one a second."""

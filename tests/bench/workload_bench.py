@@ -1,4 +1,4 @@
-"""What following jobs costs the exporter: 5,000 jobs and 20,000 allocations, with checks in Nomad and then in Consul.
+"""What following jobs costs `outrider serve`: 5,000 jobs and 20,000 allocations, with checks in Nomad and then in Consul.
 
 CPU is measured from the end of one comparison with the lists to the end of the next, which takes some minutes. Baselines
 are what is promised: 5 % of a core with a scrape every 5 s, and 200 ms for a scrape.
@@ -19,6 +19,7 @@ import psutil
 import requests
 
 from compose.local.settings import default_agent_command
+from telemetry.history.store import Store
 from tests.bench.figures import figure
 from tests.bench.large_cluster import ALLOCATIONS_EACH, JOBS, serve
 from tests.integration.watch import free_ports
@@ -98,10 +99,11 @@ def run(provider: str, folder: Path) -> None:
         lines = ["cluster: bench", f'servers: [{{name: s1, address: "{nomad}"}}]']
         file.write_text("\n".join(lines + [f'consul_checks: {{server: "{consul}"}}'] * (provider == "consul")))
         options = ["-f", str(file), "-listen", f"127.0.0.1:{port}", "-log-level", "WARNING"]
-        options += ["-state-file", str(folder / "state.json")]
-        process = stack.enter_context(subprocess.Popen([*default_agent_command(), "exporter", *options]))
+        options += ["-state-dir", str(folder)]
+        process = stack.enter_context(subprocess.Popen([*default_agent_command(), "serve", *options]))
         stack.callback(process.terminate)
         measure("workload" if provider == "nomad" else "workload.consul", process, port, counts)
+        assert Store(folder / "history@bench@global.sqlite").read("default", "purged-1", time.time()).allocations
 
 
 def main() -> None:

@@ -182,6 +182,19 @@ CASES = (
     *_UNWATCHED,
     *_BLIND,
     Case(
+        alert="OutriderHistoryFailing",
+        name="the disk is full for ten minutes",
+        series={'outrider_history_failing{instance="e1", reason="unwritable"}': "_x12 1x120 stale"},
+        fires=(fires(245.0, instance="e1", reason="unwritable"),),
+        silent=(235.0, 675.0),
+    ),
+    Case(
+        alert="OutriderHistoryFailing",
+        name="one write fails",
+        series={'outrider_history_failing{instance="e1", reason="unwritable"}': "_x12 1x24 stale"},
+        silent=(175.0, 245.0),
+    ),
+    Case(
         alert="OutriderNamespacesUnwatched",
         name="the token allows two namespaces, across a restart",
         series={'outrider_jobs_partial{instance="e1"}': "_x12 2x27 stale _x5 2x20 stale"},

@@ -108,6 +108,9 @@ PROVEN: dict[Metric, Proven] = {
         "tests/telemetry/exporting/test_workload.py::test_a_name_is_exported_while_it_differs_from_the_id",
         "against the name that the job was registered with",
     ),
+    workload.HISTORY_FAILING: Proven(
+        "tests/why/test_history.py::test_a_full_disk_is_reported_and_loses_nothing", "of a file that cannot grow"
+    ),
     workload.PARTIAL: Proven(
         f"{_JOB_READER}::test_a_token_for_some_namespaces_watches_those_and_says_so",
         "against the namespaces that the token allows",

@@ -1,0 +1,149 @@
+"""The path /history of `outrider serve`. Nomad decides what a caller may read: it is asked with the caller's token."""
+
+import threading
+from collections.abc import Mapping
+from dataclasses import replace
+from http import HTTPStatus
+from urllib.parse import quote
+
+import msgspec
+
+from compose.serve.service import Service
+from telemetry.bounded_http import PLAIN
+from telemetry.exporting.settings import ExporterSettings
+from telemetry.history.keeper import Keeper, ask, is_refusal
+from telemetry.history.logs import stderr_of
+from telemetry.history.records import History
+from telemetry.history.store import StoreError
+from telemetry.nomad_api import ApiError, ApiFailure, NomadApi
+from telemetry.tokens import can_be_sent
+
+REQUESTS_MAX = 8
+"""At a time. Requests that wait for Nomad or for the disk must leave connections for Prometheus."""
+_PROBES_MAX = 3
+_NO_ACLS = frozenset({"anonymous", "acls-disabled"})
+"""The accessors that Nomad reports for a request without a token, and for any request while ACLs are off."""
+
+
+class _Refused(Exception):
+    """A request gets no history; the message says why."""
+
+    def __init__(self, status: HTTPStatus, text: str) -> None:
+        super().__init__(text)
+        self.status = status
+
+
+class HistoryEndpoint:
+    """Answers requests from any thread."""
+
+    def __init__(self) -> None:
+        self._slots = threading.BoundedSemaphore(REQUESTS_MAX)
+
+    def answer(self, service: Service, query: Mapping[str, str], token: str) -> tuple[HTTPStatus, bytes, str]:
+        """Return the status, body and type of the answer about the job that *query* names."""
+        if not self._slots.acquire(blocking=False):
+            return HTTPStatus.SERVICE_UNAVAILABLE, b"too many requests for the history; try again\n", PLAIN
+        try:
+            return HTTPStatus.OK, msgspec.json.encode(_history(service, query, token)), "application/json"
+        except _Refused as error:
+            return error.status, f"{error}\n".encode(), PLAIN
+        except StoreError:
+            text = b"the history file cannot be read; the log of `outrider serve` has the reason\n"
+            return HTTPStatus.SERVICE_UNAVAILABLE, text, PLAIN
+        except ApiFailure as error:
+            if is_refusal(error):
+                return HTTPStatus.FORBIDDEN, b"Nomad does not let your token read this job\n", PLAIN
+            return HTTPStatus.BAD_GATEWAY, f"Nomad cannot be asked about your token: {error}\n".encode(), PLAIN
+        finally:
+            self._slots.release()
+
+
+def _history(service: Service, query: Mapping[str, str], token: str) -> History:
+    namespace, job, chosen = query.get("namespace", ""), query.get("job", ""), service.plan.history
+    if not chosen.enabled:
+        raise _Refused(HTTPStatus.NOT_FOUND, "the history is off; see serve.history.enabled in outrider.yaml")
+    if not namespace or not job or not can_be_sent(token):
+        raise _Refused(HTTPStatus.BAD_REQUEST, "ask for /history?namespace=NAME&job=ID, with a token in X-Nomad-Token")
+    keeper, own = _region(service, query)
+    # Also an empty token replaces that of `serve`.
+    theirs = replace(own, api=replace(own.api, token=token))
+    # Nomad answers with an empty list for a job that was purged, if the token may read its namespace.
+    path = f"/v1/job/{quote(job, safe='')}/allocations"
+    ask(theirs, lambda api: api.get(path, {"namespace": namespace}, stale=True, decode=len))
+    if (own.api.client_cert or own.api.http_auth) and not chosen.anonymous and not ask(theirs, _token_type):
+        raise _Refused(
+            HTTPStatus.FORBIDDEN,
+            "Nomad asks for a client certificate or a login, which `outrider serve` cannot check; "
+            "use an ACL token, or set serve.history.anonymous in outrider.yaml",
+        )
+    history = keeper.read(namespace, job)
+    if history.logs and (note := _why_no_logs(theirs, namespace)):
+        history.logs.clear()
+        history.notes.append(note)
+    return history
+
+
+def _region(service: Service, query: Mapping[str, str]) -> tuple[Keeper, ExporterSettings]:
+    """Return the one region that *query* names. Guessing would send the token to another cluster."""
+    plan, regions = service.plan, service.regions
+    found = [
+        key
+        for key in plan.regions.keys() & regions.keys()
+        if query.get("cluster", key[0]) == key[0] and query.get("region", key[1]) == key[1]
+    ]
+    if len(found) != 1:
+        names = ", ".join("/".join(key) for key in plan.regions)
+        raise _Refused(HTTPStatus.BAD_REQUEST, f"`outrider serve` watches {names}; choose with --cluster and --region")
+    return regions[found[0]].history, plan.regions[found[0]].exporter
+
+
+def _token_type(api: NomadApi) -> str:
+    """Return "client" or "management" for an ACL token; "" without a token, or while ACLs are off."""
+    try:
+        token = api.get("/v1/acl/token/self", stale=True).value
+    except ApiError:
+        return ""
+    return str(token.get("Type", "")) if isinstance(token, dict) and token.get("AccessorID") not in _NO_ACLS else ""
+
+
+def _why_no_logs(theirs: ExporterSettings, namespace: str) -> str:
+    """Return why the caller gets no log lines of *namespace*; "" if the caller may read them."""
+    try:
+        if ask(theirs, lambda api: _reads_logs(api, namespace)):
+            return ""
+    except ApiFailure as error:
+        if is_refusal(error):
+            return f'The history has log lines, but your token does not have `read-logs` in namespace "{namespace}".'
+    return (
+        f'The history has log lines, but no task in namespace "{namespace}" has a log with which Nomad could test your '
+        "token. Use a management token."
+    )
+
+
+def _reads_logs(api: NomadApi, namespace: str) -> bool:
+    """Tell whether Nomad gives the token a log of *namespace*. Raises ApiFailure if Nomad refuses.
+
+    The right is the same for a whole namespace, but Nomad tests it only for an allocation that still exists.
+    """
+    if _token_type(api) == "management" or _has_no_acls(api):
+        return True
+    params: dict[str, str | int] = {"namespace": namespace, "per_page": 50, "filter": 'ClientStatus == "running"'}
+    allocations = api.get("/v1/allocations", params, stale=True).value or []
+    tasks = [(each["ID"], task) for each in allocations for task in list(each.get("TaskStates") or ())[:1]]
+    for allocation, task in tasks[:_PROBES_MAX]:
+        try:
+            stderr_of(api, namespace, allocation, task, size=1)
+        except ApiFailure as error:
+            if is_refusal(error):
+                raise
+        else:
+            return True
+    return False
+
+
+def _has_no_acls(api: NomadApi) -> bool:
+    try:
+        api.get("/v1/acl/policies", stale=True, decode=len)
+    except ApiError as error:
+        return "ACL support disabled" in error.body
+    return False

@@ -1,0 +1,1 @@
+"""The failures of allocations: how to read them from Nomad's bodies, and how `outrider serve` keeps them."""

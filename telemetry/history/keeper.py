@@ -1,0 +1,236 @@
+"""Takes failures from the exporter's reader and saves them in threads of its own, so that no alert waits for the disk."""
+
+import logging
+import threading
+from collections.abc import Callable
+from enum import Enum
+from itertools import islice
+from typing import TypeVar
+
+from telemetry import exposition
+from telemetry.catalogue import workload
+from telemetry.clock import Clock
+from telemetry.exporting.job_bodies import Allocation, Evaluation
+from telemetry.exporting.jobs import line_of
+from telemetry.exporting.settings import ExporterSettings
+from telemetry.history.faults import faults_of
+from telemetry.history.logs import stderr_of
+from telemetry.history.records import History, Log, merged
+from telemetry.history.store import Damaged, Store, StoreError
+from telemetry.nomad_api import ApiError, ApiFailure, ApiUnreachable, NomadApi
+
+log = logging.getLogger(__name__)
+
+PAUSE_SECONDS = 0.5
+TIDY_SECONDS = 60.0
+"""How often the file is opened although nothing has failed: old records expire, and a broken file is noticed."""
+WAITING_MAX = 20_000
+"""Records in memory while the disk does not take them: every allocation of a large cluster, about 50 MB."""
+BATCH = 500
+LOGS_WAITING_MAX = 200
+SLOW_SECONDS = 30.0
+DAMAGE_REPORTED_SECONDS = 3_600.0
+
+T = TypeVar("T")
+
+
+class Trouble(Enum):
+    """Why the history is incomplete. The value is the label `reason`."""
+
+    UNWRITABLE = "unwritable"
+    SLOW = "slow"
+    DAMAGED = "damaged"
+    LOGS_DENIED = "logs denied"
+
+    @property
+    def text(self) -> str:
+        """A sentence for the operator."""
+        match self:
+            case Trouble.UNWRITABLE:
+                return "`outrider serve` cannot write the history file. The log of `serve` has the reason."
+            case Trouble.SLOW:
+                return "The disk of `outrider serve` is too slow for the history, so recent failures may be missing."
+            case Trouble.DAMAGED:
+                return "The history file was damaged. `outrider serve` began a new file, so earlier failures are lost."
+            case Trouble.LOGS_DENIED:
+                return "The token of `outrider serve` may not read logs. Apply generated/policy.hcl again."
+
+
+class Keeper:
+    """The history of one region. Only `read` touches the disk in the caller's thread."""
+
+    def __init__(self, store: Store, clock: Clock) -> None:
+        self._store = store
+        self._clock = clock
+        self._lock = threading.Lock()
+        self._settings: ExporterSettings | None = None
+        self._keeps_logs = False
+        self._waiting: dict[object, Allocation | Evaluation] = {}
+        self._without_log: dict[str, Allocation] = {}
+        self._reported_until: dict[Trouble, float] = {}
+        self._saving_since: float | None = None
+        self._tidy_at = 0.0
+        self._damage: Damaged | None = None
+        """What a reader found, for the thread that writes."""
+        self._stop = threading.Event()
+        self._threads = [
+            threading.Thread(target=self._run, args=(step,), name=name, daemon=True)
+            for name, step in (("history", self.save), ("history logs", self.save_logs))
+        ]
+
+    def follow(self, settings: ExporterSettings | None, *, keeps_logs: bool = False) -> None:
+        """Keep failures from now on, and read logs from the servers of *settings*. None turns the history off."""
+        with self._lock:
+            self._settings, self._keeps_logs, self._tidy_at = settings, keeps_logs, 0.0
+            self._reported_until.pop(Trouble.LOGS_DENIED, None)
+        for thread in self._threads:
+            if thread.ident is None:
+                thread.start()
+
+    def stop(self) -> None:
+        """Save what waits, unless the disk hangs, and end the threads."""
+        self._stop.set()
+        if self._threads[0].is_alive():
+            self._threads[0].join(2 * PAUSE_SECONDS)
+
+    def offer(self, item: Allocation | Evaluation) -> None:
+        """Take *item* if it shows a failure. The reader of jobs calls this for everything that it reads."""
+        if self._settings is None or not (item.FailedTGAllocs if isinstance(item, Evaluation) else _has_failed(item)):
+            return
+        key = item.ID if isinstance(item, Allocation) else (item.Namespace, item.JobID, item.CreateIndex)
+        with self._lock:
+            old = self._waiting.get(key)
+            if old is not None or len(self._waiting) < WAITING_MAX:
+                is_known = isinstance(old, Allocation) and isinstance(item, Allocation)
+                self._waiting[key] = merged(old, item) if is_known else item  # type: ignore[arg-type]
+                return
+        self._report(Trouble.SLOW, f"more than {WAITING_MAX} records wait for {self._store.path}", SLOW_SECONDS)
+
+    def read(self, namespace: str, job: str) -> History:
+        """Return what is kept about a job, with log lines only while logs are kept. Raises StoreError."""
+        try:
+            history = self._store.read(namespace, job, self._clock.wall())
+        except Damaged as error:
+            self._damage = error
+            raise
+        if not self._keeps_logs:
+            history.logs.clear()
+        history.notes.extend(trouble.text for trouble in self.troubles())
+        return history
+
+    def troubles(self) -> list[Trouble]:
+        """Return why the history is incomplete now."""
+        now, since = self._clock.monotonic(), self._saving_since
+        if since is not None and now - since > SLOW_SECONDS:
+            self._report(Trouble.SLOW, f"a write to {self._store.path} has not ended after {now - since:.0f} s", 60.0)
+        with self._lock:
+            return [each for each in Trouble if self._settings and self._reported_until.get(each, now) > now]
+
+    def metrics(self) -> bytes:
+        """Return the series about `troubles` in Prometheus' text format."""
+        metric = workload.HISTORY_FAILING
+        lines = [line_of(metric, 1.0, (trouble.value,)) for trouble in self.troubles()]
+        return "".join([exposition.header(metric, metric.name), *lines]).encode() if lines else b""
+
+    def save(self) -> None:
+        """Write the records that wait. They keep waiting if the write fails."""
+        self._saving_since = self._clock.monotonic()
+        try:
+            if self._damage is not None:
+                self._store.delete()
+                self._report(Trouble.DAMAGED, f"began a new file: {self._damage}", DAMAGE_REPORTED_SECONDS)
+                self._damage = None
+            if self._clock.monotonic() >= self._tidy_at:
+                self._tidy()
+            while self._waiting:
+                self._save_batch()
+        except Damaged as error:
+            self._damage = error
+        except StoreError as error:
+            self._report(Trouble.UNWRITABLE, str(error), 2 * TIDY_SECONDS)
+        finally:
+            self._saving_since = None
+
+    def _tidy(self) -> None:
+        self._tidy_at = self._clock.monotonic() + TIDY_SECONDS
+        if self._settings is not None or self._store.path.exists():
+            self._store.save((), self._clock.wall())
+            if not self._keeps_logs:
+                self._store.forget_logs()
+
+    def _save_batch(self) -> None:
+        with self._lock:
+            batch = dict(islice(self._waiting.items(), BATCH))
+        failed = self._store.save(batch.values(), self._clock.wall())
+        self._saving_since = self._clock.monotonic()
+        with self._lock:
+            for key, item in batch.items():
+                if self._waiting[key] is item:
+                    del self._waiting[key]
+            room = LOGS_WAITING_MAX - len(self._without_log) if self._keeps_logs else 0
+            self._without_log.update((each.ID, each) for each in failed[:room])
+
+    def save_logs(self) -> None:
+        """Read and save the end of stderr of the tasks that have failed."""
+        while self._without_log and not self._stop.is_set():
+            with self._lock:
+                allocation = self._without_log.pop(next(iter(self._without_log)))
+            task, settings = faults_of(allocation)[-1].task, self._settings
+            if not task or settings is None or not self._keeps_logs:
+                continue
+            try:
+                text = ask(settings, lambda api: stderr_of(api, allocation.Namespace, allocation.ID, task))  # noqa: B023
+                self._store.save_log(allocation, Log(allocation.ID, task, text))
+            except ApiFailure as error:
+                # Other errors are usual: the task never started, has no logs, or its client is gone.
+                if is_refusal(error):
+                    self._report(Trouble.LOGS_DENIED, str(error), DAMAGE_REPORTED_SECONDS)
+            except StoreError as error:
+                self._report(Trouble.UNWRITABLE, str(error), 2 * TIDY_SECONDS)
+
+    def _report(self, trouble: Trouble, detail: str, seconds: float) -> None:
+        """Report *trouble* for *seconds*, and log it when it begins."""
+        now = self._clock.monotonic()
+        with self._lock:
+            is_new = self._reported_until.get(trouble, now) <= now
+            self._reported_until[trouble] = now + seconds
+        if is_new:
+            log.warning("the history is incomplete, alerts are not affected reason=%r error=%r", trouble.value, detail)
+
+    def _run(self, step: Callable[[], None]) -> None:
+        is_last = False
+        while not is_last:
+            is_last = self._stop.wait(PAUSE_SECONDS)
+            try:
+                step()
+            except Exception as error:
+                log.debug("task failed task=history", exc_info=True)
+                self._report(Trouble.UNWRITABLE, repr(error), 2 * TIDY_SECONDS)
+
+
+def _has_failed(allocation: Allocation) -> bool:
+    """Tell whether `faults_of` finds something. Most allocations just run, and their events need not be read."""
+    states = (allocation.TaskStates or {}).values()
+    is_calm = allocation.ClientStatus == "running" and all(
+        state.State == "running" and not state.Restarts for state in states
+    )
+    return not (is_calm and allocation.DesiredStatus == "run") and bool(faults_of(allocation))
+
+
+def is_refusal(error: ApiFailure) -> bool:
+    """Tell whether Nomad refused the token. Some endpoints and versions answer 500 for that."""
+    words = ("Permission denied", "ACL token")
+    return isinstance(error, ApiError) and (error.status == 403 or any(each in error.body for each in words))
+
+
+def ask(settings: ExporterSettings, question: Callable[[NomadApi], T]) -> T:
+    """Return the answer of the first server that can be reached. Raises ApiFailure."""
+    *others, last = settings.servers
+    for server in others:
+        try:
+            with NomadApi(settings.api_of(server, settings.timeout_seconds)) as api:
+                return question(api)
+        except ApiUnreachable:
+            continue
+    with NomadApi(settings.api_of(last, settings.timeout_seconds)) as api:
+        return question(api)

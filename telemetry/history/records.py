@@ -1,0 +1,55 @@
+"""What the history holds about a job, as it is stored and as `outrider serve` sends it. Pure."""
+
+import re
+
+import msgspec
+from msgspec.structs import replace
+
+from telemetry.exporting.job_bodies import Allocation, Evaluation, TaskState
+
+KEPT_SECONDS = 7 * 86_400.0
+EVENTS_MAX = 50
+"""Of one task. Nomad keeps ten, which a crash loop overwrites within three restarts."""
+LOG_BYTES = 2_048
+"""How much of the end of stderr is read."""
+
+_RUN = re.compile(r"/(?:periodic|dispatch)-")
+
+
+class Log(msgspec.Struct, frozen=True):
+    """The end of a task's stderr, shortly after the task failed."""
+
+    allocation: str
+    task: str
+    text: str
+
+
+class History(msgspec.Struct, frozen=True, kw_only=True):
+    """The failures of a job and of its runs. *notes* say what is missing, for the person who asked."""
+
+    allocations: list[Allocation]
+    evaluations: list[Evaluation]
+    logs: list[Log]
+    notes: list[str]
+
+
+def family_of(job: str) -> str:
+    """Return the periodic or parameterized job that *job* is a run of, or *job* itself."""
+    return _RUN.split(job, maxsplit=1)[0]
+
+
+def merged(one: Allocation, other: Allocation) -> Allocation:
+    """Return the newer of two views of an allocation, with the task events of both."""
+    old, new = (other, one) if one.ModifyIndex > other.ModifyIndex else (one, other)
+    before = old.TaskStates or {}
+    states = {task: _merged_task(before.get(task), state) for task, state in (new.TaskStates or {}).items()}
+    # A lost allocation changes again when its client returns, but was lost at the earlier time.
+    changed = old.ModifyTime if old.was_lost and new.was_lost else new.ModifyTime
+    version = old.JobVersion if new.JobVersion is None else new.JobVersion
+    return replace(new, TaskStates=before | states, ModifyTime=changed, JobVersion=version)
+
+
+def _merged_task(old: TaskState | None, new: TaskState) -> TaskState:
+    events = new.Events or []
+    earlier = [each for each in (old and old.Events) or () if not events or each.Time < events[0].Time]
+    return replace(new, Events=(earlier + events)[-EVENTS_MAX:])

@@ -1,0 +1,185 @@
+"""The SQLite file of one region's history, bounded in age, in size and for each job.
+
+Each call opens the file anew, so a file that was deleted, replaced or repaired needs no restart.
+"""
+
+import sqlite3
+from collections.abc import Iterable, Iterator
+from contextlib import closing, contextmanager
+from pathlib import Path
+from typing import TypeVar
+
+import msgspec
+
+from telemetry.exporting.job_bodies import NANOSECONDS, Allocation, Evaluation
+from telemetry.history.faults import faults_of
+from telemetry.history.records import KEPT_SECONDS, History, Log, family_of, merged
+from telemetry.whole_files import File, Way, write_files
+
+FORMAT = 1
+"""The file's `user_version`. Raise it when an older release could no longer read the file."""
+BYTES_MAX = 64 * 1024 * 1024
+ROWS_EACH_MAX = 200
+"""Allocations, and evaluations, of one job with its runs. One job that keeps failing must not push the others out."""
+LOCKED_SECONDS = 2.0
+
+_ALLOCATION, _EVALUATION = "allocation", "evaluation"
+_DAMAGE = frozenset({sqlite3.SQLITE_CORRUPT, sqlite3.SQLITE_NOTADB, sqlite3.SQLITE_ERROR})
+"""The last is for a table or a column that is missing."""
+_SCHEMA = f"""
+PRAGMA auto_vacuum = FULL;
+BEGIN IMMEDIATE;
+CREATE TABLE IF NOT EXISTS records (
+  namespace TEXT NOT NULL, family TEXT NOT NULL, kind TEXT NOT NULL, id TEXT NOT NULL,
+  at REAL NOT NULL, body BLOB NOT NULL, log BLOB,
+  UNIQUE (namespace, family, kind, id)
+);
+CREATE INDEX IF NOT EXISTS by_age ON records (at);
+CREATE INDEX IF NOT EXISTS with_log ON records (at) WHERE log IS NOT NULL;
+PRAGMA user_version = {FORMAT};
+COMMIT;
+"""
+_SAME = "namespace = ? AND family = ? AND kind = ?"
+
+T = TypeVar("T")
+
+
+class StoreError(Exception):
+    """The file cannot be read or written; the message names the file and the reason."""
+
+
+class Damaged(StoreError):
+    """The file's content is no history."""
+
+
+class Store:
+    """The file at *path*. Every method may block on the disk, and raises StoreError. Safe to use from several threads."""
+
+    def __init__(self, path: Path, bytes_max: int = BYTES_MAX) -> None:
+        self.path = path
+        self._bytes_max = bytes_max
+
+    def save(self, items: Iterable[Allocation | Evaluation], now: float) -> list[Allocation]:
+        """Add *items*, delete what is too old or too much, and return the allocations that have a new failure."""
+        failed, touched = [], set()
+        with self._opened() as database:
+            for item in items:
+                place = (
+                    item.Namespace,
+                    family_of(item.JobID),
+                    _ALLOCATION if isinstance(item, Allocation) else _EVALUATION,
+                )
+                touched.add(place)
+                if isinstance(item, Evaluation):
+                    _put(database, (*place, f"{item.CreateIndex} {item.JobID}"), item.CreateTime / NANOSECONDS, item)
+                elif _put_allocation(database, (*place, item.ID), item, now):
+                    failed.append(item)
+            for place in touched:
+                surplus = f"SELECT rowid FROM records WHERE {_SAME} ORDER BY at DESC LIMIT -1 OFFSET {ROWS_EACH_MAX}"  # noqa: S608
+                database.execute(f"DELETE FROM records WHERE rowid IN ({surplus})", place)  # noqa: S608
+            database.execute("DELETE FROM records WHERE at < ?", (now - KEPT_SECONDS,))
+            oldest = "DELETE FROM records WHERE rowid IN (SELECT rowid FROM records ORDER BY at LIMIT 20)"
+            while _used_bytes(database) > self._bytes_max and database.execute(oldest).rowcount:
+                pass
+        return failed
+
+    def save_log(self, allocation: Allocation, log: Log) -> None:
+        """Add *log* to an allocation that was saved."""
+        key = (allocation.Namespace, family_of(allocation.JobID), _ALLOCATION, allocation.ID)
+        with self._opened() as database:
+            database.execute(f"UPDATE records SET log = ? WHERE {_SAME} AND id = ?", (msgspec.json.encode(log), *key))  # noqa: S608
+
+    def forget_logs(self) -> None:
+        """Delete every log line."""
+        with self._opened() as database:
+            database.execute("UPDATE records SET log = NULL WHERE log IS NOT NULL")
+
+    def read(self, namespace: str, job: str, now: float) -> History:
+        """Return the failures of *job* and of its runs."""
+        history = History(allocations=[], evaluations=[], logs=[], notes=[])
+        query = "SELECT kind, body, log FROM records WHERE namespace = ? AND family = ? AND at >= ? ORDER BY at"
+        with self._opened() as database:
+            rows = database.execute(query, (namespace, family_of(job), now - KEPT_SECONDS)).fetchall()
+            for kind, body, log in rows:
+                item = _decoded(body, Allocation) if kind == _ALLOCATION else _decoded(body, Evaluation)
+                if item.JobID != job and not item.JobID.startswith(f"{job}/"):
+                    continue
+                if isinstance(item, Evaluation):
+                    history.evaluations.append(item)
+                else:
+                    history.allocations.append(item)
+                    history.logs.extend([_decoded(log, Log)] if log else [])
+        return history
+
+    def delete(self) -> None:
+        """Delete the file. The next call begins an empty one."""
+        try:
+            for path in (Path(f"{self.path}-journal"), self.path):
+                path.unlink(missing_ok=True)
+        except OSError as error:
+            raise StoreError(f"{self.path} cannot be deleted: {error.strerror}") from error
+
+    @contextmanager
+    def _opened(self) -> Iterator[sqlite3.Connection]:
+        """Give a connection whose changes are saved together."""
+        try:
+            if not self.path.exists():
+                self.path.parent.mkdir(parents=True, exist_ok=True)
+                # SQLite would make the file readable by everybody.
+                write_files([File(self.path, b"", Way.CREATE, mode=0o600)])
+            with closing(sqlite3.connect(self.path, timeout=LOCKED_SECONDS)) as database, database:
+                (version,) = database.execute("PRAGMA user_version").fetchone()
+                if version > FORMAT:
+                    raise StoreError(
+                        f"{self.path} has format {version}, and this Outrider reads format {FORMAT}; "
+                        "upgrade Outrider, or delete the file"
+                    )
+                if version < FORMAT:
+                    database.executescript(_SCHEMA)
+                database.execute("PRAGMA secure_delete = ON")
+                yield database
+        except sqlite3.Error as error:
+            is_damage = getattr(error, "sqlite_errorcode", sqlite3.SQLITE_ERROR) & 0xFF in _DAMAGE
+            raise (Damaged if is_damage else StoreError)(f"{self.path}: {error}") from error
+        except (msgspec.MsgspecError, UnicodeError) as error:
+            raise Damaged(f"{self.path}: a record cannot be read") from error
+        except OSError as error:
+            raise StoreError(f"{self.path}: {error.strerror}") from error
+
+
+def _put_allocation(database: sqlite3.Connection, key: tuple[str, ...], allocation: Allocation, now: float) -> bool:
+    """Save an allocation with the events that are known already; return whether it has a new failure."""
+    row = database.execute(f"SELECT body FROM records WHERE {_SAME} AND id = ?", key).fetchone()  # noqa: S608
+    old = _decoded(row[0], Allocation) if row else None
+    new = merged(old, allocation) if old else allocation
+    failed_at = _failed_at(new)
+    if new == old or (old is None and failed_at < now - KEPT_SECONDS):
+        return False
+    # A client's clock may be ahead. An allocation that was disconnected for a while has no failure left to date it by.
+    _put(database, key, min(failed_at or now, now), new)
+    return old is None or failed_at > _failed_at(old)
+
+
+def _failed_at(allocation: Allocation) -> float:
+    return max((fault.at for fault in faults_of(allocation)), default=0.0)
+
+
+def _put(database: sqlite3.Connection, key: tuple[str, ...], at: float, item: Allocation | Evaluation) -> None:
+    database.execute(
+        "INSERT INTO records (namespace, family, kind, id, at, body) VALUES (?, ?, ?, ?, ?, ?)"
+        " ON CONFLICT (namespace, family, kind, id) DO UPDATE SET at = excluded.at, body = excluded.body",
+        (*key, at, msgspec.json.encode(item)),
+    )
+
+
+def _decoded(body: object, kind: type[T]) -> T:
+    if not isinstance(body, bytes):
+        raise msgspec.DecodeError
+    return msgspec.json.decode(body, type=kind)
+
+
+def _used_bytes(database: sqlite3.Connection) -> int:
+    pages, free, size = (
+        int(database.execute(f"PRAGMA {name}").fetchone()[0]) for name in ("page_count", "freelist_count", "page_size")
+    )
+    return (pages - free) * size
