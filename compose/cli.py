@@ -30,6 +30,7 @@ _SUITE_COMMANDS: dict[str, tuple[str, str]] = {
     "serve": ("compose.commands.serve:serve_command", "Run the exporter, the discovery and the runbook pages."),
     "silence": ("compose.commands.silence:silence_group", "Silence alerts during maintenance."),
     "top": ("compose.commands.top:top_command", "Show the state of a region: leader, servers, nodes, alerts."),
+    "why": ("compose.commands.why:why_command", "Explain why a job, or the cluster, is in trouble."),
 }
 
 _LOCAL_COMMANDS: dict[str, tuple[str, str]] = {

@@ -95,13 +95,20 @@ class Alertmanagers:
         found = [_silence(each) for each in json.loads(self._ask("GET", "/api/v2/silences"))]
         return sorted((each for each in found if each.state != "expired"), key=lambda each: (each.ends_at, each.id))
 
+    def alerts(self) -> Any:
+        """Return the firing alerts as the API gives them, the silenced and inhibited ones included."""
+        return self._json("/api/v2/alerts")
+
     def end_silence(self, silence_id: str) -> None:
         """End a silence now."""
         self._ask("DELETE", f"/api/v2/silence/{silence_id}")
 
     def status(self) -> Any:
         """Return the version, the peers and the loaded configuration as the API gives them; None for another answer."""
-        answer = self._ask("GET", "/api/v2/status")
+        return self._json("/api/v2/status")
+
+    def _json(self, path: str) -> Any:
+        answer = self._ask("GET", path)
         try:
             return json.loads(answer)
         except (ValueError, RecursionError):

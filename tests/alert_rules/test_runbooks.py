@@ -77,7 +77,7 @@ def test_a_broken_rule_is_named(monkeypatch, old, new, problem):
         ("# NomadJobDown", "# B", "the title is '# B'; write '# NomadJobDown'"),
         ("## Remedy", "## Cure", "its sections are Meaning, Impact, First look, Cure"),
         ("- Bad:", "- Worse:", "'Groups that are down' must end with the lines"),
-        ("```sh", "```", "'Groups that are down' has 0 commands"),
+        ("```sh", "```", "'Most likely cause' has 0 commands"),
         ("### Task logs", "### Task events", "it has the check 'Task events' twice"),
     ],
 )

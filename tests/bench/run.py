@@ -23,6 +23,7 @@ BENCHES = {
     "workload": "tests.bench.workload_bench",
     "clients": "tests.bench.clients_bench",
     "jobs": "tests.bench.jobs_bench",
+    "why": "tests.bench.why_bench",
 }
 TIMEOUT_SECONDS = 3_600
 _FIGURE = re.compile(r"\S+ [-+0-9.einfa]+ \S+( [-+0-9.einfa]+ [-+0-9.einfa]+)?\Z")

@@ -161,6 +161,7 @@ class Bench:
         """Make a folder with the programs that pages name."""
         folder.mkdir()
         (folder / "nomad").symlink_to(self.settings.nomad)
+        (folder / "outrider").symlink_to(self.settings.agent_command[0])
         for tool in (Tool.PROMTOOL, Tool.AMTOOL):
             # As the cluster finds its own: of the same version.
             (folder / tool.value[0]).symlink_to(find_tool(tool, self.settings.tools).resolve())

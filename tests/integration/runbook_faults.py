@@ -460,7 +460,7 @@ _NOTIFICATIONS = "OutriderNotificationsFailing"
 # fmt: off
 FAULTS = (
     Fault(jobs_broken, is_quick=True, pages=(
-        _job("NomadJobDown", "web", "Groups that are down", "Status of the job", _EVENTS, _LOGS),
+        _job("NomadJobDown", "web", "Most likely cause", "Groups that are down", "Status of the job", _EVENTS, _LOGS),
         _job("NomadJobCrashLooping", "web", "Failing tasks"),
         _job("NomadJobServiceFailing", "checkout", "Failing services", "Health checks"),
         _job("NomadJobAtMaximum", "checkout", "Time at the maximum"),

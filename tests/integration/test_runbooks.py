@@ -78,7 +78,7 @@ def pages_for(bench, wanted):
 
 def set_up(page, command):
     """Return the page's set-up. Its search for a server starts `nomad`, which is slow, so only `nomad` commands get it."""
-    return page.set_up if "nomad " in command else page.set_up.partition("unset NOMAD_REGION")[0]
+    return page.set_up if re.search("nomad |outrider why", command) else page.set_up.partition("unset NOMAD_REGION")[0]
 
 
 @dataclass(frozen=True)

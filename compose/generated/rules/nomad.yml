@@ -2680,6 +2680,25 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '256574'
 
+  # Without this alert, a missing history would be noticed only during the next outage.
+  - alert: OutriderHistoryFailing
+    expr: max by (cluster, region, instance, reason) (outrider_history_failing{cluster="demo"})
+    for: 3m
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''OutriderHistoryFailing'', cluster=%q,
+        region=%q, instance=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} cannot keep the history of failures.
+      description: Check the disk and the log of `outrider serve`. The reason is "{{ $labels.reason | reReplaceAll "[`\\pC]"
+        "?" }}". Alerts are not affected, but `outrider why` may not find the cause of a failure after garbage collection.
+      runbook_url: http://127.0.0.1:4650/runbooks/OutriderHistoryFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
+        | urlquery }}&viewPanel=628172
+      __dashboardUid__: outrider-telemetry
+      __panelId__: '628172'
+
 # Jobs that fail, stall or lack allocations. A job has one of these warnings at a time.
 - name: outrider-job-warnings
   interval: 5s

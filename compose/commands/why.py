@@ -1,0 +1,172 @@
+"""`outrider why`: explains in one screen why a job, or the cluster, is in trouble."""
+
+import json
+import sys
+from dataclasses import asdict, replace
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
+from urllib.parse import urlsplit
+
+import click
+
+from agent.cli.dashes import DashedCommand
+from agent.cli.session import CREDENTIALS, fail, taken_credentials
+from compose.why.answer import Answer, screen
+from compose.why.gather import CannotExplain, Reader
+from compose.why.history import HistorySource
+from compose.why.job import explain
+from telemetry.clock import SystemClock
+from telemetry.nomad_api import from_options
+from telemetry.scrape.address import watcher
+from telemetry.terminal import say
+
+if TYPE_CHECKING:
+    from compose.settings.file import Settings
+
+WELL, IN_TROUBLE, COULD_NOT_LOOK = 0, 1, 2
+"""Exit codes, as those of `outrider top`."""
+ASK_SECONDS = 3.0
+_DEFAULT_FILE = Path("outrider.yaml")
+
+
+def _url(_context: click.Context, option: click.Parameter, text: str | None) -> str:
+    try:
+        return watcher(text).url if text else ""
+    except ValueError:
+        shown = (text or "").rpartition("@")[2]
+        raise click.BadParameter(
+            f"{shown!r} cannot be used; write a URL without a password, such as http://10.0.0.5:4650", param=option
+        ) from None
+
+
+def _with_credentials(command: Any) -> Any:
+    for option in reversed(CREDENTIALS):
+        command = option(command)
+    return command
+
+
+@click.command("why", cls=DashedCommand)
+@click.argument("job", required=False)
+@click.option("--namespace", metavar="NAME", help="The job's namespace. [env: NOMAD_NAMESPACE]")
+@click.option("--region", metavar="NAME", help="Region to ask. [env: NOMAD_REGION]")
+@click.option("--address", metavar="URL", help="Address of an agent. [env: NOMAD_ADDR]")
+@click.option(
+    "--history",
+    metavar="URL",
+    envvar="OUTRIDER_HISTORY",
+    callback=_url,
+    help="Address of `outrider serve`, which keeps failures for seven days. Your token is sent there. "
+    "[env: OUTRIDER_HISTORY]",
+)
+@click.option(
+    "--history-over-http",
+    is_flag=True,
+    envvar="OUTRIDER_HISTORY_OVER_HTTP",
+    help="Send your token unencrypted to the history, although Nomad uses TLS. [env: OUTRIDER_HISTORY_OVER_HTTP]",
+)
+@click.option("--alertmanager", metavar="URL", callback=_url, help="Without JOB: read the firing alerts here.")
+@click.option("--prometheus", metavar="URL", callback=_url, help="Without JOB: read the firing alerts here.")
+@click.option("--cluster", default="", metavar="NAME", help="The cluster, if the history or the alerts cover several.")
+@click.option(
+    "-f",
+    "--file",
+    "file",
+    type=click.Path(path_type=Path),
+    help="Settings file with the addresses of the history and the alerts. [default: outrider.yaml, if it exists]",
+)
+@click.option("--json", "as_json", is_flag=True, help="Print JSON.")
+@_with_credentials
+def why_command(*, job: str | None, file: Path | None, cluster: str, as_json: bool, **options: Any) -> None:
+    """Explain why JOB is in trouble. Without JOB, explain the cluster.
+
+    Shows the state, the most likely cause, the last change, task events, stderr and the next command to run. It only
+    reads. The token needs read-job, and read-logs for stderr.
+
+    The exit code is 0 if all is well, 1 if it is not, and 2 if nothing could be read.
+    """
+    if job == "":
+        raise click.UsageError("JOB is empty; give the ID of a job, or leave JOB out to explain the cluster")
+    try:
+        api = from_options(
+            {name: options[name] for name in ("address", "region", "namespace")} | taken_credentials(options)
+        )
+    except ValueError as error:
+        raise click.UsageError(str(error)) from None
+    if job is not None and api.namespace == "*":
+        raise click.UsageError("the namespace is *; name the job's namespace with --namespace")
+    notes: list[str] = []
+    # Loading the settings takes longer than all reads together, so they are loaded only where they add something.
+    settings = None if job is not None and options["history"] and not file else _settings(file, api.address, notes)
+    history = _history(options["history"], settings, is_named=file is not None)
+    if history is not None:
+        history = replace(history, cluster=cluster, allows_http=options["history_over_http"])
+    reader = Reader(api, history, SystemClock().wall)
+    try:
+        if job is None:
+            answer = _of_cluster(reader, settings, cluster, options["alertmanager"], options["prometheus"])
+        else:
+            answer = explain(reader.evidence(api.namespace or "default", job), reader.stderr, api.region)
+    except CannotExplain as error:
+        fail("\n".join((f"Error: {error}", *notes)), COULD_NOT_LOOK)
+    answer = replace(answer, notes=(*answer.notes, *notes))
+    if as_json:
+        click.echo(json.dumps(asdict(answer), indent=2))
+    else:
+        say(*screen(answer))
+    sys.exit(WELL if answer.is_well else IN_TROUBLE)
+
+
+def _settings(file: Path | None, address: str, notes: list[str]) -> "Settings | None":
+    """Return the settings, if there are any for this cluster. A broken file must not hide the answer."""
+    if file is None and not _DEFAULT_FILE.exists():
+        return None
+    from compose.settings.file import load_settings  # noqa: PLC0415
+    from compose.settings.yaml_reader import SettingsError  # noqa: PLC0415
+
+    try:
+        settings = load_settings(file or _DEFAULT_FILE)
+    except SettingsError as error:
+        notes.append(f"The settings are not used: {error}")
+        return None
+    listed = {agent.address for each in settings.description.regions for agent in (*each.servers, *each.clients)}
+    if file is None and urlsplit(address).netloc not in listed:
+        notes.append(
+            f"{_DEFAULT_FILE} is not used, because it does not list {address}. To use it, add `-f {_DEFAULT_FILE}`."
+        )
+        return None
+    return settings
+
+
+def _history(url: str, settings: "Settings | None", *, is_named: bool) -> HistorySource | None:
+    if url:
+        return HistorySource(url=url)
+    serve = settings.serve if settings else None
+    if serve is None or not serve.history.enabled:
+        return None
+    return HistorySource(url=serve.url or f"http://{serve.addresses[0]}", is_named=is_named)
+
+
+def _of_cluster(
+    reader: Reader, settings: "Settings | None", cluster: str, alertmanager: str, prometheus: str
+) -> Answer:
+    # These import all rules, which the answer about a job does not wait for.
+    from compose.api_access import credentials_for  # noqa: PLC0415
+    from compose.settings.yaml_reader import SettingsError  # noqa: PLC0415
+    from compose.why.alerts import AlertSources  # noqa: PLC0415
+    from compose.why.cluster import explain_cluster  # noqa: PLC0415
+    from telemetry.prometheus_api import Prometheus  # noqa: PLC0415
+
+    alertmanagers, urls = [alertmanager] * bool(alertmanager), [prometheus] * bool(prometheus)
+    sources = AlertSources(clusters=(cluster,) if cluster else ())
+    if settings is not None:
+        sources = AlertSources(clusters=sources.clusters or settings.rules.clusters, dialect=settings.rules.dialect)
+        if not alertmanager and not prometheus:
+            alertmanagers = [watcher(each).url for each in settings.description.alertmanagers]
+            urls = [watcher(each).url for each in settings.description.prometheus_servers]
+    try:
+        clients = [
+            Prometheus(url, timeout_seconds=ASK_SECONDS, credentials=credentials_for(url, settings)) for url in urls
+        ]
+    except SettingsError as error:
+        raise CannotExplain(str(error)) from None
+    return explain_cluster(reader, replace(sources, alertmanagers=alertmanagers, prometheuses=clients))

@@ -1,0 +1,1 @@
+"""`outrider why`: explains a job or the cluster. WHY.md is its manual."""

@@ -1,0 +1,82 @@
+"""An explanation, and its text for a terminal. Pure."""
+
+import shlex
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import UTC, datetime
+
+from telemetry.terminal import printable
+
+LETTERS_MAX = 200
+"""Of a line that quotes Nomad or a log. Causes, notes and commands are never cut."""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Answer:
+    """What `why` says about a job or the cluster. Every text is one line; `--json` prints the fields as they are."""
+
+    state: str
+    is_well: bool
+    kind: str = ""
+    """The name of the cause; empty if no failure is known."""
+    cause: str = ""
+    is_over: bool = False
+    """Whether *cause* is that of an earlier failure."""
+    also: tuple[str, ...] = ()
+    changed: tuple[str, ...] = ()
+    events: tuple[str, ...] = ()
+    stderr: tuple[str, ...] = ()
+    next: tuple[str, ...] = ()
+    notes: tuple[str, ...] = ()
+
+
+def screen(answer: Answer) -> Iterator[str]:
+    """Yield the lines for a terminal, in which control characters are escaped."""
+    yield printable(answer.state)
+    yield ""
+    cause = (f"{answer.kind[:1].upper()}{answer.kind[1:]}: {answer.cause}",) if answer.kind else ()
+    sections = (
+        ("Earlier" if answer.is_over else "Cause", cause, False),
+        ("Also", answer.also, True),
+        ("Changed", answer.changed, True),
+        ("Events", answer.events, True),
+        ("Stderr", answer.stderr, True),
+        *(("Note", (note,), False) for note in answer.notes),
+        ("Next", answer.next, False),
+    )
+    for title, lines, is_cut in sections:
+        for place, line in enumerate(map(printable, lines)):
+            text = f"{line[:LETTERS_MAX]}..." if is_cut and len(line) > LETTERS_MAX else line
+            yield f"{'' if place else title:<9}{text}".rstrip()
+
+
+def span(seconds: float) -> str:
+    """Return a duration in its two largest units, such as "3h 20m"."""
+    minutes, rest = divmod(round(max(seconds, 0.0)), 60)
+    hours, minutes = divmod(minutes, 60)
+    days, hours = divmod(hours, 24)
+    if days or hours:
+        return f"{days}d {hours}h" if days else f"{hours}h {minutes}m"
+    return f"{minutes}m {rest}s" if minutes else f"{rest}s"
+
+
+def clock_time(at: float, now: float) -> str:
+    """Return Unix seconds as the time of day in UTC, with the date unless that is today."""
+    then = datetime.fromtimestamp(at, UTC)
+    return then.strftime("%H:%M:%S" if then.date() == datetime.fromtimestamp(now, UTC).date() else "%Y-%m-%d %H:%M:%S")
+
+
+def moment(at: float, now: float) -> str:
+    """Return a time with its age: "12:03:11 UTC (4m 2s ago)"."""
+    return f"{clock_time(at, now)} UTC ({span(now - at)} ago)"
+
+
+def command(*words: str) -> str:
+    """Return *words* as a command for bash or zsh. It runs as it is printed, whatever characters the words have."""
+    return " ".join(map(_quoted, words))
+
+
+def _quoted(word: str) -> str:
+    if word.isprintable():
+        return shlex.quote(word)
+    return "$'" + "".join(f"\\x{byte:02x}" for byte in word.encode(errors="replace")) + "'"

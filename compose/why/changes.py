@@ -1,0 +1,76 @@
+"""The difference between two versions of a job, as lines. Pure.
+
+Nomad computes the difference, and gives it only to a token that may read both versions.
+"""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
+from typing import Any
+
+_VALUE_LETTERS_MAX = 50
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """One field that differs. *group* is empty for a field of the job itself."""
+
+    group: str
+    path: tuple[str, ...]
+    old: str
+    new: str
+
+    def __str__(self) -> str:
+        if self.old and self.new:
+            value = " => ".join(_differing(self.old, self.new))
+        else:
+            value = f'removed "{self.old}"' if self.old else f'added "{self.new}"'
+        return f"{' > '.join(self.path)}: {value}"
+
+    def can_break(self, group: str) -> bool:
+        """Tell whether the change can make tasks of *group* fail. Scaling cannot."""
+        return self.group in {"", group} and self.path[1:] != ("Count",)
+
+
+def changes_of(diff: Mapping[str, Any]) -> list[Change]:
+    """Return the changed fields in the *diff* of a job, those of tasks first."""
+    found = []
+    for group in diff.get("TaskGroups") or ():
+        name, path = group["Name"], (f'group "{group["Name"]}"',)
+        if group["Type"] in {"Added", "Deleted"}:
+            found.append(_whole(name, path, group))
+            continue
+        for task in group.get("Tasks") or ():
+            place = (f'task "{group["Name"]}/{task["Name"]}"',)
+            found += [_whole(name, place, task)] if task["Type"] in {"Added", "Deleted"} else _fields(name, place, task)
+        found += _fields(name, path, group)
+    return [*found, *_fields("", ("job",), diff)]
+
+
+def _whole(group: str, path: tuple[str, ...], diff: Mapping[str, Any]) -> Change:
+    return Change(group, path, "", diff["Name"]) if diff["Type"] == "Added" else Change(group, path, diff["Name"], "")
+
+
+def _fields(group: str, path: tuple[str, ...], diff: Mapping[str, Any]) -> Iterator[Change]:
+    fields = [each for each in diff.get("Fields") or () if each["Old"] != each["New"]]
+    if diff["Type"] == "Edited":
+        yield from (Change(group, (*path, each["Name"]), each["Old"], each["New"]) for each in fields)
+    elif fields:
+        # A whole block is one line, without the fields that are not set.
+        old, new = (
+            ", ".join(f"{each['Name']}: {each[side]}" for each in fields if each[side] not in {"", "false", "0"})
+            for side in ("Old", "New")
+        )
+        yield Change(group, path, old, new)
+    for block in diff.get("Objects") or ():
+        yield from _fields(group, (*path, block["Name"]), block)
+
+
+def _differing(old: str, new: str) -> tuple[str, str]:
+    """Return both values in quotes. Of long ones, such as templates, return the part where they first differ."""
+    start = 0
+    if max(len(old), len(new)) > _VALUE_LETTERS_MAX:
+        same = next((at for at, (one, other) in enumerate(zip(old, new, strict=False)) if one != other), None)
+        start = max((min(len(old), len(new)) if same is None else same) - _VALUE_LETTERS_MAX // 3, 0)
+    end = start + _VALUE_LETTERS_MAX
+    first, second = (f'"{"..." * bool(start)}{text[start:end]}{"..." * (len(text) > end)}"' for text in (old, new))
+    return first, second

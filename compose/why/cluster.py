@@ -1,0 +1,228 @@
+"""Explains the cluster: from the firing alerts, and from what Nomad itself shows."""
+
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass, replace
+from typing import Any
+
+from alert_rules.alerts import BY_NAME
+from compose.why.alerts import AlertSources, Firing
+from compose.why.answer import Answer, command, moment
+from compose.why.evidence import Node
+from compose.why.gather import CannotExplain, Reader
+from compose.why.job import explain
+from telemetry.exporting.job_bodies import NANOSECONDS, JobStub
+from telemetry.exporting.job_lists import ANY_NAMESPACE
+from telemetry.history.faults import Kind
+from telemetry.nomad_api import ApiError, ApiFailure
+
+JOBS_MAX = 4
+"""Jobs that are explained."""
+LINES_MAX = 8
+NAMES_MAX = 5
+RECENT_SECONDS = 3_600.0
+
+_Key = tuple[str, str]
+_NOT_WATCHED = "No alerts were read, so this answer comes from Nomad alone. It misses failing checks and slow servers."
+
+
+class Stub(JobStub, frozen=True):
+    """A job as the list has it."""
+
+    Type: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Problem:
+    """Something that is wrong. *answer* has the details, if it is a job."""
+
+    kind: str
+    text: str
+    next: tuple[str, ...]
+    since: float = 0.0
+    answer: Answer | None = None
+
+
+def explain_cluster(reader: Reader, sources: AlertSources) -> Answer:
+    """Return the answer about the region. Raises CannotExplain if neither Nomad nor the alerts can be read."""
+    notes: list[str] = []
+    place = ("-region", reader.api.region) if reader.api.region else ()
+    leader = _leader(reader, notes)
+    region = reader.region() if leader is not None else reader.api.region
+    with ThreadPoolExecutor(JOBS_MAX, thread_name_prefix="why") as threads:
+        asked = threads.submit(sources.read, region, notes)
+        members, nodes, stubs = _lists(reader, threads, notes) if leader is not None else (None, None, None)
+        alerts = asked.result()
+        if leader is None and alerts is None:
+            raise CannotExplain("\n".join(("neither Nomad nor the alerts can be read", *notes)))
+        ordered = sorted(alerts or (), key=_causes_first)
+        keys = list(dict.fromkeys((*(each.job for each in ordered if each.job), *_suspects(stubs or []))))
+        chosen = keys[:JOBS_MAX] if leader is not None else []
+        jobs = dict(zip(chosen, threads.map(lambda key: _job(reader, key, place, notes), chosen), strict=True))
+    seen = [*_of_servers(leader, members, region, place), *_of_clients(nodes or [], place)]
+    problems = _ranked(ordered, seen, jobs, place)
+    if len(keys) > len(chosen):
+        notes.append(
+            f"Other jobs that may be in trouble: {_some([f'{key[0]}/{key[1]}' for key in keys[len(chosen) :]])}."
+        )
+    if alerts is None:
+        notes.append(f"{_NOT_WATCHED} Add --alertmanager URL or --prometheus URL.")
+    is_whole = leader is not None and (alerts is not None or None not in (members, nodes, stubs))
+    answer = _answer(problems, region, reader.now(), is_whole=is_whole and len(keys) == len(chosen))
+    changed = answer.changed or tuple(_submitted(stubs or [], reader.now()))
+    return replace(answer, changed=changed, notes=tuple(dict.fromkeys((*answer.notes, *notes))))
+
+
+def _leader(reader: Reader, notes: list[str]) -> str | None:
+    """Return the leader's address, "" if there is no leader, and None if the agent cannot be asked."""
+    try:
+        return reader.get("/v1/status/leader", str) or ""
+    except ApiFailure as error:
+        # A client that reaches no server answers with an error.
+        if isinstance(error, ApiError) and error.status == 500:
+            return ""
+        notes.append(f"Cannot read Nomad: {error}")
+        return None
+
+
+def _lists(
+    reader: Reader, threads: ThreadPoolExecutor, notes: list[str]
+) -> tuple[dict[str, Any] | None, list[Node] | None, list[Stub] | None]:
+    def read(what: str, right: str, path: str, kind: Any, **params: str) -> Any:
+        return reader.optional(what, right, notes, lambda: reader.get(path, kind, params))
+
+    members = threads.submit(read, "the servers", "`node:read`", "/v1/agent/members", dict[str, Any])
+    nodes = threads.submit(read, "the clients", "`node:read`", "/v1/nodes", list[Node])
+    stubs = read("the jobs", "`list-jobs`", "/v1/jobs", list[Stub], namespace="*")
+    if stubs is not None:
+        # Nomad leaves out the namespaces that a token may not list, and does not say so.
+        read(
+            "the jobs of every namespace", "`list-jobs` in all of them", "/v1/jobs", list[Stub], namespace=ANY_NAMESPACE
+        )
+    return members.result(), nodes.result(), stubs
+
+
+def _causes_first(alert: Firing) -> tuple[bool, bool, int, float]:
+    """The alerts are listed from the quorum down to the jobs, and each level can be the cause of those below."""
+    order = list(BY_NAME).index(alert.name) if alert.name in BY_NAME else len(BY_NAME)
+    return alert.is_inhibited, not alert.is_critical, order, alert.since
+
+
+def _suspects(stubs: Sequence[Stub]) -> Iterator[_Key]:
+    """Yield the jobs whose summary shows trouble: first those with nothing running, and among them the newest."""
+    found = []
+    for stub in stubs:
+        groups = ((stub.JobSummary and stub.JobSummary.Summary) or {}).values()
+        if stub.Type.endswith("batch"):
+            is_down = any(each.Failed and not each.Running and not each.Complete for each in groups)
+        else:
+            is_down = any((each.Failed or each.Lost or each.Starting) and not each.Running for each in groups)
+        if not stub.Stop and (is_down or any(each.Queued or each.Starting or each.Unknown for each in groups)):
+            found.append((not is_down, -stub.SubmitTime, stub.Namespace, stub.ParentID or stub.ID))
+    yield from (each[2:] for each in sorted(found))
+
+
+def _job(reader: Reader, key: _Key, place: tuple[str, ...], notes: list[str]) -> Answer | None:
+    try:
+        return explain(reader.evidence(*key), reader.stderr, *place[1:])
+    except CannotExplain as error:
+        notes.append(f"Cannot explain job {key[0]}/{key[1]}: {error}")
+        return None
+
+
+def _of_servers(
+    leader: str | None, members: dict[str, Any] | None, region: str, place: tuple[str, ...]
+) -> Iterator[Problem]:
+    failed = [
+        str(each.get("Name"))
+        for each in (members or {}).get("Members") or ()
+        if each.get("Status") == "failed" and region in {"", (each.get("Tags") or {}).get("region")}
+    ]
+    gone = f"Failed servers: {_some(failed)}." if failed else ""
+    if leader == "":
+        text = f"The servers have no leader, so Nomad cannot schedule work or accept changes. {gone}".strip()
+        yield Problem(kind="no leader", text=text, next=("outrider runbook NomadQuorumLost",))
+    elif failed:
+        yield Problem(kind="lost server", text=gone, next=(command("nomad", "server", "members", *place),))
+
+
+def _of_clients(nodes: Sequence[Node], place: tuple[str, ...]) -> Iterator[Problem]:
+    def status(node: Node) -> tuple[str, ...]:
+        return (command("nomad", "node", "status", *place, node.ID),)
+
+    # A client that was drained first was shut down on purpose, and one that has registered again is back.
+    ready = {node.Name for node in nodes if node.Status == "ready"}
+    lost = [
+        node for node in nodes if node.is_lost and node.SchedulingEligibility == "eligible" and node.Name not in ready
+    ]
+    if lost:
+        text = f"Clients that have stopped sending heartbeats: {_some([node.Name for node in lost])}."
+        yield Problem(kind=Kind.LOST_CLIENT.value, text=text, next=status(lost[0]))
+    unhealthy = [
+        (node, name)
+        for node in nodes
+        for name, driver in (node.Drivers or {}).items()
+        if node.takes_work and driver.Detected and not driver.Healthy
+    ]
+    if unhealthy:
+        text = f"Drivers that cannot run tasks: {_some([f'{name} on {node.Name}' for node, name in unhealthy])}."
+        yield Problem(kind="unhealthy driver", text=text, next=status(unhealthy[0][0]))
+
+
+def _ranked(
+    alerts: Sequence[Firing], seen: list[Problem], jobs: dict[_Key, Answer | None], place: tuple[str, ...]
+) -> list[Problem]:
+    """Return all problems, the most likely cause of the others first."""
+
+    def of_job(key: _Key, answer: Answer, since: float = 0.0) -> Problem:
+        why = command("outrider", "why", "-namespace", key[0], *place, "--", key[1])
+        text = f"{key[0]}/{key[1]}: {answer.cause}"
+        return Problem(kind=answer.kind, text=text, next=(*answer.next, why), since=since, answer=answer)
+
+    troubled = {
+        key: answer
+        for key, answer in jobs.items()
+        if answer and not answer.is_well and not answer.is_over and answer.kind != Kind.STOPPED.value
+    }
+    firing: dict[object, Problem] = {}
+    for alert in alerts:
+        if alert.job in troubled:
+            firing.setdefault(alert.job, of_job(alert.job, troubled[alert.job], alert.since))
+        elif alert.name not in firing:
+            more = sum(each.name == alert.name and each.job not in troubled for each in alerts) - 1
+            text = alert.summary + (f" Other alerts of this name: {more}." if more else "")
+            runbook = (command("outrider", "runbook", alert.name),)
+            firing[alert.name] = Problem(kind=alert.name, text=text, next=runbook, since=alert.since)
+    others = (of_job(key, answer) for key, answer in troubled.items() if key not in firing)
+    leaderless = [each for each in seen if each.kind == "no leader"]
+    if firing and not any(each.is_critical and each.job is None for each in alerts):
+        return [*leaderless, *firing.values(), *seen[len(leaderless) :], *others]
+    return [*firing.values(), *seen, *others]
+
+
+def _answer(problems: list[Problem], region: str, now: float, *, is_whole: bool) -> Answer:
+    name = f'Region "{region}"' if region else "The region"
+    if not problems and is_whole:
+        return Answer(state=f"{name} shows no problem.", is_well=True)
+    if not problems:
+        cause = "No problem was found, but not everything was read. See the notes."
+        return Answer(state=f"{name} is in an unknown state.", is_well=False, kind=Kind.UNKNOWN.value, cause=cause)
+    first, *others = problems
+    since = f"has been in trouble since {moment(first.since, now)}" if first.since else "is in trouble"
+    also = [f"{each.kind}: {each.text}" for each in others[:LINES_MAX]]
+    also += [f"and {len(others) - LINES_MAX} more"] if len(others) > LINES_MAX else []
+    details = first.answer or Answer(state="", is_well=False)
+    state = f"{name} {since}." if first.answer is None else f"{name} {since}. {details.state}"
+    return replace(details, state=state, kind=first.kind, cause=first.text, also=tuple(also), next=first.next)
+
+
+def _submitted(stubs: Sequence[Stub], now: float) -> Iterator[str]:
+    recent = [each for each in stubs if not each.ParentID and now - each.SubmitTime / NANOSECONDS < RECENT_SECONDS]
+    for each in sorted(recent, key=lambda stub: -stub.SubmitTime)[:3]:
+        verb = "stopped" if each.Stop else "submitted"
+        yield f"Job {each.Namespace}/{each.ID} was {verb} at {moment(each.SubmitTime / NANOSECONDS, now)}."
+
+
+def _some(names: Sequence[str]) -> str:
+    more = len(names) - NAMES_MAX
+    return ", ".join(names[:NAMES_MAX]) + (f" and {more} more" if more > 0 else "")

@@ -1,0 +1,91 @@
+"""What was read about one job. Pure."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Any
+
+import msgspec
+
+from telemetry.exporting.job_bodies import Allocation, Deployment, Evaluation, Job
+
+
+class CheckResult(msgspec.Struct, frozen=True):
+    """The last result of one of Nomad's own checks on one allocation."""
+
+    Service: str
+    Status: str
+    Check: str = ""
+    Output: str = ""
+    StatusCode: int = 0
+
+
+class Driver(msgspec.Struct, frozen=True):
+    """A task driver of a client."""
+
+    Detected: bool = False
+    Healthy: bool = True
+
+
+class Node(msgspec.Struct, frozen=True):
+    """A client as the list has it."""
+
+    ID: str
+    Name: str
+    Status: str
+    SchedulingEligibility: str = "eligible"
+    Drivers: dict[str, Driver] | None = None
+
+    @property
+    def is_lost(self) -> bool:
+        """Whether it has stopped sending heartbeats."""
+        return self.Status in {"down", "disconnected"}
+
+    @property
+    def takes_work(self) -> bool:
+        """Whether the scheduler may place allocations on it."""
+        return self.Status == "ready" and self.SchedulingEligibility == "eligible"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Evidence:
+    """A job at *now*, from Nomad and from the history together. *notes* say what could not be read."""
+
+    namespace: str
+    name: str
+    now: float
+    versions: tuple[Job, ...] = ()
+    """Newest first. Empty if Nomad does not have the job."""
+    diffs: tuple[Mapping[str, Any], ...] = ()
+    """Between each version and the next in *versions*, as Nomad computes them."""
+    run: str = ""
+    """For a periodic or parameterized job, the run that the allocations and evaluations belong to."""
+    later_runs: int = 0
+    """The runs after *run* that have finished without a failure."""
+    allocations: tuple[Allocation, ...] = ()
+    collected: frozenset[str] = frozenset()
+    """The allocations that only the history has."""
+    evaluations: tuple[Evaluation, ...] = ()
+    deployment: Deployment | None = None
+    queued: Mapping[str, int] = field(default_factory=dict)
+    """For each group, the allocations that wait for a client."""
+    nodes: Mapping[str, Node] | None = None
+    """By ID; None if they were not read."""
+    checks: Mapping[str, tuple[CheckResult, ...]] = field(default_factory=dict)
+    """For each allocation whose checks were read."""
+    logs: Mapping[tuple[str, str], str] = field(default_factory=dict)
+    """What the history has of stderr, by allocation and task."""
+    notes: tuple[str, ...] = ()
+
+    @property
+    def job(self) -> Job | None:
+        """The current version."""
+        return self.versions[0] if self.versions else None
+
+    def version_of(self, allocation: Allocation) -> Job | None:
+        """Return the version that *allocation* was created for; None if Nomad has dropped that version.
+
+        An update in place raises an allocation's `JobVersion`, and the event stream does not send that field.
+        """
+        earlier = [job for job in self.versions if job.JobModifyIndex <= allocation.CreateIndex]
+        stated = [job for job in earlier if job.Version == allocation.JobVersion]
+        return next(iter(stated or earlier), None)

@@ -1,0 +1,244 @@
+"""Reads the evidence about a job from Nomad, with the caller's token.
+
+Every request names one job or allocation, so the time does not grow with the number of jobs. All reads are stale,
+because a cluster without a leader must be explained, too.
+"""
+
+from collections.abc import Callable, Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
+from http import HTTPStatus
+from typing import Any, TypeVar
+from urllib.parse import quote
+
+import msgspec
+
+from compose.why.evidence import CheckResult, Evidence, Node
+from compose.why.history import HistorySource, noted
+from telemetry.exporting.job_bodies import Allocation, Deployment, Evaluation, Job, JobStub, Summaries
+from telemetry.history.faults import Kind, faults_of
+from telemetry.history.keeper import is_refusal
+from telemetry.history.logs import stderr_of
+from telemetry.history.records import History, merged
+from telemetry.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
+from telemetry.terminal import printable
+
+TIMEOUT_SECONDS = 10.0
+CLIENT_SECONDS = 3.0
+"""For logs and checks, which a server fetches from a client that may hang."""
+CHECKED_MAX = 8
+"""Allocations of one group whose checks are read."""
+THREADS = 8
+
+T = TypeVar("T")
+
+
+class CannotExplain(Exception):
+    """There is nothing to explain from; the message says why, with the remedy."""
+
+
+class _Versions(msgspec.Struct, frozen=True):
+    Versions: list[Job] | None = None
+    Diffs: list[dict[str, Any]] | None = None
+
+
+class Reader:
+    """Asks one Nomad, and the history if there is one. Safe to use from several threads."""
+
+    def __init__(self, api: ApiSettings, history: HistorySource | None, now: Callable[[], float]) -> None:
+        self.api = replace(api, namespace="", timeout_seconds=TIMEOUT_SECONDS)
+        self.now = now
+        self._history = history
+
+    def get(self, path: str, kind: type[T], params: Mapping[str, str] | None = None, seconds: float = 0.0) -> T | None:
+        """Return the body at *path* as a *kind*; None if Nomad has no such thing. Raises ApiFailure."""
+        decoder = msgspec.json.Decoder(kind | None)
+        with NomadApi(replace(self.api, timeout_seconds=seconds or TIMEOUT_SECONDS)) as api:
+            try:
+                found: T | None = api.get(path, params, stale=True, decode=decoder.decode).value
+            except ApiError as error:
+                if error.status != HTTPStatus.NOT_FOUND:
+                    raise
+                return None
+        return found
+
+    def optional(self, what: str, right: str, notes: list[str], read: Callable[[], T | None]) -> T | None:
+        """Return what *read* returns. If that fails, add a note that names *what*, and the *right* if that is missing."""
+        try:
+            return read()
+        except ApiFailure as error:
+            reason = f"your token does not have {right}." if is_refusal(error) else str(error)
+            if isinstance(error, ApiError) and error.status == HTTPStatus.NOT_FOUND:
+                reason = error.body.strip() or reason
+            notes.append(f"Cannot read {what}: {reason}")
+            return None
+
+    def evidence(self, namespace: str, name: str) -> Evidence:
+        """Return everything about a job. Raises CannotExplain."""
+        try:
+            with ThreadPoolExecutor(THREADS, thread_name_prefix="why") as threads:
+                return self._evidence(namespace, name, threads)
+        except ApiFailure as error:
+            if not is_refusal(error):
+                raise CannotExplain(f"cannot read the job from Nomad: {error}") from error
+            problem = "Nomad refused your token" if self.api.token else "Nomad needs a token"
+            raise CannotExplain(
+                f'{problem}; set NOMAD_TOKEN to a valid token that has `read-job` in namespace "{namespace}"'
+            ) from error
+
+    def stderr(self, allocation: Allocation, task: str) -> tuple[str, str]:
+        """Return the end of a task's stderr, or else a note."""
+        notes: list[str] = []
+        with NomadApi(replace(self.api, timeout_seconds=CLIENT_SECONDS)) as api:
+            text = self.optional(
+                "the task's stderr",
+                "`read-logs`",
+                notes,
+                lambda: stderr_of(api, allocation.Namespace, allocation.ID, task),
+            )
+        return text or "", "".join(notes)
+
+    def _of_job(self, namespace: str, job: str, part: str, kind: type[T], **params: str) -> T | None:
+        return self.get(f"/v1/job/{quote(job, safe='')}/{part}", kind, {"namespace": namespace, **params})
+
+    def _evidence(self, namespace: str, name: str, threads: ThreadPoolExecutor) -> Evidence:
+        # First, so that a token that Nomad refuses goes nowhere else.
+        found = self._of_job(namespace, name, "versions", _Versions, diffs="true") or _Versions()
+        asked = threads.submit(self._kept, namespace, name)
+        job = found.Versions[0] if found.Versions else None
+        is_parent = job is None or job.Periodic is not None or job.ParameterizedJob is not None
+        notes: list[str] = []
+        run, later_runs = self._run(namespace, name, asked.result(), notes) if is_parent else ("", 0)
+        subject = run or name
+        live = threads.submit(self._of_job, namespace, subject, "allocations", list[Allocation])
+        evaluations = threads.submit(self._of_job, namespace, subject, "evaluations", list[Evaluation])
+        deployment = threads.submit(self._of_job, namespace, subject, "deployment", Deployment)
+        summary = self._of_job(namespace, subject, "summary", Summaries) or Summaries()
+        history = asked.result()
+        allocations = {each.ID: each for each in live.result() or ()}
+        kept = [each for each in history.allocations if each.JobID == subject]
+        if job is None and not kept and not history.evaluations:
+            raise CannotExplain(self._no_such_job(namespace, name, history))
+        collected = frozenset(each.ID for each in kept) - allocations.keys()
+        allocations |= {each.ID: merged(each, allocations.get(each.ID, each)) for each in kept}
+        evidence = Evidence(
+            namespace=namespace,
+            name=name,
+            now=self.now(),
+            versions=tuple(found.Versions or ()),
+            diffs=tuple(found.Diffs or ()),
+            run=run,
+            later_runs=later_runs,
+            allocations=tuple(allocations.values()),
+            collected=collected,
+            evaluations=(
+                *(each for each in history.evaluations if each.JobID == subject),
+                *(evaluations.result() or ()),
+            ),
+            deployment=deployment.result(),
+            queued={group: each.Queued for group, each in (summary.Summary or {}).items()},
+            logs={(each.allocation, each.task): each.text for each in history.logs},
+        )
+        nodes = threads.submit(self._nodes, evidence, notes)
+        checks = self._checks(evidence, threads, notes)
+        if self._history is None and _has_lost_evidence(summary, evidence):
+            notes.append(
+                "Garbage collection has removed failed allocations. To read them from `outrider serve`, add --history URL."
+            )
+        return replace(
+            evidence, nodes=nodes.result(), checks=checks, notes=tuple(dict.fromkeys((*notes, *history.notes)))
+        )
+
+    def _kept(self, namespace: str, name: str) -> History:
+        return self._history.read(self.api, self.region(), namespace, name) if self._history else noted()
+
+    def region(self) -> str:
+        """Return the region of the agent, or "". Anybody may list the regions; with several, only the agent knows."""
+        if self.api.region:
+            return self.api.region
+        regions = self.optional("", "", [], lambda: self.get("/v1/regions", list[str])) or []
+        if len(regions) == 1:
+            return regions[0]
+        members = self.optional("", "", [], lambda: self.get("/v1/agent/members", dict[str, Any])) or {}
+        return str(members.get("ServerRegion", ""))
+
+    def _run(self, namespace: str, parent: str, history: History, notes: list[str]) -> tuple[str, int]:
+        """Return the newest run of *parent* that has failed, or else its newest run; and how many have finished since."""
+        params = {"namespace": namespace, "prefix": f"{parent}/"}
+        stubs = self.optional("the runs", "`list-jobs`", notes, lambda: self.get("/v1/jobs", list[JobStub], params))
+        runs = {each.ID: each for each in stubs or () if each.ParentID == parent}
+        began = {each.ID: each.SubmitTime for each in runs.values()}
+        failed = {name for name, stub in runs.items() if _has_failed(stub)}
+        for each in history.allocations:
+            is_final = each.ClientStatus == "failed" and not each.NextAllocation and not each.FollowupEvalID
+            if is_final and each.JobID != parent and each.JobID not in runs:
+                began[each.JobID] = each.CreateTime
+                failed.add(each.JobID)
+        run = max(failed or began, key=lambda name: (began[name], name), default="")
+        return run, sum(
+            each.Status == "dead" and not each.Stop and each.SubmitTime > began[run] for each in runs.values()
+        )
+
+    def _nodes(self, evidence: Evidence, notes: list[str]) -> dict[str, Node] | None:
+        """Return the clients, if the state of one can explain the job."""
+        faults = (fault for each in evidence.allocations for fault in faults_of(each))
+        if not any(fault.kind in {Kind.LOST_CLIENT, Kind.DRAIN} for fault in faults):
+            return None
+        nodes = self.optional("the clients", "`node:read`", notes, lambda: self.get("/v1/nodes", list[Node]))
+        return None if nodes is None else {each.ID: each for each in nodes}
+
+    def _checks(
+        self, evidence: Evidence, threads: ThreadPoolExecutor, notes: list[str]
+    ) -> dict[str, tuple[CheckResult, ...]]:
+        """Return the results of Nomad's own checks on the newest running allocations of each group."""
+        running = sorted(
+            (each for each in evidence.allocations if each.ClientStatus == "running" and each.is_wanted),
+            key=lambda each: -each.CreateIndex,
+        )
+        chosen: list[Allocation] = []
+        for group in (evidence.job and evidence.job.TaskGroups) or ():
+            own = [each for each in running if each.TaskGroup == group.Name and each.ID not in evidence.collected]
+            in_consul = [each.Name for each in group.checked_services if each.provider == "consul"]
+            if own and in_consul:
+                notes.append(
+                    f"`why` does not read checks in Consul. Look there for failing checks of: {', '.join(in_consul)}."
+                )
+            if len(in_consul) < len(group.checked_services):
+                chosen += own[:CHECKED_MAX]
+
+        def read(allocation: Allocation) -> dict[str, CheckResult] | None:
+            path, params = f"/v1/client/allocation/{allocation.ID}/checks", {"namespace": allocation.Namespace}
+            what = f'the checks on client "{allocation.NodeName}"'
+            return self.optional(
+                what, "`read-job`", notes, lambda: self.get(path, dict[str, CheckResult], params, CLIENT_SECONDS)
+            )
+
+        results = zip(chosen, threads.map(read, chosen), strict=True)
+        return {allocation.ID: tuple(found.values()) for allocation, found in results if found}
+
+    def _no_such_job(self, namespace: str, name: str, history: History) -> str:
+        params = {"namespace": "*", "prefix": name, "per_page": "5"}
+        similar: Sequence[JobStub] = (
+            self.optional("", "", [], lambda: self.get("/v1/jobs", list[JobStub], params)) or ()
+        )
+        text = f'there is no job "{name}" in namespace "{namespace}"'
+        if similar:
+            text += (
+                "; did you mean "
+                + " or ".join(f'"{each.ID}" with --namespace {each.Namespace}' for each in similar[:5])
+                + "?"
+            )
+        elif self._history is None:
+            text += "; if the job was purged, `outrider serve` may still have its failures: add --history URL"
+        return "\n".join(map(printable, (text, *history.notes)))
+
+
+def _has_failed(run: JobStub) -> bool:
+    groups = ((run.JobSummary and run.JobSummary.Summary) or {}).values()
+    return not run.Stop and any(each.Queued or ((each.Failed or each.Lost) and not each.Complete) for each in groups)
+
+
+def _has_lost_evidence(summary: Summaries, evidence: Evidence) -> bool:
+    """Tell whether the job has had failed allocations, of which Nomad has none left."""
+    had_some = any(each.Failed or each.Lost for each in (summary.Summary or {}).values())
+    return had_some and not any(each.ClientStatus in {"failed", "lost"} for each in evidence.allocations)

@@ -1,0 +1,66 @@
+"""Asks `outrider serve` for the history of a job."""
+
+from dataclasses import dataclass
+from urllib.parse import urlsplit
+
+import msgspec
+
+from compose.settings.serve import is_loopback
+from telemetry.history.records import History
+from telemetry.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
+
+TIMEOUT_SECONDS = 5.0
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class HistorySource:
+    """Where `outrider serve` is. *is_named* says that the caller gave *url*, or the file that has it."""
+
+    url: str
+    cluster: str = ""
+    is_named: bool = True
+    allows_http: bool = False
+
+    def objection(self, nomad: ApiSettings) -> str:
+        """Return why the caller's token must not be sent there; "" if it may."""
+        if nomad.token and not self.is_named:
+            return (
+                f"The history at {self.url} was not read, because that would send your token there. "
+                "To read it, add `-f outrider.yaml` or set OUTRIDER_HISTORY to that URL."
+            )
+        if self._is_clear_text(nomad) and nomad.address.startswith("https:") and not self.allows_http:
+            return (
+                f"The history at {self.url} was not read, because your token would travel unencrypted. "
+                "Use an HTTPS proxy or an SSH tunnel, or add --history-over-http."
+            )
+        return ""
+
+    def read(self, nomad: ApiSettings, region: str, namespace: str, job: str) -> History:
+        """Return the history of a job. If it cannot be read, it is empty and has a note."""
+        if objection := self.objection(nomad):
+            return noted(objection)
+        place = {"cluster": self.cluster, "region": region, "namespace": namespace, "job": job}
+        try:
+            # Only the token: the login and the certificates are for Nomad.
+            with NomadApi(ApiSettings(address=self.url, token=nomad.token, timeout_seconds=TIMEOUT_SECONDS)) as api:
+                params = {name: value for name, value in place.items() if value}
+                history: History = api.get("/history", params, decode=msgspec.json.Decoder(History).decode).value
+        except ApiError as error:
+            history = noted(f"The history at {self.url} was not read: {error.body.strip()[:300]} ({error.status}).")
+        except ApiUnreachable as error:
+            history = noted(f"The history was not read: {error}")
+        except ApiFailure:
+            history = noted(f"The history was not read: {self.url} does not answer like `outrider serve`.")
+        history = history or noted(f"The history was not read: {self.url} sent an empty answer.")
+        if self._is_clear_text(nomad):
+            history.notes.append(f"Your token was sent unencrypted to {self.url}.")
+        return history
+
+    def _is_clear_text(self, nomad: ApiSettings) -> bool:
+        parts = urlsplit(self.url)
+        return bool(nomad.token) and parts.scheme != "https" and not is_loopback(parts.hostname or "")
+
+
+def noted(*notes: str) -> History:
+    """Return a history that has only *notes*."""
+    return History(allocations=[], evaluations=[], logs=[], notes=list(notes))

@@ -1,0 +1,77 @@
+"""How long `outrider why` takes, from its start to its exit, on a real Nomad with ACLs and 5,000 jobs. The aim is 2 s.
+
+One job crashes. No client has room for the others, so each has a blocked evaluation and a record in the history.
+Run: `python -m tests.bench.why_bench [NOMAD]`.
+"""
+
+import os
+import resource
+import signal
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from pathlib import Path
+
+from compose.drill.jobs import job, with_job
+from compose.drill.pause import Pause
+from compose.drill.randomized.stage import StageSettings
+from compose.local.settings import default_agent_command
+from compose.tools import TOOLS_FOLDER
+from telemetry.clock import SystemClock
+from telemetry.nomad_api import NomadApi
+from tests.bench.figures import figure
+from tests.why.proof import PORTS, OneServer
+
+JOBS, RUNS, AIM_SECONDS = 5_000, 9, 2.0
+CRASHES = ("/bin/sh", "-c", "echo no database >&2; sleep 2; exit 3")
+
+
+def measure(name, server, words, expected):
+    """Print the median and the longest time of the command, and the median of its CPU time."""
+    environment = {"NOMAD_ADDR": server.address, "NOMAD_TOKEN": server.token, "PATH": os.environ["PATH"]}
+    command = [*default_agent_command(), "why", "--history", f"http://127.0.0.1:{PORTS + 7}", *words]
+    seconds, cpu = [], []
+    for _ in range(RUNS):
+        began, used = time.perf_counter(), sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2])
+        done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False, timeout=120)
+        seconds.append(time.perf_counter() - began)
+        cpu.append(sum(resource.getrusage(resource.RUSAGE_CHILDREN)[:2]) - used)
+        assert expected in done.stdout, done.stdout + done.stderr
+        assert "was not read" not in done.stdout, done.stdout
+    print(figure(f"why.{name}.median", statistics.median(seconds), "s", AIM_SECONDS))
+    print(figure(f"why.{name}.worst", max(seconds), "s", AIM_SECONDS))
+    print(figure(f"why.{name}.cpu", statistics.median(cpu), "s"))
+
+
+def main():
+    """Print the figures."""
+    fetch = ["compose/fetch-nomad", "1.11.3"]
+    nomad = Path(sys.argv[1] if sys.argv[1:] else subprocess.check_output(fetch, text=True).strip()).absolute()
+    with tempfile.TemporaryDirectory(prefix="why-") as folder:
+        settings = StageSettings(directory=Path(folder), ports=PORTS, tools=TOOLS_FOLDER.absolute(), nomad=nomad)
+        pause = Pause(SystemClock())
+        stage = OneServer(settings, pause, SystemClock())
+        try:
+            stage.open()
+            for name in ("prometheus", "alertmanager", "receiver", "client-2", "client-3"):
+                stage.send(name, signal.SIGINT)
+            [server] = stage.servers.values()
+            with NomadApi(server) as api:
+                for number in range(JOBS - 1):
+                    api.put("/v1/jobs", with_job(job(f"job-{number}", memory_mb=4_000_000), Datacenters=["*"]))
+                api.put("/v1/jobs", with_job(job("crashes", command=CRASHES), Datacenters=["*"]))
+                pending = {"status": "pending", "per_page": 1}
+                assert pause.until(lambda: not api.get("/v1/evaluations", pending).value, 600)
+                assert pause.until(lambda: "Restarting" in api.get_text("/v1/job/crashes/allocations"), 600)
+            pause(10)
+            measure("crash", server, ["crashes"], "no database")
+            measure("no_room", server, ["job-2500"], "No room")
+            measure("cluster", server, [], "no room")
+        finally:
+            stage.close()
+
+
+if __name__ == "__main__":
+    main()
