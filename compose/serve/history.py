@@ -115,8 +115,8 @@ def _why_no_logs(theirs: ExporterSettings, namespace: str) -> str:
         if is_refusal(error):
             return f'The history has log lines, but your token does not have `read-logs` in namespace "{namespace}".'
     return (
-        f'The history has log lines, but no task in namespace "{namespace}" has a log with which Nomad could test your '
-        "token. Use a management token."
+        f'The history has log lines, but your token cannot be checked, because no task in namespace "{namespace}" has a '
+        "log. Use a management token."
     )
 
 

@@ -78,7 +78,7 @@ def _state(evidence: Evidence, verdicts: list[Verdict]) -> Answer:
         state = f"{name} has been stopped since {moment(job.SubmitTime / NANOSECONDS, now)}."
         return Answer(state=state, is_well=False, kind=Kind.STOPPED.value, cause=cause)
     if (job.Periodic or job.ParameterizedJob) and not evidence.run:
-        return Answer(state=f"{name} has no run that Nomad or the history knows of.", is_well=True)
+        return Answer(state=f"{name} has no runs in Nomad or in the history.", is_well=True)
     if evidence.later_runs:
         state = f'{name} is healthy. Runs that have finished since run "{evidence.run}" failed: {evidence.later_runs}.'
         return Answer(state=state, is_well=True)
@@ -205,7 +205,7 @@ def _stderr(
         return (), ()
     kept = evidence.logs.get((allocation.ID, task), "")
     if allocation.ID in evidence.collected:
-        text, note = "", "Garbage collection has removed the task's logs, and the history sent none."
+        text, note = "", "Garbage collection has removed the task's logs, and the history returned no log lines."
     else:
         text, note = read(allocation, task)
     # After a restart that worked, the end of stderr is about the present run.
