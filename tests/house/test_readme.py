@@ -10,7 +10,7 @@ from compose.settings.file import load_settings, parse_settings
 ROOT = Path(__file__).parents[2]
 README = (ROOT / "README.md").read_text(encoding="utf-8")
 SETTINGS = (ROOT / "compose/SETTINGS.md").read_text(encoding="utf-8")
-PAGES = ("SETTINGS", "ON_CALL", "DASHBOARDS", "LOCAL")
+PAGES = ("SETTINGS", "ON_CALL", "DASHBOARDS", "LOCAL", "BACKENDS")
 MAKEFILE = (ROOT / "Makefile").read_text(encoding="utf-8")
 
 
