@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-PAGES = {"alerts_page.py", "receivers_page.py", "checks.py", "render.py"}
+PAGES = {"alerts_page.py", "rules_page.py", "receivers_page.py", "checks.py", "render.py"}
 """They write the pages of this repository, for `make generated`."""
 
 
