@@ -94,10 +94,10 @@ class Traces:
         self._seen: dict[Key, _Seen] = {}
         self._told: set[tuple[str, str]] = set()
 
-    def begin(self, at: float) -> None:
-        """Start over for a fault that begins *at*."""
+    def begin(self, at: float, *, keeps_received: bool = False) -> None:
+        """Start over for a fault that begins *at*. With *keeps_received*, earlier notifications count against it."""
         self._began = at
-        self._seen = {}
+        self._seen = {key: seen for key, seen in self._seen.items() if keeps_received and seen.received_at}
 
     def polled(self, at: float, alerts: Iterable[ActiveAlert]) -> None:
         """Take what Prometheus said *at*."""
@@ -208,10 +208,10 @@ class Observer:
             self._thread = None
         self._session.close()
 
-    def begin(self, at: float) -> None:
-        """Start over for a fault that begins *at*, Unix seconds."""
+    def begin(self, at: float, *, keeps_received: bool = False) -> None:
+        """Start over for a fault that begins *at*, Unix seconds; see `Traces.begin`."""
         with self._lock:
-            self._traces.begin(at)
+            self._traces.begin(at, keeps_received=keeps_received)
 
     def traces(self) -> tuple[Trace, ...]:
         """Return everything since the fault began."""

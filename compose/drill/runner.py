@@ -140,9 +140,10 @@ class FaultRunner:
         rounds = (view.times.scrape_interval_seconds + view.times.evaluation_interval_seconds for view in self._views)
         phase = rng.uniform(0.0, min(max(rounds), _PHASE_SECONDS_MAX))
         began = self._clock.wall() + phase
-        # Observing starts before the wait, so that no notification between two faults goes unjudged.
+        # Observing starts before the wait, and a stack's first fault also answers for its start: nothing goes unjudged.
+        is_first = self._has_stacks and math.isinf(self._restored_at)
         for view in self._views:
-            view.observer.begin(began)
+            view.observer.begin(began, keeps_received=is_first)
         stage.wait(phase)
         try:
             fault.action.inject(stage)

@@ -102,9 +102,9 @@ class PlayedStage:
 
     # The observer's part.
 
-    def begin(self, at):
+    def begin(self, at, *, keeps_received):
         self.began = at
-        self.traces_of.begin(at)
+        self.traces_of.begin(at, keeps_received=keeps_received)
 
     def traces(self):
         return self.traces_of.traces()

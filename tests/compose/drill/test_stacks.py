@@ -22,6 +22,7 @@ from compose.drill.runner import FaultRunner
 from compose.drill.stacks.layout import MONITORING, PORTS, STORAGE, Layout, scraper_of
 from compose.drill.stacks.running import layouts, watched_by
 from compose.drill.stacks.table import STACKS
+from compose.local.receiver import Alert, Notification, Record
 from compose.local.settings import LocalSettings
 from telemetry.clock import ManualClock
 from tests.compose.drill.randomized.test_promises import life, over, page, record
@@ -103,6 +104,19 @@ def test_a_notification_just_before_the_fault_is_unexpected():
     early = Played("NomadNoLeader", pending=-0.9, firing=-0.9, told=-0.9, over=-0.1, told_over=1.0)
 
     assert {"one": Verdict.UNEXPECTED} == results(("one", 0.0, [early, PAGE]))
+
+
+def test_a_notification_during_the_start_counts_against_the_first_fault_alone():
+    """A new stack that watches a healthy cluster must notify nobody."""
+    clock = ManualClock()
+    stage = PlayedStage(clock=clock)
+    alerts = [Alert(status=status, labels={"alertname": LOST}) for status in ("firing", "resolved")]
+    stage.traces_of.received(Record(clock.wall(), Notification(status="firing", alerts=alerts)))
+    runner = FaultRunner(stage, clock, [SimpleNamespace(name="one", rules=stage.rule_settings(), observer=stage)])
+
+    runs = [runner.run(fault(), number, random.Random(1)) for number in (1, 2)]
+
+    assert [Verdict.UNEXPECTED, Verdict.OK] == [run.verdict for run in runs]
 
 
 @pytest.mark.parametrize(
