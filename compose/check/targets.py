@@ -45,7 +45,7 @@ def from_build(facts: Facts) -> str:
     """Return the words that say how to add a generated scrape job."""
     if facts.backend.is_plain_prometheus:
         return "with `outrider build --apply --merge-prometheus YOURS.yml`"
-    return "from generated/prometheus.yml to your scraper"
+    return "from generated/fragments/scrape_configs.yml to your scraper"
 
 
 def selector_of(role: str, dialect: Dialect) -> str:

@@ -83,7 +83,9 @@ def _about_prometheus(found: Found) -> Iterator[str]:
     if not scraping.interval_seconds:
         yield f"note: the scrape job {jobs} has too few samples to show its interval; run this command again in two minutes"
     adds = (
-        "`outrider build --merge-prometheus` adds" if prometheus.takes_merged_file else "generated/prometheus.yml has"
+        "`outrider build --merge-prometheus` adds"
+        if prometheus.takes_merged_file
+        else "generated/fragments/scrape_configs.yml has"
     )
     for name in prometheus.unscraped:
         yield f"note: {prometheus.url} does not scrape {name.capitalize()}; {adds} the scrape job"
@@ -105,5 +107,5 @@ def next_steps(found: Found, file: Path) -> Iterator[str]:
     yield f"  outrider build -f {named}{merges}{' --apply' if merges else ''}"
     if by_hand:
         yield "  # load generated/rules/nomad.yml into your ruler"
-        yield "  # add the jobs of generated/prometheus.yml that your scraper does not have yet"
+        yield "  # add the jobs of generated/fragments/scrape_configs.yml that your scraper does not have yet"
     yield f"  outrider check -f {named}"
