@@ -375,7 +375,11 @@ SERVER_DOWN = AlertSpec(
     unless on (cluster, region, instance) outrider:server_left
     """,
     verdict=VerdictForm(
-        expr=warned("outrider_verdict_server_down", "server"),
+        # This verdict comes later than that of a lost quorum, so it would outlast the page that inhibits it.
+        expr=f"""
+        {warned("outrider_verdict_server_down", "server")}
+        unless on (cluster, region) {warned("outrider_verdict_quorum_lost")}
+        """,
         onset=after(_GOSSIP_SECONDS + verdicts.RESTART_SECONDS),
         description="""
         Bring this server back before another one fails. `outrider serve` has been unable to reach the server for longer

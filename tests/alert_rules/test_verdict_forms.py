@@ -41,6 +41,12 @@ HISTORIES = {
         ".xx.",
         "s2",
     ),
+    "a server without a quorum": (
+        "NomadServerDown",
+        {LOST: "0 1 1 0 0", 'outrider_verdict_server_down{instance="e",server="s2"}': "0 1 1 0 0"},
+        ".....",
+        "s2",
+    ),
     "a client": ("NomadClientDown", {DOWN: "_ 1 1 0 0"}, "..xx.", "c1"),
     "many clients": ("NomadManyClientsDown", {CLIENTS: "20x5", CLIENTS_DOWN: "0 3 4 stale 0 0"}, "..xxx.", None),
     "one of two clients": ("NomadManyClientsDown", {CLIENTS: "2x2", CLIENTS_DOWN: "1x2"}, "...", None),
