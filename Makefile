@@ -185,7 +185,7 @@ drill-stacks: $(RUNS) ## Make eight faults on real Nomad agents that VictoriaMet
 	@$(BIN)/python -m compose.drill.stacks.programs .outrider/stacks
 	@program=$$(compose/fetch-nomad $(VERSION)) && set -- --nomad "$$program" --tools .outrider/stacks --stack victoriametrics && \
 		$(BIN)/outrider drill $(ONLY) "$$@" --stack agents --stack slow --stack delayed --servers 3 --clients 3 --repeat 3 --lanes 3 $(ARGS) && \
-		$(BIN)/outrider drill --random $(SEED) "$$@"
+		$(BIN)/outrider drill --random $(SEED) "$$@" --stack victoriametrics-resend
 
 why-proof: $(TESTS) tools ## Make the random drill's failures on a real Nomad, as root, and score `outrider why`: make why-proof SEED="7 8"
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.why.proof $(or $(SEED),1) --nomad "$$program"

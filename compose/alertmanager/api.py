@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import UTC, datetime
 from typing import Any
+from urllib.parse import urlencode
 
 import requests
 import urllib3
@@ -102,6 +103,13 @@ class Alertmanagers:
     def end_silence(self, silence_id: str) -> None:
         """End a silence now."""
         self._ask("DELETE", f"/api/v2/silence/{silence_id}")
+
+    def validity_seconds(self, alert: str) -> float | None:
+        """Return for how long the last sending of *alert* is valid; the shortest of several, None if it does not fire."""
+        query = urlencode({"filter": f'alertname="{alert}"'})
+        found = json.loads(self._ask("GET", f"/api/v2/alerts?{query}"))
+        spans = (_moment(each["endsAt"]) - _moment(each["updatedAt"]) for each in found)
+        return min((span.total_seconds() for span in spans), default=None)
 
     def status(self) -> Any:
         """Return the version, the peers and the loaded configuration as the API gives them; None for another answer."""

@@ -296,6 +296,8 @@ class AlertmanagerFacts:
     url: str
     error: str = ""
     routing: Routing | None = None
+    validity_seconds: float | None = None
+    """For how long it keeps Watchdog if the ruler does not send it again; None if it does not have that alert."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

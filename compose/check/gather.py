@@ -8,6 +8,7 @@ from http import HTTPStatus
 from typing import Any
 
 from alert_rules.backend import Kind
+from alert_rules.settings import WATCHDOG
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from compose.alertmanager.notified import read_routing
 from compose.api_access import named, token_remedy
@@ -233,8 +234,11 @@ def _relabelling(ask: Callable[..., Any]) -> dict[str, Any]:
 def ask_alertmanager(url: str) -> AlertmanagerFacts:
     """Return what the Alertmanager at *url* has loaded; an error is said in the facts, never raised."""
     try:
-        return AlertmanagerFacts(url=url, routing=read_routing(Alertmanagers([url]).status()))
+        facts = AlertmanagerFacts(url=url, routing=read_routing(Alertmanagers([url]).status()))
     except YamlError as error:
         return AlertmanagerFacts(url=url, error=f"the configuration cannot be read: {error}")
     except (AlertmanagerError, ValueError) as error:
         return AlertmanagerFacts(url=url, error=str(error))
+    with suppress(AlertmanagerError, ValueError, LookupError, TypeError):
+        return replace(facts, validity_seconds=Alertmanagers([url]).validity_seconds(WATCHDOG))
+    return facts

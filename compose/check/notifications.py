@@ -7,6 +7,9 @@ from compose.check.check import Check, Seen
 from compose.check.facts import AlertmanagerFacts, Facts
 from telemetry.finding import Weight
 
+_VALIDITY_SECONDS_MIN = 120.0
+"""Longer than a restart of the ruler. Prometheus makes each alert valid for 240 s."""
+
 
 def _answering(facts: Facts) -> Sequence[AlertmanagerFacts]:
     return [alertmanager for alertmanager in facts.alertmanagers if alertmanager.routing is not None]
@@ -44,6 +47,12 @@ def _sends(url: str, facts: Facts) -> Iterator[Seen]:
             yield Seen(Weight.ERROR, url, "no Alertmanager is configured in this Prometheus")
 
 
+def _expiry(alertmanager: AlertmanagerFacts, _: Facts) -> Iterator[Seen]:
+    seconds = alertmanager.validity_seconds
+    if seconds is not None and seconds < _VALIDITY_SECONDS_MIN:
+        yield Seen(Weight.WARNING, alertmanager.url, f"alerts expire {seconds:.0f} s after vmalert has last sent them")
+
+
 NOTIFICATION_CHECKS = (
     Check(
         name="receivers",
@@ -60,5 +69,13 @@ NOTIFICATION_CHECKS = (
         remedy="Add Alertmanager under `alerting` in the Prometheus configuration. See generated/prometheus.yml for an example.",
         subjects=_senders,
         look=_sends,
+    ),
+    Check(
+        name="alert-expiry",
+        what="Alertmanager keeps the alerts of vmalert for two minutes or longer.",
+        why='If vmalert or VictoriaMetrics is down until the alerts expire, Alertmanager sends "resolved" for every open alert.',
+        remedy="Start vmalert with `-rule.resendDelay=1m`.",
+        subjects=lambda facts: _answering(facts) if facts.backend.kind is Kind.VICTORIAMETRICS else (),
+        look=_expiry,
     ),
 )

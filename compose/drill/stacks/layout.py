@@ -15,7 +15,7 @@ from compose.local.settings import LOOPBACK, LocalSettings
 from compose.settings.file import Settings, parse_settings
 from telemetry.scrape.duration import format_duration
 
-PORTS = 50
+PORTS = 40
 """For one stack: four programs, and a scraper and a relay for each host of the largest cluster."""
 STORAGE, VMALERT, ALERTMANAGER, RECEIVER = "storage", "vmalert", "alertmanager", "receiver"
 MONITORING = "monitoring"
@@ -136,7 +136,7 @@ class Layout:
         }
 
     def _victoria(self, find: Callable[[str], Path]) -> dict[str, Command]:
-        """Only addresses and paths are given, so that every other flag has its default."""
+        """Flags other than addresses and paths have their defaults, unless the stack names them."""
         scraper, storage = scraper_of(MONITORING), self.url(STORAGE)
         flags = {
             STORAGE: (
@@ -156,6 +156,7 @@ class Layout:
                 *(f"-{name}.url={storage}" for name in ("datasource", "remoteWrite", "remoteRead")),
                 f"-notifier.url={self.url(ALERTMANAGER)}",
                 f"-external.url={self.url(VMALERT)}",
+                *self.stack.vmalert_flags,
             ),
         }
         return {name: (*map(str, words), f"-httpListenAddr={self._address(name)}") for name, words in flags.items()}

@@ -24,6 +24,7 @@ class Stack:
     what: str
     scrapers: Scrapers = Scrapers.NONE
     is_victoria: bool = False
+    vmalert_flags: tuple[str, ...] = ()
     delay_seconds: float = 0.0
     """How far in the past Prometheus evaluates its rules."""
     settings: Mapping[str, object] = field(default_factory=dict, hash=False)
@@ -38,6 +39,14 @@ STACKS = {
             what="VictoriaMetrics, vmagent and vmalert, with their default flags.",
             scrapers=Scrapers.ONE,
             is_victoria=True,
+            settings={"backend": "victoriametrics"},
+        ),
+        Stack(
+            name="victoriametrics-resend",
+            what="The same, but Alertmanager keeps vmalert's alerts for four minutes, as it keeps those of Prometheus.",
+            scrapers=Scrapers.ONE,
+            is_victoria=True,
+            vmalert_flags=("-rule.resendDelay=1m",),
             settings={"backend": "victoriametrics"},
         ),
         Stack(

@@ -1,5 +1,6 @@
 """`check`, `configure`, `top` and `runbook` against back ends that do not scrape, and so list no targets."""
 
+import json
 import re
 from contextlib import ExitStack
 from urllib.parse import urlsplit
@@ -13,9 +14,9 @@ from compose.commands.runbook import runbook_command
 from compose.commands.top import top_command
 from compose.settings.file import load_settings
 from telemetry.clock import SystemClock
-from tests.compose.check.fakes import serving
+from tests.compose.check.fakes import Answer, serving
 from tests.compose.check.test_check_command import World, data
-from tests.compose.configure.test_configure_command import configure, own_agent
+from tests.compose.configure.test_configure_command import ALERTMANAGER, configure, own_agent
 from tests.facts_in_text import Says
 
 AGENTS = {"s1": "server", "s2": "server", "s3": "server", "c1": "client", "c2": "client"}
@@ -151,6 +152,17 @@ def test_rules_are_read_from_vmalert_if_the_settings_name_it(stack, tmp_path):
 
     assert Says("vmalert has not loaded", "backend.ruler") == before.stdout
     assert 0 == after.exit_code, after.output
+
+
+@pytest.mark.parametrize(("ends", "is_found"), [("12:00:20", True), ("12:04:00", False)])
+def test_alerts_that_expire_during_a_restart_of_vmalert_are_a_finding(stack, tmp_path, ends, is_found):
+    """With its default flags, vmalert makes an alert valid for four evaluations."""
+    watchdog = [{"updatedAt": "2026-01-01T12:00:00.000Z", "endsAt": f"2026-01-01T{ends}.000Z"}]
+    alertmanager = stack.enter_context(serving(ALERTMANAGER | {"/api/v2/alerts": Answer(json.dumps(watchdog))}))
+
+    done = watched(stack, tmp_path, Kind.VICTORIAMETRICS, "backend: victoriametrics", f"alertmanager: {alertmanager}")
+
+    assert is_found == (Says("expire 20 s", "-rule.resendDelay=1m") == done.check().stdout)
 
 
 def test_commands_log_in_to_the_address_in_the_settings_and_to_no_other(stack, tmp_path):
