@@ -483,13 +483,13 @@ class StopWrites(Action):
     """No sample reaches the storage, while the cluster is healthy."""
 
     def inject(self, stage: Stage) -> None:
-        """Refuse remote writes, and pause a Prometheus that scrapes for itself."""
+        """Refuse remote writes, and kill a Prometheus that scrapes for itself."""
         local(stage).stop_writes()
 
     def heal(self, stage: Stage) -> None:
         """Let samples through again."""
         stage.mend()
-        stage.resume()
+        stage.revive()
 
 
 @dataclass(frozen=True, slots=True)

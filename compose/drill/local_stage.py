@@ -326,11 +326,11 @@ class LocalStage(Watched):
             stack.resume()
 
     def stop_writes(self) -> None:
-        """Let no sample reach the storage, until `mend` and `resume`."""
+        """Let no sample reach the storage, until `mend` and `revive`."""
+        if not self.stacks:
+            raise Unable("this fault is for remote write: try it with --stack victoriametrics")
         for stack in self.stacks:
             stack.stop_writes()
-        if not self.stacks:
-            self.pause(LocalRole.PROMETHEUS.value)
 
     def isolate(self, *names: str) -> None:
         """Cut each of *names* from every other server and from all clients: a cable pulled out."""

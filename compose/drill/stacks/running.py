@@ -104,10 +104,10 @@ class RunningStack:
         self._writes.cut_pairs([(PROMETHEUS, host) for host in hosts if host in self.layout.hosts], Cut.BLACKHOLE)
 
     def stop_writes(self) -> None:
-        """Refuse every remote write. A Prometheus that scrapes for itself is paused instead."""
+        """Refuse every remote write. A Prometheus that scrapes for itself is killed instead, until `revive`."""
         self._writes.cut_pairs([(PROMETHEUS, host) for host in self.layout.hosts], Cut.REFUSE)
         if not self.layout.hosts:
-            self._table.signal(STORAGE, signal.SIGSTOP)
+            self._table.signal(STORAGE, signal.SIGKILL)
 
     def mend(self) -> None:
         """Let every scraper write again."""
