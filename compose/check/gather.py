@@ -162,12 +162,12 @@ def ask_prometheus(
 
 
 def _clock_seconds(client: Prometheus, clock: Clock) -> float:
-    """Return how far the clock of *client* is ahead of ours."""
+    """Return how far the clock of *client* is ahead of ours at least: a slow answer must not look like a wrong clock."""
     before = clock.wall()
     data = client.read("query", {"query": "time()"})
     # VictoriaMetrics answers with a vector. Its value is 30 s old, and its timestamp is cut to a second.
     moment = float(data["result"][0]["value"][0]) + 0.5 if data["resultType"] == "vector" else float(data["result"][1])
-    return moment - (before + clock.wall()) / 2
+    return moment - min(max(moment, before), clock.wall())
 
 
 def _head_series(client: Prometheus) -> int | None:

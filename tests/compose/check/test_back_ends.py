@@ -33,7 +33,8 @@ PECULIAR = {
 
 
 def back_end(kind, rules=None, agents=AGENTS, *, interval=5, ages=None):
-    """Return the paths of a back end that has the series of *agents*; *rules* returns the settings of its rules."""
+    """Return the paths of a back end that has the series of *agents*; *rules* are the settings of its rules."""
+    needed = series_of_agents(rules) if rules else ()
     ups = [
         {"job": f"nomad-{role}", "cluster": "demo", "region": "global", "instance": name, "role": role}
         for name, role in (agents | {"serve": "exporter"}).items()
@@ -52,7 +53,7 @@ def back_end(kind, rules=None, agents=AGENTS, *, interval=5, ages=None):
             moments = [number * interval + 0.003 * (number % 2) for number in (0, 1, 2, 9, 10)]
             return data({"resultType": "matrix", "result": [{"metric": {}, "values": [[at, "1"] for at in moments]}]})
         if text.startswith("count by (__name__)"):
-            return vector(({"__name__": name}, len(agents)) for name in series_of_agents(rules()))
+            return vector(({"__name__": name}, len(agents)) for name in needed)
         known = {
             "up": [(each | {"__name__": "up"}, 1) for each in ups],
             "time() - timestamp(up)": [(each, (ages or {}).get(each["instance"], 1)) for each in ups],
@@ -60,11 +61,11 @@ def back_end(kind, rules=None, agents=AGENTS, *, interval=5, ages=None):
         return vector(known.get(text, []))
 
     def loaded():
-        bodies = [{"name": name, "query": expr} for name, expr in written_rules(rules())]
-        return data({"groups": [{"name": "g", "interval": rules().times.evaluation_interval_seconds, "rules": bodies}]})
+        bodies = [{"name": name, "query": expr} for name, expr in written_rules(rules)]
+        return data({"groups": [{"name": "g", "interval": rules.times.evaluation_interval_seconds, "rules": bodies}]})
 
     paths = {name: data(body) for name, body in PECULIAR[kind].items()} | {"query": query}
-    paths |= {"rules": loaded} if rules else {}
+    paths |= {"rules": loaded()} if rules else {}
     prefix = "/prometheus" if kind is Kind.MIMIR else ""
     return {f"{prefix}/api/v1/{name}": answer for name, answer in paths.items()} | {
         "/api/v1/status/buildinfo": paths["status/buildinfo"]
@@ -85,7 +86,7 @@ def stack():
 def watched(stack, folder, kind, *more, login=None, **peculiar):
     """Return five agents, and settings with the lines *more* that name such a back end."""
     made = World(stack, folder, more=[SERVE, *more])
-    made.paths = back_end(kind, lambda: made.rules, **peculiar)
+    made.paths = back_end(kind, made.rules, **peculiar)
     made.url = stack.enter_context(serving(made.paths, login=login)) + "/prometheus" * (kind is Kind.MIMIR)
     made.file.write_text(re.sub(r"prometheus: .*", f"prometheus: {made.url}", made.file.read_text()))
     return made

@@ -102,7 +102,7 @@ class PlayedStage:
 
     # The observer's part.
 
-    def begin(self, at, *, keeps_received):
+    def begin(self, at, *, keeps_received=False):
         self.began = at
         self.traces_of.begin(at, keeps_received=keeps_received)
 
