@@ -47,9 +47,9 @@ def _sends(url: str, facts: Facts) -> Iterator[Seen]:
             yield Seen(Weight.ERROR, url, "no Alertmanager is configured in this Prometheus")
 
 
-def _expiry(alertmanager: AlertmanagerFacts, _: Facts) -> Iterator[Seen]:
+def _expiry(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
     seconds = alertmanager.validity_seconds
-    if seconds is not None and seconds < _VALIDITY_SECONDS_MIN:
+    if facts.backend.kind is Kind.VICTORIAMETRICS and seconds is not None and seconds < _VALIDITY_SECONDS_MIN:
         yield Seen(Weight.WARNING, alertmanager.url, f"alerts expire {seconds:.0f} s after vmalert has last sent them")
 
 
@@ -75,7 +75,7 @@ NOTIFICATION_CHECKS = (
         what="Alertmanager keeps the alerts of vmalert for two minutes or longer.",
         why='If vmalert or VictoriaMetrics is down until the alerts expire, Alertmanager sends "resolved" for every open alert.',
         remedy="Start vmalert with `-rule.resendDelay=1m`.",
-        subjects=lambda facts: _answering(facts) if facts.backend.kind is Kind.VICTORIAMETRICS else (),
+        subjects=_answering,
         look=_expiry,
     ),
 )
