@@ -70,15 +70,12 @@ def rule_set(settings: RuleSettings) -> RuleSet:
     ):
         rule = spec.rule(settings, _hold_seconds(spec, alerts, settings))
         rule = slowed(rule, settings) if settings.needs_verdicts else rule
-        alerts[spec.alert] = (
-            portable(spec, rule, recording, settings)
-            if settings.is_portable
-            else _stateful(spec, rule, alerts, settings)
-        )
+        if settings.is_portable:  # that form counts every link of a chain
+            alerts[spec.alert] = portable(spec, rule, recording, settings)
+        else:
+            rule = _stateful(spec, rule, alerts, settings)
+            alerts[spec.alert] = replace(rule, onset=rule.onset.plus(evaluations=_crossings(rule, recording)))
     alerts[DEAD_MANS_SWITCH.alert] = DEAD_MANS_SWITCH.rule(settings, 0.0)
-    if not settings.is_portable:  # that form counts every link of a chain
-        for name, rule in alerts.items():
-            alerts[name] = replace(rule, onset=rule.onset.plus(evaluations=_crossings(rule, recording)))
     return RuleSet(recording=tuple(recording), alerts=tuple(alerts.values()))
 
 

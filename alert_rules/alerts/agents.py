@@ -80,7 +80,7 @@ FROZEN = AlertSpec(
     )
     """,
     onset=budget.WINDOW,
-    hold_seconds=75.0,
+    hold_seconds=80.0,
     hold_why="Lets NomadMetricsMissing and NomadScrapeSlow fire first.",
     numbers=(
         Number(

@@ -428,7 +428,7 @@ SERVER_UNHEALTHY = AlertSpec(
     )
     """,
     onset=budget.JUDGED,
-    hold_seconds=215.0,
+    hold_seconds=220.0,
     hold_why="Lets the alerts about a dead server or slow followers fire first. A new server also has no vote until"
     " it has been stable for ten seconds.",
     keep_firing_seconds=KEPT_SECONDS,

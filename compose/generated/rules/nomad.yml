@@ -1264,7 +1264,7 @@ groups:
         unless on (cluster, region) outrider:inhibited:NomadServerUnhealthy{cluster="demo"}
       )
       or outrider:kept_open:NomadServerUnhealthy{cluster="demo"}
-    for: 3m35s
+    for: 3m40s
     keep_firing_for: 10s
     labels:
       severity: warning
@@ -2330,7 +2330,7 @@ groups:
         unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadMetricsMissing|NomadScrapeSlow", alertstate="firing"}
       )
       or outrider:kept_open:NomadMetricsFrozen{cluster="demo"}
-    for: 1m15s
+    for: 1m20s
     keep_firing_for: 10s
     labels:
       severity: warning
