@@ -23,6 +23,7 @@ class Group(Enum):
     SERVERS = "Single servers that are down or unhealthy, and the number of servers."
     ELECTIONS = "Elections and the leader's lease."
     RAFT = "The speed of Raft, and its log."
+    STARTING = "What keeps tasks from starting while a region has a leader, and the test job."
     PLANS = "The speed of the scheduler, and its plans."
     SCHEDULER = "Evaluations that wait, hang or fail."
     REGIONS = "Connections to other regions and to Consul."

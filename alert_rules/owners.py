@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 
 from alert_rules.dialect import CLUSTER, INSTANCE, REGION, Dialect
-from telemetry.catalogue import exporter, verdicts, workload
+from telemetry.catalogue import conditions, exporter, verdicts, workload
 
 SEES_NO_JOB = "starting|denied|unreachable|no leader|unreadable"
 """The reasons of `outrider_jobs_blind` with which an exporter has no current view of any job."""
@@ -45,11 +45,24 @@ DENIED = "{{ denied }}"
 VOLUMES = "{{ volumes }}"
 """Stands for the volumes that a CSI plugin took with it, a sentence of its own; for nothing where there are none."""
 
-RUN = "{{ run }}"
-"""Stands for the last failed run of a batch job and the command for its logs; a parent job has no logs."""
+DRAINED = "{{ drained }}"
+"""Stands for the allocations that are left on a draining client, a sentence of its own."""
 
-WAIT = "{{ wait }}"
-"""Stands for the run of a batch job that has waited longest to start, and what it waits for."""
+RUN, RUN_LOGS = "{{ run }}", "{{ run logs }}"
+"""Stand for the last failed run of a batch job, and for the command for its logs; a parent job has no logs."""
+
+WAIT, WAIT_STATUS = "{{ wait }}", "{{ wait status }}"
+"""Stand for the run of a batch job that has waited longest and what it waits for, and for the command for its status."""
+
+STUCK = "{{ stuck }}"
+"""Stands for a note that a deployment is paused or waits for a promotion; for nothing if neither is so."""
+
+SECRETS = "{{ secrets }}"
+"""Stands for a note that the job gets no secret from Vault; for nothing if it does."""
+
+BLOCKED_JOBS, DOWN_CLIENTS = "{{ blocked jobs }}", "{{ down clients }}"
+UNSYNCED_AGENTS, VERSIONS = "{{ unsynced agents }}", "{{ versions }}"
+"""Stand for the first five things that an alert about a whole region counts, a sentence each."""
 
 GONE_SERVERS, UNHEARD_SERVERS = "{{ gone servers }}", "{{ unheard servers }}"
 """Stand for the servers that do not answer, and for those that are down or have no leader, a sentence each."""
@@ -194,16 +207,65 @@ _DETAILS = {
     RUN: _Detail(
         f"topk(1, {workload.RUNS_FAILED.name}{{@}})",
         _JOB,
-        "Last failure: {{ .Labels.reason }} in group {{ .Labels.task_group }}."
-        " `nomad alloc logs -stderr -namespace {{ .Labels.namespace }} -job {{ .Labels.run }}` shows the logs of that run.",
+        "Last failure: {{ .Labels.reason }} in group {{ .Labels.task_group }}.",
         "last failed run",
+    ),
+    RUN_LOGS: _Detail(
+        f"topk(1, {workload.RUNS_FAILED.name}{{@}})",
+        _JOB,
+        "`nomad alloc logs -stderr -namespace {{ .Labels.namespace }} -job {{ .Labels.run }}` shows the logs of that run.",
+        "command for its logs",
     ),
     WAIT: _Detail(
         f"topk(1, {workload.RUN_WAITING_SECONDS.name}{{@}})",
         _JOB,
-        "The run {{ .Labels.run }}{{ with .Labels.task_group }} (group {{ . }}){{ end }} is waiting: {{ .Labels.reason }}."
-        " `nomad job status -namespace {{ .Labels.namespace }} {{ .Labels.run }}` shows the details.",
+        "The run {{ .Labels.run }}{{ with .Labels.task_group }} (group {{ . }}){{ end }} is waiting: {{ .Labels.reason }}.",
         "waiting run",
+    ),
+    WAIT_STATUS: _Detail(
+        f"topk(1, {workload.RUN_WAITING_SECONDS.name}{{@}})",
+        _JOB,
+        "`nomad job status -namespace {{ .Labels.namespace }} {{ .Labels.run }}` shows the details.",
+        "command for its status",
+    ),
+    STUCK: _Detail(
+        f"topk(1, {workload.DEPLOYMENT_SECONDS.name}{{@, status=~'paused|promotion'}})",
+        _JOB,
+        '{{ if eq .Labels.status "paused" }}The deployment is paused.{{ else }}Healthy canaries wait for a promotion.{{ end }}',
+        "pause or promotion",
+    ),
+    SECRETS: _Detail(
+        f"topk(1, {workload.WITHOUT_SECRETS.name}{{@}})", _JOB, "A task of the job gets no secret from Vault.", "Vault"
+    ),
+    BLOCKED_JOBS: _Detail(
+        "topk(5, group by (namespace, exported_job) (nomad_nomad_job_summary_queued{@} > 0))",
+        _REGION,
+        "Job {{ .Labels.exported_job }} in namespace {{ .Labels.namespace }} waits for a client. ",
+        "up to five jobs",
+    ),
+    DOWN_CLIENTS: _Detail(
+        "topk(5, outrider:client_target_down{@})",
+        _REGION,
+        "Client {{ .Labels.instance }} is down. ",
+        "up to five clients",
+    ),
+    UNSYNCED_AGENTS: _Detail(
+        "topk(5, changes(nomad_client_consul_sync_failure{@}[1m]) > 0)",
+        _REGION,
+        "Agent {{ .Labels.instance }} is affected. ",
+        "up to five agents",
+    ),
+    VERSIONS: _Detail(
+        f"max by (server, version) ({exporter.SERVER_INFO.name}{{@}})",
+        _REGION,
+        "Server {{ .Labels.server }} runs {{ .Labels.version }}. ",
+        "version of each server",
+    ),
+    DRAINED: _Detail(
+        f"topk(1, {conditions.DRAIN_ALLOCATIONS.name}{{@, allocations!=''}})",
+        (*_REGION, "client"),
+        "They are {{ .Labels.allocations }}. `nomad node status {{ .Labels.node_id }}` shows their status.",
+        "allocations",
     ),
     VOLUMES: _Detail(
         f"topk(1, {exporter.CSI_VOLUMES_UNSCHEDULABLE.name}{{@}})",

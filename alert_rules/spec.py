@@ -26,11 +26,15 @@ _INDEX_SECONDS = 10.0
 OUTAGE = ("NomadQuorumLost", "NomadNoLeader")
 """What explains nearly everything else about the servers of a region."""
 
+NOT_SCHEDULING = ("NomadKeyringBroken", "NomadEvalBrokerPaused", "NomadNoSchedulerWorkers")
+"""What explains why a region that has a leader places no allocations."""
+
 KEPT_SECONDS = 10.0
 """How long a consequence outlasts its cause, so that its end is not swallowed with the cause's."""
 
 _CAUSES_IN_PLACE = 3
 """A list of more causes gets a name."""
+_WHY = " `outrider why` shows an overview of the cluster's problems."
 
 _NAME = re.compile(r"\$([a-z][a-z_]*)")
 _OF_TEMPLATES = frozenset({"labels", "value", "externalLabels"})
@@ -160,6 +164,11 @@ class AlertSpec:
     no_fault: str = ""
 
     @property
+    def is_about_a_cluster(self) -> bool:
+        """Whether it is about a cluster or its agents: not about a job, Prometheus or Alertmanager."""
+        return "$labels.cluster" in self.summary and "$labels.exported_job" not in self.summary
+
+    @property
     def own_panels(self) -> tuple[On, ...]:
         """*panels*, each with its dashboard."""
         return tuple(each if isinstance(each, On) else On(self.dashboard, each) for each in self.panels)
@@ -232,7 +241,7 @@ class AlertSpec:
             parts=() if settings.is_portable else tuple(parts),
             severity=choice.severity or self.severity,
             summary=filled(self.summary, texts, self.alert),
-            description=filled(self.description, texts, self.alert),
+            description=filled(self.description, texts, self.alert) + (_WHY if self.is_about_a_cluster else ""),
             onset=self.onset if isinstance(self.onset, Onset) else self.onset(Context(settings, values)),
             hold_seconds=hold_seconds,
             keep_firing_seconds=self.keep_firing_seconds,

@@ -1,6 +1,7 @@
 """`outrider exporter`: exports as `outrider_*` series what Nomad's own metrics lack.
 
-Reads the API of a region's servers and never writes. What it cannot read it does not say: an old value would look like
+Reads the API of a region's servers, and writes nothing but the optional test job.
+What it cannot read it does not say: an old value would look like
 a fresh one, and 0 like a lost leader; rules then stand on Nomad's own series, as without an exporter. Jobs are the
 exception: their last verdicts stay, beside a series that says that the exporter is blind.
 """

@@ -3,6 +3,7 @@
 from alert_rules import budget
 from alert_rules.alerts.blindness import EXPORTER_DOWN as EXPORTER_DOWN  # noqa: PLC0414, a released name
 from alert_rules.groups import Group
+from alert_rules.owners import VERSIONS
 from alert_rules.recording.evidence import SCRAPED, current
 from alert_rules.recording.rules import own
 from alert_rules.rule_types import Part
@@ -302,7 +303,8 @@ VERSION_SKEW = AlertSpec(
     description="""
     Upgrade all servers to the same version. They have run {{ $value }} different versions for longer than $hold, so an
     upgrade may have stopped halfway. Older servers may not understand what newer servers write.
-    """,
+    """
+    + VERSIONS,
     dashboard=FLEET,
     panels=("Server versions by region",),
     no_fault="Needs two versions of the agent.",

@@ -1,7 +1,7 @@
 """Alerts about the room that jobs have: for the work of a lost client, on disks, in memory and on the CPU."""
 
 from alert_rules import budget
-from alert_rules.alerts.jobs import OF_A_GROUP, group_summary
+from alert_rules.alerts.jobs import OF_A_GROUP, WHY_COMMAND, group_summary
 from alert_rules.groups import Group
 from alert_rules.recording.slow import SLOW_SECONDS
 from alert_rules.settings import Severity
@@ -10,6 +10,7 @@ from alert_rules.views import CLIENTS, JOB
 from telemetry.catalogue.metric import Unit
 
 _RECORDED = budget.SCRAPE.plus(seconds=SLOW_SECONDS)
+_STATE = f"{WHY_COMMAND} shows the state of the job."
 
 NO_SPARE_CLIENT = AlertSpec(
     alert="NomadNoRoomForLostClient",
@@ -140,10 +141,9 @@ MEMORY_FILLING = AlertSpec(
     description="""
     The task uses {{ $value | printf "%.0f" }} % of its memory limit, and its usage has grown for longer than $hold. At
     the limit, the kernel kills the task.
-    `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` lists the allocations, and
-    `nomad alloc status -stats ID` shows the usage of one. Raise the task's `memory`, or restart the task if it leaks
-    memory.
-    """,
+    """
+    f"{_STATE} `nomad alloc status -stats ID` shows the usage of an allocation. Raise the task's `memory`, or restart"
+    " the task if it leaks memory.",
     dashboard=CLIENTS,
     panels=("Task memory usage",),
     fault="memory-leak",
@@ -172,9 +172,9 @@ THROTTLED = AlertSpec(
     summary=_task_summary("is throttled by its CPU limit"),
     description="""
     The kernel has throttled the task for longer than $hold. It is throttled in {{ $value | printf "%.0f" }} % of its
-    CPU periods. `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` lists the allocations.
-    Raise the task's `cpu`, or set `cpu_hard_limit = false` to let it use idle CPU.
-    """,
+    CPU periods.
+    """
+    f"{_STATE} Raise the task's `cpu`, or set `cpu_hard_limit = false` to let it use idle CPU.",
     dashboard=CLIENTS,
     panels=("Task CPU usage",),
     no_fault="Only the docker driver limits CPU, and no receiver gets an alert of severity info.",
@@ -203,9 +203,9 @@ AT_MAXIMUM = AlertSpec(
     summary=group_summary("has reached its autoscaling maximum"),
     description="""
     The group has been at its maximum count for {{ $value | humanizeDuration }}, so the autoscaler cannot add
-    allocations. `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` lists the allocations.
-    Raise `max` in the group's `scaling` block if the cluster has capacity.
-    """,
+    allocations.
+    """
+    f"{_STATE} Raise `max` in the group's `scaling` block if the cluster has capacity.",
     is_owned=True,
     dashboard=JOB,
     panels=("Task groups", "CPU usage by allocation", "Memory usage by allocation"),

@@ -4,6 +4,7 @@ from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.dialect import ONLY_CLIENT_ROLE
 from alert_rules.groups import Group
+from alert_rules.owners import DOWN_CLIENTS, DRAINED
 from alert_rules.recording.evidence import current
 from alert_rules.recording.rules import UNLESS_OUT_OF_SERVICE
 from alert_rules.rule_types import Part
@@ -77,7 +78,8 @@ MANY_DOWN = AlertSpec(
     description="""
     Look for a common cause, such as a rack, a network or an update. {{ $value }} clients are down at the same time,
     which is at least $share of all clients. Nomad reschedules their allocations on other clients if there is capacity.
-    """,
+    """
+    + DOWN_CLIENTS,
     dashboard=CLIENTS,
     panels=(
         "Client availability",
@@ -193,7 +195,7 @@ NOT_READY = AlertSpec(
     """,
     dashboard=CLIENTS,
     panels=("Client availability", On(SCHEDULER, "Clients up without heartbeat")),
-    silenced_by=OUTAGE,
+    silenced_by=(*OUTAGE, "NomadKeyringBroken"),
     fault="cut-client-served",
 )
 
@@ -201,7 +203,8 @@ HEARTBEATS_MISSED = AlertSpec(
     alert="NomadHeartbeatsMissed",
     group=Group.HEARTBEATS,
     why="Nomad's count names no client, and one dead client can raise it several times. So while a client is or was"
-    " lately down, more clients must also answer scrapes than send heartbeats.",
+    " lately down, more clients must also answer scrapes than send heartbeats. A leader that is missing a root key"
+    " rejects heartbeats, and NomadKeyringBroken reports that.",
     expr="""
     outrider:heartbeats_missed > 0
     and (
@@ -215,6 +218,7 @@ HEARTBEATS_MISSED = AlertSpec(
           unless on (cluster, region) ALERTS{alertname="NomadClientNotReady", alertstate="firing"}
         )
     )
+    unless on (cluster, region) max_over_time(outrider_keyring_broken[$recent]) == 1
     """,
     onset=Onset(scrapes=1.2),
     hold_seconds=0.0,
@@ -297,8 +301,8 @@ INELIGIBLE = AlertSpec(
         ),
     ),
     onset=budget.SCRAPE,
-    hold_seconds=3_600.0,
-    hold_why="Maintenance usually takes less than an hour. After that the client may have been forgotten.",
+    hold_seconds=3_720.0,
+    hold_why="Maintenance usually takes less than an hour. Two more minutes let NomadDrainStuck fire first.",
     hold_is_stated=True,
     keep_firing_seconds=KEPT_SECONDS,
     severity=Severity.WARNING,
@@ -320,20 +324,25 @@ INELIGIBLE = AlertSpec(
 DRAIN_STUCK = AlertSpec(
     alert="NomadDrainStuck",
     group=Group.CLIENTS,
-    why="Nomad has no metric of drains. The count comes from Outrider's exporter or agent.",
+    why="Nomad has no metric of drains. The exporter names each draining client. Outrider's agent only counts them.",
     oldest_nomad=None,
     works_with_exporter=True,
-    expr="outrider:nodes_draining > 0",
-    onset=budget.SCRAPE,
+    expr="""
+    max by (cluster, region, client) (outrider_drain_allocations)
+    or on (cluster, region) label_replace(outrider:nodes_draining > 0, "client", "", "", "")
+    """,
+    keep_firing_seconds=60.0,
+    onset=Onset(scrapes=1, seconds=2 * LIST_SECONDS),
     hold_seconds=3_600.0,
     hold_why="The default deadline of a drain in Nomad.",
     hold_is_stated=True,
     severity=Severity.WARNING,
-    summary="A drain in Nomad cluster {{ $labels.cluster }} does not finish in region {{ $labels.region }}.",
+    summary="The drain of {{ with $labels.client }}client {{ . }}{{ else }}a client{{ end }} of Nomad cluster {{ $labels.cluster }} does not finish in region {{ $labels.region }}.",
     description="""
-    Check which allocations are left on the draining clients. Either no other client has room for them, or their job's
-    `migrate` block moves too few at a time. Clients draining for longer than $hold: {{ $value }}.
-    """,
+    Check why the remaining allocations do not move. The drain has taken longer than $hold.
+    {{ if $labels.client }}Allocations left on the client{{ else }}Draining clients{{ end }}: {{ $value }}.
+    """
+    + DRAINED,
     dashboard=CLIENTS,
     panels=(
         "Ineligible clients",

@@ -1,19 +1,16 @@
 """Alerts about jobs that end: batch jobs, and those that are dispatched or started by the clock."""
 
-from alert_rules.alerts.jobs import EVENT_SECONDS, OF_A_JOB, RESTART_SECONDS, job_summary
+from alert_rules.alerts.jobs import EVENT_SECONDS, OF_A_JOB, RESTART_SECONDS, WHY, job_summary
 from alert_rules.budget import Onset
 from alert_rules.groups import Group
-from alert_rules.owners import RUN, WAIT
+from alert_rules.owners import RUN, RUN_LOGS, WAIT, WAIT_STATUS
 from alert_rules.settings import Severity
 from alert_rules.spec import AlertSpec, Number
 from alert_rules.views import JOB
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.runs import SETTLED_SECONDS
 
-_LOOK = """
-    `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` lists its runs, and
-    `nomad alloc logs -namespace {{ $labels.namespace }} -job RUN` shows the logs of a run.
-    """
+_LOOK = WHY + " `nomad job status -namespace {{ $labels.namespace }} {{ $labels.exported_job }}` lists the runs."
 
 FAILED = AlertSpec(
     alert="NomadBatchJobFailed",
@@ -27,7 +24,7 @@ FAILED = AlertSpec(
     severity=Severity.WARNING,
     summary=job_summary("A run of {job} failed"),
     description=f"""
-    Recent runs that failed: {{{{ $value }}}}. Nomad does not retry them. {RUN}
+    Recent runs that failed: {{{{ $value }}}}. Nomad does not retry them. {RUN} {WHY} {RUN_LOGS}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -129,7 +126,7 @@ NOT_STARTING = AlertSpec(
     severity=Severity.WARNING,
     summary=job_summary("A run of {job} does not start"),
     description=f"""
-    The run has waited for {{{{ $value | humanizeDuration }}}}. {WAIT}
+    The run has waited for {{{{ $value | humanizeDuration }}}}. {WAIT} {WHY} {WAIT_STATUS}
     """,
     is_owned=True,
     dashboard=JOB,

@@ -11,11 +11,23 @@ from dataclasses import replace
 
 from alert_rules.budget import Onset
 from alert_rules.groups import Group
-from alert_rules.owners import CAUSE, REASON, REVERTED, SERVICE, SIDECAR, SIDECAR_OPTION, TASK_OPTION, UNPLACED, UNSEEN
+from alert_rules.owners import (
+    CAUSE,
+    REASON,
+    REVERTED,
+    SECRETS,
+    SERVICE,
+    SIDECAR,
+    SIDECAR_OPTION,
+    STUCK,
+    TASK_OPTION,
+    UNPLACED,
+    UNSEEN,
+)
 from alert_rules.recording.evidence import current
 from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
-from alert_rules.spec import AlertSpec, Number
+from alert_rules.spec import NOT_SCHEDULING, AlertSpec, Number
 from alert_rules.views import JOB, JOBS, Also
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.owner import DOWN_AFTER_SECONDS
@@ -49,10 +61,10 @@ PRECISE = ("NomadJobSidecarDown", "NomadJobServiceFailing", "NomadJobAllocations
 
 _JOB = "-namespace {{ $labels.namespace }} {{ $labels.exported_job }}"
 _JOB_BY_FLAG = "-namespace {{ $labels.namespace }} -job {{ $labels.exported_job }}"
-LOOK = (
-    f"`nomad alloc logs -stderr{TASK_OPTION} {_JOB_BY_FLAG}` shows the logs."
-    f" `nomad job status {_JOB}` lists the allocations."
-)
+WHY_COMMAND = f"`outrider why {_JOB}`"
+"""The first command in every alert about a job. A notification shows it and all that follows under "What to do"."""
+WHY = f"{WHY_COMMAND} shows the likely cause."
+LOOK = f"{WHY} `nomad alloc logs -stderr{TASK_OPTION} {_JOB_BY_FLAG}` shows the logs."
 
 
 def group_summary(title: str) -> str:
@@ -71,8 +83,15 @@ def job_summary(title: str) -> str:
     )
 
 
-def _other_alert(alert: str) -> Part:
-    """Return the jobs for which *alert* gives way to another one."""
+_NOT_SCHEDULED = f"""
+    or (outrider_job_missing or outrider_job_unplaced)
+    and on (cluster, region) ALERTS{{alertname=~"{"|".join(NOT_SCHEDULING)}", alertstate="firing"}}
+    """
+"""Adds the jobs that are missing allocations while their region schedules nothing."""
+
+
+def _other_alert(alert: str, more: str = "") -> Part:
+    """Return the jobs for which *alert* gives way to another one. *more* adds jobs for which it does not begin."""
     others = "|".join(name for name in WARNINGS if name != alert)
     precise = "|".join(PRECISE)
     return Part(
@@ -81,7 +100,7 @@ def _other_alert(alert: str) -> Part:
         group by (cluster, region, namespace, exported_job) (
           ALERTS{{alertname=~"{others}", alertstate="firing"}}
           or (
-            (outrider_job_down or ALERTS{{alertname=~"{precise}", alertstate="firing"}})
+            (outrider_job_down or ALERTS{{alertname=~"{precise}", alertstate="firing"}}{more})
             {_SAME_JOB} ALERTS{{alertname="{alert}", alertstate="firing"}}
           )
         )
@@ -214,7 +233,7 @@ DEPLOYMENT_FAILED = AlertSpec(
     severity=Severity.WARNING,
     summary=job_summary("The last deployment of {job} failed"),
     description=f"""
-    The deployment failed {{{{ $value | humanizeDuration }}}} ago, because the new version did not become healthy.
+    The deployment failed {{{{ $value | humanizeDuration }}}} ago.
     {REVERTED} {UNPLACED} Without `auto_revert`, old and new allocations run side by side until the next deployment.
     {LOOK}
     """,
@@ -267,8 +286,7 @@ DEPLOYMENT_STUCK = AlertSpec(
     severity=Severity.WARNING,
     summary=job_summary("The deployment of {job} is stuck"),
     description=f"""
-    The deployment has made no progress for {{{{ $value | humanizeDuration }}}}. It may be paused, or unable to place
-    its allocations. Healthy canaries may also be waiting for `nomad deployment promote`. {UNPLACED} {LOOK}
+    The deployment has made no progress for {{{{ $value | humanizeDuration }}}}. {STUCK} {UNPLACED} {LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -299,9 +317,8 @@ NOT_STARTING = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("does not start"),
     description=f"""
-    An allocation was placed {{{{ $value | humanizeDuration }}}} ago, and a main task has not started. Either a prestart
-    task hangs, or an image, artifact, template, secret or volume is missing. `nomad job status {_JOB}` lists the
-    allocations, and `nomad alloc status ID` shows what an allocation is waiting for.
+    An allocation was placed {{{{ $value | humanizeDuration }}}} ago, and a main task has not started. {SECRETS} {WHY}
+    `nomad job status {_JOB}` lists the allocations.
     """,
     is_owned=True,
     dashboard=JOB,
@@ -315,7 +332,8 @@ ALLOCATIONS_MISSING = AlertSpec(
     alert="NomadJobAllocationsMissing",
     group=Group.JOB_WARNINGS,
     why="Allocations that were lost with a client do not count while an alert about clients fires. During a"
-    " deployment, only `outrider_job_unplaced` counts the missing allocations.",
+    " deployment, only `outrider_job_unplaced` counts the missing allocations. The alert does not begin while another"
+    " alert says that the region schedules nothing.",
     expr=f"$allocations_missing > 0 {_SAME_JOB} $other_alert",
     parts=(
         Part(
@@ -332,7 +350,7 @@ ALLOCATIONS_MISSING = AlertSpec(
             """,
             "Allocations that a group of a service job lacks.",
         ),
-        _other_alert("NomadJobAllocationsMissing"),
+        _other_alert("NomadJobAllocationsMissing", _NOT_SCHEDULED),
     ),
     onset=_TOLD,
     hold_seconds=120.0,
@@ -342,8 +360,7 @@ ALLOCATIONS_MISSING = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("runs too few allocations"),
     description=f"""
-    Missing allocations: {{{{ $value }}}}. {UNPLACED} {REASON} Either no client can take the missing allocations, or
-    Nomad is waiting to reschedule them. {LOOK}
+    Missing allocations: {{{{ $value }}}}. {UNPLACED} {REASON} {LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -366,9 +383,8 @@ SYSTEM_MISSING = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("is missing on clients"),
     description=f"""
-    The group should run on every client, but is missing on {{{{ $value }}}} of them. Either those clients have no
-    capacity, or the allocation failed there. Nomad does not reschedule failed system allocations. {UNPLACED} {REASON}
-    {LOOK}
+    The group should run on every client, but is missing on {{{{ $value }}}} of them. {UNPLACED} {REASON} Nomad
+    does not reschedule failed system allocations. {LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -399,7 +415,7 @@ SIDECAR_DOWN = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("runs without a sidecar"),
     description=f"""
-    {SIDECAR} The main tasks still run. Allocations affected: {{{{ $value }}}}. {REASON} `nomad alloc logs
+    {SIDECAR} The main tasks still run. Allocations affected: {{{{ $value }}}}. {REASON} {WHY} `nomad alloc logs
     -stderr{SIDECAR_OPTION} {_JOB_BY_FLAG}` shows the sidecar's logs.
     """,
     is_owned=True,
@@ -455,7 +471,7 @@ ALLOCATIONS_UNKNOWN = AlertSpec(
     summary=group_summary("has unknown allocations"),
     description=f"""
     Allocations on disconnected clients: {{{{ $value }}}}. Nomad cannot tell whether they still run, so NomadJobDown
-    does not fire for them. `nomad job status {_JOB}` shows their clients.
+    does not fire for them. {WHY} `nomad job status {_JOB}` shows their clients.
     """,
     is_owned=True,
     dashboard=JOB,

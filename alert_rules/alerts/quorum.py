@@ -504,7 +504,7 @@ COUNT_UNWISE = AlertSpec(
         ),
     ),
     severity=Severity.INFO,
-    summary="Nomad cluster {{ $labels.cluster }} expects an even number of servers, or too many.",
+    summary="Nomad cluster {{ $labels.cluster }} expects an even number of servers, or too many, in region {{ $labels.region }}.",
     description="""
     Run three or five servers. Region {{ $labels.region }} expects {{ $value }}. An even number adds no failure
     tolerance: three and four servers both tolerate one failure. With more than $most servers, writes are slower.

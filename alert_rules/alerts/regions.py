@@ -3,6 +3,7 @@
 from alert_rules import budget
 from alert_rules.alerts.gossip import LISTS_SECONDS, lists_number
 from alert_rules.groups import Group
+from alert_rules.owners import UNSYNCED_AGENTS
 from alert_rules.recording.evidence import current
 from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
@@ -159,7 +160,8 @@ CONSUL_FAILING = AlertSpec(
     Check the Consul agents on the Nomad hosts, and Nomad's Consul token. Nomad keeps failing to register or deregister
     services. Tasks keep running, but Consul's catalog may be out of date, and deployments wait for their checks. Agents
     affected: {{ $value }}.
-    """,
+    """
+    + UNSYNCED_AGENTS,
     dashboard=TELEMETRY,
     panels=("Target availability",),
     no_fault="The drill's clusters have no Consul. `make production` stops one and expects this alert.",

@@ -6,10 +6,11 @@ Only the leader's gauges have a value; those of other servers are 0. So the reco
 from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.groups import Group
+from alert_rules.owners import BLOCKED_JOBS
 from alert_rules.recording.rules import events
 from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
-from alert_rules.spec import KEPT_SECONDS, AlertSpec, Context, Number
+from alert_rules.spec import KEPT_SECONDS, NOT_SCHEDULING, AlertSpec, Context, Number
 from alert_rules.views import CLIENTS, JOBS, REVIEW, SCHEDULER, Also, On
 from telemetry.catalogue.metric import Unit
 
@@ -96,6 +97,7 @@ STUCK = AlertSpec(
         "Evaluation throughput",
         "Worker wait for Raft index",
     ),
+    silenced_by=("NomadKeyringBroken",),
     no_fault="Needs a scheduler that hangs.",
 )
 
@@ -173,8 +175,9 @@ BACKLOG = AlertSpec(
         "NomadSchedulingSlow",
         "NomadPlanQueueBacklog",
         "NomadEvaluationsStuck",
+        *NOT_SCHEDULING,
     ),
-    fault="backlog",
+    no_fault="Needs more evaluations than a machine with two cores can create.",
 )
 
 BLOCKED = AlertSpec(
@@ -185,13 +188,15 @@ BLOCKED = AlertSpec(
     onset=budget.SCRAPE,
     hold_seconds=900.0,
     hold_why="Long enough for an autoscaler to add clients.",
+    keep_firing_seconds=KEPT_SECONDS,
     hold_is_stated=True,
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} cannot place some jobs in region {{ $labels.region }}.",
     description="""
-    Run `nomad eval list -status blocked` to find the jobs, and `nomad job status` to see what each needs. No client has
-    enough free resources or meets their constraints. Evaluations blocked for longer than $hold: {{ $value }}.
-    """,
+    Run `nomad eval list -namespace '*' -status blocked` to find the jobs. `nomad job status` then shows why Nomad cannot
+    place each job. Evaluations blocked for longer than $hold: {{ $value }}.
+    """
+    + BLOCKED_JOBS,
     dashboard=JOBS,
     panels=(
         "Blocked placements",
@@ -202,6 +207,7 @@ BLOCKED = AlertSpec(
         On(CLIENTS, "Memory allocated by client"),
         On(CLIENTS, "Disk allocated by client"),
     ),
+    silenced_by=("NomadKeyringBroken",),
     fault="unplaceable-job",
 )
 
@@ -232,11 +238,11 @@ REJECTED = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary="Nomad cluster {{ $labels.cluster }} keeps rejecting plans for one client.",
+    summary="Nomad cluster {{ $labels.cluster }} keeps rejecting plans for client {{ $labels.node_id }}.",
     description="""
     Drain client {{ $labels.node_id }} in region {{ $labels.region }}, and see whether the rejections stop. The leader
-    rejected {{ $value | printf "%.0f" }} plans for this client within $events (alert threshold: $rejections). The
-    servers' view of this client differs from its real state.
+    rejected {{ $value | printf "%.0f" }} plans for this client within $events (alert threshold: $rejections). Allocations
+    for this client are placed late or not at all.
     """,
     dashboard=SCHEDULER,
     panels=("Plan rejections by client",),
@@ -261,8 +267,10 @@ FAILING = AlertSpec(
         ),
     ),
     onset=budget.EVENT,
-    hold_seconds=0.0,
-    hold_why="Not needed, because a single event does not fire.",
+    hold_seconds=40.0,
+    hold_why="Lets NomadKeyringBroken fire first.",
+    keep_firing_seconds=KEPT_SECONDS,
+    counts_events=True,
     numbers=(
         Number(
             name="evaluations",
@@ -283,6 +291,7 @@ FAILING = AlertSpec(
         "Failed evaluations",
         On(JOBS, "Jobs"),
     ),
+    silenced_by=("NomadKeyringBroken",),
     no_fault="Needs a scheduler that fails each time.",
 )
 

@@ -7,7 +7,7 @@ from alert_rules.dialect import CLUSTER, EXPORTER_ROLE, INSTANCE, REGION
 from compose.check.check import Check, Seen, some
 from compose.check.facts import Facts, PrometheusFacts, ScrapeTarget
 from compose.check.targets import answering, from_build, of_clusters, takes
-from telemetry.catalogue import exporter, outrider, workload
+from telemetry.catalogue import conditions, exporter, outrider, workload
 from telemetry.catalogue.catalogue import metrics_of
 from telemetry.catalogue.metric import Metric
 from telemetry.exporting.source import Source
@@ -53,13 +53,14 @@ _READ_FROM: dict[Source, tuple[Metric, ...]] = {
         exporter.SERVER_INFO,
     ),
     Source.AUTOPILOT: (exporter.AUTOPILOT_HEALTHY, exporter.AUTOPILOT_FAILURE_TOLERANCE),
-    Source.NODES: (outrider.NODES, outrider.NODES_DRAINING),
+    Source.NODES: (outrider.NODES, outrider.NODES_DRAINING, conditions.DRIVER_UNHEALTHY, conditions.DRAIN_ALLOCATIONS),
     Source.JOBS: (exporter.JOBS,),
     Source.DEPLOYMENTS: (exporter.DEPLOYMENTS,),
     Source.EVALUATIONS: (exporter.EVALUATIONS,),
     Source.PLUGINS: (exporter.CSI_MISSING,),
     Source.VOLUMES: (exporter.CSI_VOLUMES_UNSCHEDULABLE,),
     Source.WORKLOAD: _OF_JOBS,
+    Source.SCHEDULER: (conditions.BROKER_PAUSED,),
 }
 
 _LOG = "read the exporter's log"

@@ -44,7 +44,7 @@ def configure_command(asked: Asked, file: Path) -> None:
         settings = parse_settings(new.text, str(file))
         _keep_regions(file, old, settings, found)
         api = named(asked.api, found.cluster.asked_as)
-        created = [create_token(api, Path(found.token_file))] if found.token_file else []
+        created = [create_token(api, Path(found.token_file), settings.serve)] if found.token_file else []
         write_if_changed(file, new.text)
     except (ConfigureError, NotWritten) as error:
         fail(f"Error: {error}")

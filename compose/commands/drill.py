@@ -350,7 +350,7 @@ def _churn(minutes: float, options: dict[str, Any]) -> int:
     pause = Pause(clock)
     say = _printer(to_stderr=False)
     say(f"{minutes:g} minutes of harmless changes, seed {seed}")
-    stage = _Stages(pause, options).make(int(options["servers"] or SIZES[0]), Setup.EXPORTER)
+    stage = _Stages(pause, options).make(int(options["servers"] or SIZES[0]), Setup.TEST_JOB)
     with _interruptible(pause, say), _explained():
         try:
             stage.open()

@@ -18,15 +18,15 @@ _DESCRIPTION = "Read-only rights for Outrider; written by `outrider configure`."
 _POLICY_PATH = f"/v1/acl/policy/{POLICY_NAME}"
 
 
-def create_token(api: ApiSettings, file: Path) -> str:
+def create_token(api: ApiSettings, file: Path, serve: ServeSettings | None = None) -> str:
     """Make sure that *file* holds a token with today's policy, and return what was done. Raises ConfigureError, NotWritten."""
     try:
         with NomadApi(api) as session:
             if file.exists():
                 _check_token(api, file)
-                _apply_policy(session)
+                _apply_policy(session, policy_text(serve))
                 return f"kept the token in {file}"
-            _apply_policy(session)
+            _apply_policy(session, policy_text(serve))
             # Global, so that it works in every region, also in one that joins later.
             body = {"Name": POLICY_NAME, "Type": "client", "Policies": [POLICY_NAME], "Global": True}
             _save(session, session.put("/v1/acl/token", body).value, file)
@@ -37,7 +37,8 @@ def create_token(api: ApiSettings, file: Path) -> str:
                 "NOMAD_TOKEN (with federated regions, use a token from the authoritative region)"
             ) from None
         raise ConfigureError(explained(api.address, error, api)) from None
-    return f"created the read-only ACL policy `{POLICY_NAME}` and a token with that policy; the token is in {file}"
+    kind = "" if serve and serve.test_job else "read-only "
+    return f"created the {kind}ACL policy `{POLICY_NAME}` and a token with that policy; the token is in {file}"
 
 
 def _check_token(api: ApiSettings, file: Path) -> None:
@@ -56,7 +57,7 @@ def _check_token(api: ApiSettings, file: Path) -> None:
         raise ConfigureError(f"{file} does not contain a valid token with the policy `{POLICY_NAME}`; {remedy}")
 
 
-def _apply_policy(session: NomadApi) -> None:
+def _apply_policy(session: NomadApi, rules: str) -> None:
     """Write the policy unless it is current. One that an operator wrote is never replaced."""
     try:
         policy = session.get(_POLICY_PATH).value
@@ -64,7 +65,8 @@ def _apply_policy(session: NomadApi) -> None:
         if error.status != HTTPStatus.NOT_FOUND:
             raise
         policy = {"Name": POLICY_NAME, "Description": _DESCRIPTION}
-    if policy.get("Rules") in {policy_text(), policy_text(ServeSettings(history=HistorySettings(logs=True)))}:
+    with_logs = policy_text(ServeSettings(history=HistorySettings(logs=True)))
+    if policy.get("Rules") == rules or (rules == policy_text() and policy.get("Rules") == with_logs):
         return
     if policy.get("Description") != _DESCRIPTION:
         raise ConfigureError(
@@ -73,7 +75,7 @@ def _apply_policy(session: NomadApi) -> None:
             "policy, leave out --create-token"
         )
     kept = {name: policy[name] for name in ("Name", "Description", "JobACL") if name in policy}
-    session.put(_POLICY_PATH, kept | {"Rules": policy_text()})
+    session.put(_POLICY_PATH, kept | {"Rules": rules})
 
 
 def _save(session: NomadApi, token: dict[str, Any], file: Path) -> None:

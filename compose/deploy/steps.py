@@ -155,6 +155,8 @@ class Planner:
         if self._deployed.has_acl and (old is None or any(old.get(key) != value for key, value in new.items())):
             body = {"Name": name, "Description": "Written by outrider deploy", **new}
             line = f"{'~' if old else '+'} ACL policy {name}: read-only access to the cluster for the task `serve`"
+            if "submit-job" in wish.policy:
+                line += ", and the right to run jobs in the namespace of the test job"
             yield Step(line, partial(self._cluster.put, f"/v1/acl/policy/{name}", body))
 
     def _token(self, wish: Wish) -> Iterator[Step]:

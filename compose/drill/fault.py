@@ -153,6 +153,8 @@ class Setup(Enum):
     DISKS = "disks that can be slowed and filled"
     EXPORTER = "an exporter beside the servers"
     SERVED = "agents with ACLs and an exporter"
+    TEST_JOB = "an exporter that runs the test job"
+    STAND_INS = "an exporter, and stand-ins for Docker and Vault"
     EXEC = "the exec driver"
     LIMITS = "an exporter, the exec driver, and a client with a small disk"
     FLEET = "a thousand simulated clients"

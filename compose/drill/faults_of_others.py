@@ -109,7 +109,7 @@ WORK_FAULTS = (
         name="backlog",
         what="Every server is restarted without scheduling workers, and 150 jobs are registered.",
         action=NoSchedulers(_WAITING_JOBS),
-        arrives=on(_SMALL, one("NomadEvaluationBacklog", needs_seconds=_MINUTE_SECONDS)),
+        arrives=on(_SMALL, one("NomadNoSchedulerWorkers", needs_seconds=_MINUTE_SECONDS)),
         lasts_seconds=_SILENCE_SECONDS,
     ),
     Fault(

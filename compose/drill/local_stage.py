@@ -28,6 +28,7 @@ from compose.drill.runner import Watched
 from compose.drill.stacks.layout import ALERTMANAGER, STORAGE
 from compose.drill.stacks.running import RunningStack, layouts, wait_watching, watched_by
 from compose.drill.stacks.table import Stack
+from compose.drill.stand_ins import StandIns
 from compose.drill.watching import Watching
 from compose.local.cluster import LocalCluster, LocalError
 from compose.local.links import Cut
@@ -57,6 +58,9 @@ _FAR_SERVERS = 3
 _FLEET = 1_000
 _WORK = 3
 """Tasks of the one job that always runs."""
+_WITH_EXPORTER = frozenset({Setup.EXPORTER, Setup.LIMITS, Setup.SERVED, Setup.TEST_JOB, Setup.STAND_INS})
+NO_MEMORY_LIMIT = "GOMEMLIMIT=off"
+"""A word of a server's command that a fault can replace."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -103,6 +107,9 @@ class LocalStage(Watched):
         self.small_disk = SmallDisk(settings.directory / "data" / "small")
         self._needed = settings.directory / "needed-by-web"
         plain = _plain_settings(settings)
+        self._stand_ins = StandIns() if settings.setup is Setup.STAND_INS else None
+        if self._stand_ins is not None:
+            plain = replace(plain, vault_url=self._stand_ins.vault.url, docker_socket=self._stand_ins.docker.path)
         agents_end = settings.ports + PORTS_PER_AGENT * len(plain.agents)
         self.network = Network(plain, agents_end, self._pids)
         routes = self.network.routes
@@ -189,6 +196,8 @@ class LocalStage(Watched):
             self.cluster.stop()
         self.network.stop()
         self._watching.close()
+        if self._stand_ins is not None:
+            self._stand_ins.close()
         if not self.settings.keep:
             shutil.rmtree(self.directory, ignore_errors=True)
         self.settings.ended()
@@ -271,6 +280,13 @@ class LocalStage(Watched):
         """The servers of the second region; none unless the setup has one."""
         settings = self.cluster.settings
         return tuple(agent.name for agent in settings.servers_of(settings.far_region))
+
+    @property
+    def stand_ins(self) -> StandIns:
+        """Its Docker daemon and its Vault; raises Unable unless the setup has them."""
+        if self._stand_ins is None:
+            raise Unable("this cluster has no stand-ins for Docker and Vault")
+        return self._stand_ins
 
     def in_zone(self, zone: str) -> tuple[str, ...]:
         """Return the agents of a datacenter, servers first."""
@@ -474,6 +490,8 @@ class LocalStage(Watched):
             return self._disks.launchers(agent.name for agent in plain.server_agents)
         if self.setup is Setup.LIMITS:
             return {plain.client_agents[0].name: self.small_disk.launcher}
+        if self.setup is Setup.STAND_INS:
+            return {agent.name: ("env", NO_MEMORY_LIMIT) for agent in plain.server_agents}
         return {}
 
     def _pids(self) -> dict[str, int]:
@@ -509,10 +527,9 @@ def _plain_settings(settings: StageSettings) -> LocalSettings:
         prometheus_port=settings.ports + 4,
         alertmanager_port=settings.ports + 5,
         receiver_port=settings.ports + 6,
-        exporter_port=settings.ports + 7
-        if settings.stacks or settings.setup in {Setup.EXPORTER, Setup.LIMITS, Setup.SERVED}
-        else None,
         exporter_token_file=settings.directory / "token" if settings.setup is Setup.SERVED else None,
+        exporter_port=settings.ports + 7 if settings.stacks or settings.setup in _WITH_EXPORTER else None,
+        has_test_job=settings.setup is Setup.TEST_JOB,
         chroot_files=chroot_files() if settings.setup in {Setup.EXEC, Setup.LIMITS} else {},
         scrape_interval_seconds=times.scrape_interval_seconds,
         evaluation_interval_seconds=times.evaluation_interval_seconds,

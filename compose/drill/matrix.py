@@ -9,6 +9,7 @@ from compose.drill.faults_of_others import CLIENT_FAULTS, WATCHING_FAULTS, WORK_
 from compose.drill.faults_of_regions import REGION_FAULTS
 from compose.drill.faults_of_servers import SERVER_FAULTS
 from compose.drill.faults_of_setups import SETUP_FAULTS
+from compose.drill.faults_of_starting import STARTING_FAULTS
 
 FAULTS: tuple[Fault, ...] = (
     *SERVER_FAULTS,
@@ -17,6 +18,7 @@ FAULTS: tuple[Fault, ...] = (
     *FLEET_FAULTS,
     *WORK_FAULTS,
     *JOB_FAULTS,
+    *STARTING_FAULTS,
     *CAPACITY_FAULTS,
     *CERTIFICATE_FAULTS,
     *WATCHING_FAULTS,

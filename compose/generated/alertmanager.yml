@@ -133,6 +133,13 @@ inhibit_rules:
   - cluster
   - region
 - source_matchers:
+  - alertname="NomadKeyringBroken"
+  target_matchers:
+  - alertname=~"NomadClientNotReady|NomadEvaluationsStuck|NomadEvaluationBacklog|NomadEvaluationsBlocked|NomadEvaluationsFailing"
+  equal:
+  - cluster
+  - region
+- source_matchers:
   - alertname="NomadDrainStuck"
   target_matchers:
   - alertname="NomadClientIneligible"
@@ -162,6 +169,20 @@ inhibit_rules:
   - region
 - source_matchers:
   - alertname="NomadEvaluationsStuck"
+  target_matchers:
+  - alertname="NomadEvaluationBacklog"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadEvalBrokerPaused"
+  target_matchers:
+  - alertname="NomadEvaluationBacklog"
+  equal:
+  - cluster
+  - region
+- source_matchers:
+  - alertname="NomadNoSchedulerWorkers"
   target_matchers:
   - alertname="NomadEvaluationBacklog"
   equal:
@@ -251,5 +272,5 @@ inhibit_rules:
   - exported_job
   - disk
 time_intervals:
-- name: outrider/demo/built-6a29c050
+- name: outrider/demo/built-f55e0db4
   time_intervals: []

@@ -33,6 +33,9 @@ _NOT_REMEMBERED = {
     "client_collection_seconds",
     "agent_command",
     "nomad",
+    "has_test_job",
+    "vault_url",
+    "docker_socket",
 }
 """What says how a cluster is driven, not what it is; a later command has its own."""
 
@@ -134,7 +137,10 @@ def _serve(settings: LocalSettings) -> dict[str, Any]:
     """Return where `outrider serve` runs, under the name of its process; nothing if it does not."""
     if settings.exporter_port is None:
         return {}
-    return {"serve": {"name": LocalRole.EXPORTER.value, "address": f"{LOOPBACK}:{settings.exporter_port}"}}
+    serve: dict[str, Any] = {"name": LocalRole.EXPORTER.value, "address": f"{LOOPBACK}:{settings.exporter_port}"}
+    if settings.has_test_job:
+        serve["test_job"] = {"namespace": "default", "driver": "raw_exec", "datacenters": list(settings.zones)}
+    return {"serve": serve}
 
 
 def _scrape(settings: LocalSettings) -> dict[str, Any]:

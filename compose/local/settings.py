@@ -173,6 +173,11 @@ class LocalSettings:
     """The program of a real Nomad, which then runs as every agent; None for our own agent."""
     chroot_files: Mapping[str, str] = field(default_factory=dict)
     """Files of this machine, and their paths for tasks of a real Nomad's exec driver; without any, that driver is off."""
+    has_test_job: bool = False
+    vault_url: str = ""
+    """For a real Nomad: the Vault that gives tasks their secrets, and protects the servers' keyring."""
+    docker_socket: Path | None = None
+    """For a real Nomad: the Docker daemon of the first client."""
 
     def __post_init__(self) -> None:
         if not 1 <= self.servers <= SERVERS_MAX:
@@ -304,23 +309,57 @@ server {{
     retry_interval = "1s"
   }}
 }}
-{_client_blocks(settings) if settings.servers_are_clients and server.region == settings.region else ""}"""
+{_keyring_block(settings)}{_client_blocks(settings) if settings.servers_are_clients and server.region == settings.region else ""}"""
 
 
 def client_config(settings: LocalSettings, client: LocalAgent) -> str:
     """Return the agent file of *client*; raw_exec is on, because this cluster is a demonstration on loopback."""
+    socket = settings.docker_socket if client == settings.client_agents[0] else None
+    endpoint = _quote(f"unix://{socket}")
+    docker = f'\nplugin "docker" {{\n  config {{\n    endpoint = {endpoint}\n  }}\n}}\n' if socket else ""
     return f"""{_common(settings, client, prometheus_metrics=True)}
-{_client_blocks(settings)}"""
+{_client_blocks(settings, has_docker=socket is not None)}{docker}"""
 
 
-def _client_blocks(settings: LocalSettings) -> str:
+def _vault_block(settings: LocalSettings) -> str:
+    if not settings.vault_url:
+        return ""
+    return f"""
+vault {{
+  enabled = true
+  address = {_quote(settings.vault_url)}
+
+  default_identity {{
+    aud = ["vault.io"]
+    ttl = "1h"
+  }}
+}}
+"""
+
+
+def _keyring_block(settings: LocalSettings) -> str:
+    if not settings.vault_url:
+        return ""
+    return f"""
+keyring "transit" {{
+  active          = true
+  address         = {_quote(settings.vault_url)}
+  token           = "drill"
+  disable_renewal = "true"
+  mount_path      = "transit/"
+  key_name        = "nomad"
+}}
+"""
+
+
+def _client_blocks(settings: LocalSettings, *, has_docker: bool = False) -> str:
     """Return what makes an agent a client."""
     servers = ", ".join(_quote(_rpc_address(settings, server)) for server in settings.server_agents)
     return f"""client {{
   enabled = true
   servers = [{servers}]
   network_interface = "lo"
-{"" if settings.nomad is None else _alone(settings)}}}
+{"" if settings.nomad is None else _alone(settings, has_docker=has_docker)}}}
 
 plugin "raw_exec" {{
   config {{
@@ -342,7 +381,7 @@ consul {
 """Keeps a real Nomad from asking its maker for updates, and Consul for its peers."""
 
 
-def _alone(settings: LocalSettings) -> str:
+def _alone(settings: LocalSettings, *, has_docker: bool) -> str:
     """Return the options that keep a client of a real Nomad to itself.
 
     Asking clouds, Consul and Vault takes minutes on some networks. The docker driver removes another Nomad's containers.
@@ -350,8 +389,8 @@ def _alone(settings: LocalSettings) -> str:
     files = "".join(f"    {_quote(here)} = {_quote(there)}\n" for here, there in settings.chroot_files.items())
     chroot = f"  chroot_env {{\n{files}  }}\n" if files else ""
     return f"""  options = {{
-    "driver.allowlist"     = "{"raw_exec,exec" if files else "raw_exec"}"
-    "fingerprint.denylist" = "consul,env_aws,env_azure,env_digitalocean,env_gce,vault"
+    "driver.allowlist"     = "raw_exec{",exec" if files else ""}{",docker" if has_docker else ""}"
+    "fingerprint.denylist" = "consul,env_aws,env_azure,env_digitalocean,env_gce{"" if settings.vault_url else ",vault"}"
   }}
 {chroot}"""
 
@@ -401,7 +440,7 @@ telemetry {{
   disable_hostname           = true
   collection_interval        = "{collection:g}s"
 }}
-{acl}{_tls_block(settings, agent)}{"" if settings.nomad is None else _QUIET}"""
+{acl}{_tls_block(settings, agent)}{_vault_block(settings)}{"" if settings.nomad is None else _QUIET}"""
 
 
 def _knows(settings: LocalSettings, port: str) -> bool:

@@ -65,12 +65,28 @@ WantedBy=multi-user.target
 _NAMESPACES = 'namespace "*" {\n  policy = "read"\n'
 _LOGS = '\n  # For serve.history.logs in outrider.yaml.\n  capabilities = ["read-logs"]\n'
 _CREDENTIALS = "# systemd reads these files as root, at the start. Restart the service after one has changed.\n"
+_READS_ONLY = " None of them can change anything."
+_TEST_JOB = """
+# The test job: `outrider serve` may run and stop any job in this namespace, and in no other. Create the namespace first:
+#   nomad namespace apply {namespace}
+namespace "{namespace}" {{
+  policy       = "read"
+  capabilities = ["submit-job"{more}]
+}}
+"""
 
 
 def policy_text(serve: ServeSettings | None = None) -> str:
-    """Return the ACL policy that all commands need. It allows reading logs only if *serve* keeps them."""
+    """Return the ACL policy that all commands need. It allows logs and the test job only if *serve* uses them."""
     text = files("compose.exporter").joinpath(POLICY_FILE).read_text(encoding="utf-8")
-    return text.replace(_NAMESPACES, _NAMESPACES + _LOGS) if serve and serve.history.logs else text
+    keeps_logs = serve is not None and serve.history.logs
+    if keeps_logs:
+        text = text.replace(_NAMESPACES, _NAMESPACES + _LOGS)
+    if serve is None or serve.test_job is None:
+        return text
+    # Nomad applies only the closest match, so this block repeats the rights of `namespace "*"`.
+    more = ', "read-logs"' if keeps_logs else ""
+    return text.replace(_READS_ONLY, "") + _TEST_JOB.format(namespace=serve.test_job.namespace, more=more)
 
 
 def serve_files(settings: Settings) -> dict[str, str]:

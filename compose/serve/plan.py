@@ -88,6 +88,7 @@ def read_plan(options: Options) -> Plan:
                 client_tls_name=access.server_name_of("client", region.name),
                 scrape_seconds=settings.description.scrape_interval_seconds,
                 evaluation_seconds=settings.description.evaluation_interval_seconds,
+                synthetic_job=settings.serve.test_job if settings.serve else None,
             )
         except ValueError as error:
             raise SettingsError(f"{file}: region {region.name}: {error}") from None

@@ -1,15 +1,21 @@
 """The section `serve` of outrider.yaml: where `outrider serve` runs."""
 
 import ipaddress
+import re
 from dataclasses import dataclass, replace
 
 from compose.settings.yaml_reader import Section
+from telemetry.exporting.settings import SyntheticJob
 from telemetry.scrape.address import is_host_port, remedy, watcher
 from telemetry.scrape.description import Region, Target
 
 DEFAULT_PORT = 4650
 DEFAULT_ADDRESS = f"127.0.0.1:{DEFAULT_PORT}"
 RUNBOOKS_PATH = "/runbooks"
+
+_NAMESPACE = re.compile(r"[a-zA-Z0-9-]{1,128}")
+"""What Nomad allows. The name becomes part of an ACL policy, where `*` would match other namespaces."""
+_NEED_IMAGE = ("docker", "podman")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -33,6 +39,7 @@ class ServeSettings:
     token_file: str = ""
     name: str = "serve"
     history: HistorySettings = HistorySettings()
+    test_job: SyntheticJob | None = None
 
     @property
     def targets(self) -> tuple[Target, ...]:
@@ -92,6 +99,7 @@ def read_serve(top: Section) -> ServeSettings | None:
         token_file=section.optional_text("token_file") or "",
         name=section.optional_text("name") or shipped.name,
         history=_history(section),
+        test_job=_test_job(section),
     )
     if section.has("token"):
         raise section.error(
@@ -114,6 +122,30 @@ def _history(serve: Section) -> HistorySettings:
         raise section.error("logs", "is true, but the history is off; set `enabled: true` or `logs: false`")
     section.finish()
     return history
+
+
+def _test_job(serve: Section) -> SyntheticJob | None:
+    section = serve.section("test_job")
+    if section is None:
+        return None
+    job = SyntheticJob(namespace=section.text("namespace"), driver=section.text("driver"))
+    job = replace(
+        job,
+        image=section.optional_text("image") or "",
+        command=section.texts("command", job.command),
+        datacenters=section.texts("datacenters", job.datacenters),
+        node_pool=section.optional_text("node_pool") or "",
+    )
+    section.finish()
+    if not _NAMESPACE.fullmatch(job.namespace):
+        raise section.error("namespace", f"is {job.namespace!r}; write one namespace, in letters, digits and hyphens")
+    if job.driver in _NEED_IMAGE and not job.image:
+        raise section.error("image", f"is missing; the driver {job.driver} needs one, such as busybox:1.37")
+    if not job.command:
+        raise section.error("command", "is empty; write a program that exits with 0, such as /bin/true")
+    if not job.datacenters:
+        raise section.error("datacenters", "is empty; name a datacenter, or leave the setting out to use all")
+    return job
 
 
 def _url(section: Section) -> str:

@@ -196,6 +196,12 @@ PENDING_SECONDS = _trouble(
     "How long the oldest allocation that has not started yet has been placed.",
     *_GROUP,
 )
+WITHOUT_SECRETS = _said(
+    "outrider_job_without_secrets",
+    Unit.BOOLEAN,
+    "1 while a task of the job waits for a secret from Vault, or is not running because it got none.",
+    *_JOB,
+)
 AT_MAXIMUM_SECONDS = _trouble(
     "outrider_job_at_maximum_seconds",
     Unit.SECONDS,

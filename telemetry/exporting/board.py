@@ -4,12 +4,13 @@ Holds no clock: every moment is handed in, in seconds of one monotonic clock.
 """
 
 import logging
+import math
 import threading
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from telemetry.catalogue import exporter, outrider
-from telemetry.exporting.bodies import Autopilot, NodeCounts
+from telemetry.exporting.bodies import Autopilot, Client, NodeCounts
 from telemetry.exporting.series import Expiry, Found, ServerView, certificate_series, cluster_series, server_series
 from telemetry.exporting.settings import CLIENTS_ASKED, ExporterSettings
 from telemetry.exporting.sight import Sight
@@ -20,7 +21,7 @@ from telemetry.registry import Sampled
 
 log = logging.getLogger(__name__)
 
-TASKS = ("server", "probe", "autopilot", "lists", "jobs", "checks", "consul", "state")
+TASKS = ("server", "probe", "autopilot", "lists", "jobs", "checks", "consul", "state", "conditions", "test job")
 """The kinds of readers; each server has one of the first two."""
 
 
@@ -69,6 +70,7 @@ class Board:
         self._cluster: dict[Source, _Reading] = {}
         self._read_at: dict[Source, float] = {}
         self._denied: set[Source] = set()
+        self._shown: dict[str, tuple[list[Sampled], float]] = {}
         self._failures = dict.fromkeys(TASKS, 0)
         self.workload: Workload | None = None
         """The jobs, once they have been read. It outlives a reload and every loss of sight."""
@@ -159,6 +161,17 @@ class Board:
         """Let go of what *source* gave: it is known to be so no longer."""
         with self._lock:
             self._cluster.pop(source, None)
+
+    def show(self, topic: str, samples: list[Sampled], until: float = math.inf) -> None:
+        """Export *samples* in place of the earlier ones of *topic*, at most *until* that moment."""
+        with self._lock:
+            self._shown[topic] = samples, until
+
+    def draining(self) -> tuple[Client, ...]:
+        """Return the draining clients, the oldest drain first."""
+        with self._lock:
+            seen = self._cluster.get(Source.NODES)
+        return seen.found.drains if seen is not None and isinstance(seen.found, NodeCounts) else ()
 
     def task_failed(self, task: str) -> None:
         """Count an error that nobody expected."""
@@ -254,6 +267,8 @@ class Board:
         for name, server in self._servers.items():
             if server.expiry is not None:
                 yield from certificate_series(name, server.expiry, now)
+        for samples, until in self._shown.values():
+            yield from samples if now <= until else ()
 
     def _own_samples(self, now: float) -> Iterator[Sampled]:
         yield Sampled(exporter.SERVERS_WATCHED, float(len(self._servers)))

@@ -10,7 +10,7 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
-from typing import Annotated, Any, TypeVar
+from typing import Annotated, Any, NamedTuple, TypeVar
 
 import msgspec
 
@@ -86,6 +86,13 @@ class Autopilot:
     voters_healthy: int | None
 
 
+class Client(NamedTuple):
+    """A client, as the labels of a series name it."""
+
+    name: str
+    node_id: str
+
+
 @dataclass(frozen=True, slots=True)
 class NodeCounts:
     """Clients by (status, eligibility), every combination included, and how many are drained.
@@ -99,6 +106,10 @@ class NodeCounts:
     in_service: int = 0
     down: frozenset[tuple[str, str]] = frozenset()
     ready: tuple[str, ...] = ()
+    drains: tuple[Client, ...] = ()
+    """The draining clients, the oldest drain first."""
+    unhealthy_drivers: tuple[tuple[str, str, str, str], ...] = ()
+    """Name and ID of a client, its driver, and the driver's message."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -160,17 +171,40 @@ def node_counts(items: Iterable[Any]) -> NodeCounts:
     alive = [node for node in nodes if node.Status not in _GONE]
     newest = {node.Name: node for node in sorted(nodes, key=lambda node: (node.Status not in _GONE, node.CreateIndex))}
     down = frozenset(
-        (node.Name[:NAME_LETTERS_MAX], node.ID[:NAME_LETTERS_MAX])
-        for node in newest.values()
-        if node.Status in _GONE and node.SchedulingEligibility != "ineligible"
+        node.client for node in newest.values() if node.Status in _GONE and node.SchedulingEligibility != "ineligible"
     )
     ready = tuple(sorted(node.ID for node in alive if node.Status == "ready"))
-    return NodeCounts(zeros | counts, draining, in_service=len(alive) + len(down), down=down, ready=ready)
+    return NodeCounts(
+        zeros | counts,
+        draining,
+        in_service=len(alive) + len(down),
+        down=down,
+        ready=ready,
+        drains=_drains(nodes),
+        unhealthy_drivers=_unhealthy_drivers(nodes),
+    )
 
 
 def http_address(body: Any) -> str:
     """Return where a client's agent listens, from the body of /v1/node/ID."""
     return _convert(body, _WithAddress).HTTPAddr
+
+
+def _drains(nodes: "list[_Node]") -> tuple[Client, ...]:
+    draining = (((node.LastDrain or _Drain()).StartedAt, node.client) for node in nodes if node.Drain)
+    return tuple(client for _, client in sorted(draining))
+
+
+def _unhealthy_drivers(nodes: "list[_Node]") -> tuple[tuple[str, str, str, str], ...]:
+    """Clients that are out of service do not count: operators drain a client before they upgrade its Docker."""
+    found = (
+        (*node.client, name[:NAME_LETTERS_MAX], driver.HealthDescription[:NAME_LETTERS_MAX])
+        for node in nodes
+        if (node.Status, node.SchedulingEligibility) == ("ready", "eligible")
+        for name, driver in (node.Drivers or {}).items()
+        if driver is not None and driver.Detected and not driver.Healthy
+    )
+    return tuple(sorted(found)[:TROUBLES_MAX])
 
 
 def decode_statuses(body: bytes) -> Any:
@@ -298,6 +332,16 @@ class _Autopilot(msgspec.Struct, frozen=True):
     Servers: list[_ServerHealth] | None
 
 
+class _Driver(msgspec.Struct, frozen=True):
+    Detected: bool = False
+    Healthy: bool = False
+    HealthDescription: str = ""
+
+
+class _Drain(msgspec.Struct, frozen=True):
+    StartedAt: str = ""
+
+
 class _Node(msgspec.Struct, frozen=True):
     Status: str
     SchedulingEligibility: str
@@ -305,6 +349,12 @@ class _Node(msgspec.Struct, frozen=True):
     ID: str = ""
     Name: str = ""
     CreateIndex: int = 0
+    Drivers: dict[str, _Driver | None] | None = None
+    LastDrain: _Drain | None = None
+
+    @property
+    def client(self) -> Client:
+        return Client(self.Name[:NAME_LETTERS_MAX], self.ID[:NAME_LETTERS_MAX])
 
 
 class _WithAddress(msgspec.Struct, frozen=True):

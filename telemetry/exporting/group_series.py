@@ -5,7 +5,8 @@ from collections.abc import Iterator
 
 from telemetry.catalogue import workload as series
 from telemetry.exporting.groups import Group
-from telemetry.exporting.job_bodies import NANOSECONDS
+from telemetry.exporting.job_bodies import NANOSECONDS, NO_SECRET
+from telemetry.exporting.members import WAITS_FOR_SECRET
 from telemetry.exporting.outages import State
 from telemetry.exporting.owner import Owner
 from telemetry.exporting.pages import GroupKey
@@ -51,6 +52,13 @@ def group_samples(key: GroupKey, group: Group, owner: Owner, now: float) -> Iter
         yield Sampled(series.AT_MAXIMUM_SECONDS, max(0.0, now - group.at_maximum_since), owned)
     if waiting := group.pending_seconds(now):
         yield Sampled(series.PENDING_SECONDS, waiting, owned)
+
+
+def lacks_secrets(group: Group) -> bool:
+    """Say whether a task waits for Vault, or an allocation is missing that failed because of Vault."""
+    if any(each.is_wanted and each.waiting.endswith(WAITS_FOR_SECRET) for each in group.members.values()):
+        return True
+    return group.running < group.asked and any(each.last.reason == NO_SECRET for each in group.streaks.values())
 
 
 def cause_of(group: Group) -> str:

@@ -20,6 +20,10 @@ NANOSECONDS = 1e9
 _CHILD = re.compile(r"(.+?)/(?:periodic|dispatch)-\d")
 _LOST = "alloc is lost since its node is down"
 _OUT_OF_MEMORY = "out of memory"
+_FROM_VAULT = re.compile(r"Vault: failed|(?:Missing|Template failed): .*\bvault\.(?:read|list|write|pki)\(")
+
+NO_SECRET = "no secret from Vault"  # noqa: S105
+"""Why a task failed whose login to Vault, or whose template with a secret, failed."""
 
 T = TypeVar("T")
 
@@ -446,10 +450,17 @@ def failures(allocation: Allocation) -> Iterator[Failure]:
     for task, state in (allocation.TaskStates or {}).items():
         reason = "failed"
         for event in state.Events or ():
-            if event.Type not in {"Restarting", "Not Restarting"}:
+            if event.Type == "Killing" and is_about_vault(event.DisplayMessage):
+                yield Failure(event.Time, task, NO_SECRET)
+            elif event.Type not in {"Restarting", "Not Restarting"}:
                 reason = _reason(event) or reason
             elif event.RestartReason or (event.Details or {}).get("restart_reason"):
                 yield Failure(event.Time, task, reason)
+
+
+def is_about_vault(message: str) -> bool:
+    """Say whether the message of a task event reports a failed login to Vault, or a secret that did not come."""
+    return _FROM_VAULT.search(message) is not None
 
 
 def _reason(event: TaskEvent) -> str:

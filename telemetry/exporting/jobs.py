@@ -8,7 +8,7 @@ from telemetry import exposition
 from telemetry.catalogue import workload as series
 from telemetry.catalogue.metric import Metric
 from telemetry.exporting.deployments import ENDED, ROLLED_BACK_SECONDS, UNFINISHED, Progress, progressed_at, steps_of
-from telemetry.exporting.group_series import group_samples
+from telemetry.exporting.group_series import group_samples, lacks_secrets
 from telemetry.exporting.groups import Group
 from telemetry.exporting.job_bodies import NANOSECONDS, Deployment, DeploymentGroup, Job
 from telemetry.exporting.owner import Default, Owner, owner_of, problems
@@ -136,6 +136,8 @@ class Known:
             yield Sampled(series.SETTING_REFUSED, 1.0, (*key, self.problems))
         if self.runs is not None:
             yield from self.runs.samples(key, self.owner, now)
+        if any(map(lacks_secrets, self.groups.values())) or (self.runs is not None and self.runs.lacks_secrets):
+            yield Sampled(series.WITHOUT_SECRETS, 1.0, key)
         for progress in (self.rolled_back, self.progress):
             if progress is not None and progress.status in {*UNFINISHED, "promotion", "failed"} and self.owner.alerts:
                 labels = (*key, progress.status, progress.reverted_to, *self.owner.labels)

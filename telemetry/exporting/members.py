@@ -8,7 +8,16 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import reduce
 
-from telemetry.exporting.job_bodies import NANOSECONDS, Allocation, Failure, Role, TaskState, failures, seconds_of
+from telemetry.exporting.job_bodies import (
+    NANOSECONDS,
+    Allocation,
+    Failure,
+    Role,
+    TaskState,
+    failures,
+    is_about_vault,
+    seconds_of,
+)
 from telemetry.exporting.spans import OPEN, Span, overlap
 
 LOST_SECONDS = 15.0
@@ -21,6 +30,7 @@ RECOVERED_SECONDS = 30.0
 """How long a group has to serve to end an outage: a task that lives for seconds serves nobody."""
 HISTORY_MAX = 30
 """Runs of a task, and failures of an allocation, that are remembered."""
+WAITS_FOR_SECRET = "waits for a secret from Vault."  # noqa: S105
 
 _ENDS = frozenset({"Terminated", "Killed", "Restarting", "Not Restarting", "Failed Restoring Task"})
 _OVER = frozenset({"complete", "failed", "lost"})
@@ -214,6 +224,9 @@ def _runs(known: list[Span], state: TaskState, changed_at: float, created_at: fl
 
 def _waiting(states: Mapping[str, TaskState], roles: Mapping[str, Role]) -> str:
     """Return which main task has never started and what it waits for; nothing if all have."""
+    for name, state in sorted(states.items()):
+        if state.State == "pending" and state.Events and is_about_vault(state.Events[-1].DisplayMessage):
+            return f"Task {name} {WAITS_FOR_SECRET}"
     for name, state in sorted(states.items()):
         if name not in roles and state.State == "pending" and not seconds_of(state.StartedAt):
             first = [

@@ -10,12 +10,14 @@ from typing import Protocol
 from telemetry.clock import Clock
 from telemetry.exporting.board import Board
 from telemetry.exporting.check_readers import ConsulChecksReader, NomadChecksReader
+from telemetry.exporting.conditions import ConditionsReader
 from telemetry.exporting.job_reader import JobsReader
 from telemetry.exporting.journal import Journal
 from telemetry.exporting.probes import ClientsProbe, ServerProbe
 from telemetry.exporting.readers import AutopilotReader, ListsReader, Reading, ServerReader
 from telemetry.exporting.settings import ExporterSettings
 from telemetry.exporting.state_file import StateWriter
+from telemetry.exporting.synthetic_job import TOPICS, SyntheticJobRunner
 
 log = logging.getLogger(__name__)
 
@@ -58,12 +60,18 @@ class Poller:
             ("lists", ListsReader(settings, reading)),
             ("jobs", JobsReader(settings, reading)),
             ("checks", NomadChecksReader(settings, reading)),
+            ("conditions", ConditionsReader(settings, reading)),
         ]
         self._board.sight.is_consul_lost = False
         if settings.consul is not None:
             named.append(("consul", ConsulChecksReader(settings.consul, reading)))
         if settings.state_file is not None:
             named.append(("state", StateWriter(settings.state_file, reading)))
+        if settings.synthetic_job is not None:
+            named.append(("test job", SyntheticJobRunner(settings.synthetic_job, settings, reading)))
+        else:
+            for topic in TOPICS:
+                self._board.show(topic, [])
         self._threads = [
             threading.Thread(target=self._run, args=(reader, self._stop), name=name, daemon=True)
             for name, reader in named

@@ -10,7 +10,16 @@ from dataclasses import dataclass, field
 from telemetry.catalogue import workload as series
 from telemetry.exporting.attempts import SETTLED_SECONDS, FailedRun, Result, Run, Wait
 from telemetry.exporting.cron import Cron, CronError
-from telemetry.exporting.job_bodies import NANOSECONDS, Allocation, Evaluation, Job, JobStub, Schedule
+from telemetry.exporting.job_bodies import (
+    NANOSECONDS,
+    NO_SECRET,
+    Allocation,
+    Evaluation,
+    Job,
+    JobStub,
+    Schedule,
+    is_about_vault,
+)
 from telemetry.exporting.owner import Owner
 from telemetry.registry import Sampled
 
@@ -153,6 +162,13 @@ class Runs:
     def failures(self) -> int:
         """How many failed lately, the last one whenever that was."""
         return max(len(self.failed), int(self.last_failed))
+
+    @property
+    def lacks_secrets(self) -> bool:
+        """Whether a run waits for Vault, or the last run failed because of Vault within the last hour."""
+        waits = (wait for run in self.open.values() for wait in run.pending(self._main_tasks))
+        has_failed = self.last_failed and bool(self.failed) and self.last_failure.reason == NO_SECRET
+        return has_failed or any(is_about_vault(wait.reason) for wait in waits)
 
     @property
     def usual_seconds(self) -> float | None:

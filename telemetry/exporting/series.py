@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 
-from telemetry.catalogue import exporter, outrider
+from telemetry.catalogue import conditions, exporter, outrider
 from telemetry.catalogue.metric import Metric
 from telemetry.exporting.bodies import Autopilot, NodeCounts, OwnView, Troubles
 from telemetry.exporting.source import Source
@@ -97,6 +97,8 @@ def cluster_series(server: str, source: Source, found: Found) -> Iterator[Sample
             for kind, count in found.kinds.items():
                 yield Sampled(outrider.NODES, float(count), (server, *kind))
             yield Sampled(outrider.NODES_DRAINING, float(found.draining), (server,))
+            for driver in found.unhealthy_drivers:
+                yield Sampled(conditions.DRIVER_UNHEALTHY, 1.0, driver)
         case Troubles():
             for labels, count in found.counts.items():
                 yield Sampled(_COUNTED[source], float(count), (server, *labels))

@@ -38,6 +38,18 @@ class ConsulSettings:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class SyntheticJob:
+    """Where and how the test job runs. *image* is for container drivers; an empty *node_pool* is the namespace's default."""
+
+    namespace: str
+    driver: str
+    image: str = ""
+    command: tuple[str, ...] = ("/bin/true",)
+    datacenters: tuple[str, ...] = ("*",)
+    node_pool: str = ""
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class ExporterSettings:
     """Whom to watch and how. *api* holds token and TLS; its address and region are not used, the scheme is *scheme*.
 
@@ -67,6 +79,8 @@ class ExporterSettings:
     evaluation_seconds: float = _SLOWEST_SECONDS
     """The intervals at which the series are scraped, and the rules evaluated."""
     observer: Observer | None = None
+    synthetic_job: SyntheticJob | None = None
+    """Without one, nothing is written to Nomad."""
 
     def __post_init__(self) -> None:
         if not self.servers:

@@ -24,6 +24,12 @@ class Source(Enum):
     """CSI volumes: which of them can be scheduled."""
     WORKLOAD = "workload"
     """What becomes of each job: three lists and every job once, then the stream of events."""
+    SCHEDULER = "scheduler"
+    """The scheduler configuration: whether the evaluation broker is paused."""
+    KEYRING = "keyring"
+    """Every server's public keys; open to everybody."""
+    DRAINS = "drains"
+    """The allocations of draining clients."""
 
     @property
     def path(self) -> str:
@@ -55,6 +61,9 @@ _PATHS = {
     Source.PLUGINS: "/v1/plugins",
     Source.VOLUMES: "/v1/volumes",
     Source.WORKLOAD: "/v1/event/stream",
+    Source.SCHEDULER: "/v1/operator/scheduler/configuration",
+    Source.KEYRING: "/.well-known/jwks.json",
+    Source.DRAINS: "/v1/node/ID/allocations",
 }
 
 _NAMESPACES = 'namespace "*" { policy = "read" }'
@@ -70,4 +79,7 @@ _POLICIES = {
     Source.PLUGINS: 'plugin { policy = "read" }',
     Source.VOLUMES: _NAMESPACES,
     Source.WORKLOAD: _NAMESPACES,
+    Source.SCHEDULER: 'operator { policy = "read" }',
+    Source.KEYRING: "none",
+    Source.DRAINS: 'node { policy = "read" }',
 }

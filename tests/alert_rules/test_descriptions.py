@@ -54,7 +54,7 @@ TEXTS = {
     "the cause": (
         "NomadJobDown",
         SEES | DOWN | CAUSE | {FAILURES: ALWAYS},
-        "Task shop failed: exit code 1. `nomad alloc logs -stderr -task shop -namespace default -job web`",
+        "Task shop failed: exit code 1. `outrider why -namespace default web` … `nomad alloc logs -stderr -task shop -namespace default -job web`",
     ),
     "not the cause of an earlier outage that has no stale marker": (
         "NomadJobDown",
@@ -62,12 +62,12 @@ TEXTS = {
         | DOWN
         | CAUSE
         | {f'outrider_job_state_seconds{{{GROUP},state="down",cause="Its client was lost."}}': "900x18"},
-        "serving. Task shop failed: exit code 1. `nomad",
+        "serving. Task shop failed: exit code 1. `outrider why",
     ),
     "the last failure from an older exporter": (
         "NomadJobDown",
         SEES | DOWN | {FAILURES: ALWAYS},
-        "task shop: exit code 1. `nomad",
+        "task shop: exit code 1. `outrider why",
     ),
     "the last known cause while blind": (
         "NomadJobDown",
@@ -115,12 +115,46 @@ TEXTS = {
     "an odd name in a command": (
         "NomadJobDown",
         SEES | {f"outrider_job_down{{{GROUP.replace('web', 'a;b$(c)/d-1')}}}": ALWAYS},
-        r"`nomad alloc logs -stderr -namespace default -job a\;b\$\(c\)/d-1`",
+        r"`outrider why -namespace default a\;b\$\(c\)/d-1` … `nomad alloc logs -stderr -namespace default -job a\;b\$\(c\)/d-1`",
     ),
     "a run that waits": (
         "NomadBatchJobNotStarting",
         SEES | {f'outrider_job_run_waiting_seconds{{{GROUP},run="web/a;b",reason="no client found"}}': "900x20"},
-        r"15m 0s … The run web/a;b (group g) is waiting: no client found. `nomad job status -namespace default web/a\;b`",
+        r"15m 0s … The run web/a;b (group g) is waiting: no client found. `outrider why … `nomad job status -namespace default web/a\;b`",
+    ),
+    "a paused deployment": (
+        "NomadDeploymentStuck",
+        {f'outrider_job_deployment_seconds{{{JOB},status="paused"}}': "1000x20"},
+        "no progress … The deployment is paused.",
+    ),
+    "what holds a drain": (
+        "NomadDrainStuck",
+        {'outrider_drain_allocations{instance="e",client="c1",node_id="n1",allocations="db.g[0]"}': "1x80"},
+        "on the client: 1. They are db.g[0]. `nomad node status n1`",
+    ),
+    "blocked jobs": (
+        "NomadEvaluationsBlocked",
+        {"outrider:evaluations_blocked": ALWAYS, f"nomad_nomad_job_summary_queued{{{GROUP}}}": ALWAYS},
+        "Job web in namespace default waits for a client. `outrider why`",
+    ),
+    "clients that are down": (
+        "NomadManyClientsDown",
+        {
+            "outrider:clients_down": "2x20",
+            "outrider:clients_targeted": "2x20",
+            'outrider:client_target_down{instance="c1"}': "0x20",
+        },
+        "Client c1 is down.",
+    ),
+    "two versions": (
+        "NomadVersionSkew",
+        {f'outrider_server_info{{instance="e",server="s{each}",version="1.{each}"}}': "1x80" for each in (1, 2)},
+        "Server s2 runs 1.2.",
+    ),
+    "the step of the test job": (
+        "NomadTestJobFailing",
+        {'outrider_test_job_failed_step{instance="e"}': "2x20"},
+        "`outrider serve`. The scheduler finds no client for the job. Other jobs",
     ),
     "a denied token": ("OutriderJobsUnwatched", UP | DENIED, "policy.hcl … Reason: denied."),
     "a denied token of an older exporter": (
@@ -143,13 +177,15 @@ TEXTS = {
 
 
 def description(promtool, folder, alert, series):
-    """Return the description of *alert* after 20 minutes of *series*; promtool prints it because none is expected."""
+    """Return the description of *alert* after 20 minutes of *series*, or its `for`; promtool prints it because none is expected."""
     rules = {"groups": [{"name": "g", "rules": [RULES.alert(alert).document(SHIPPED.links)]}]}
     placed = Case(alert=alert, name="text", series=series, silent=(0.0,)).placed()
     test = {
         "interval": "1m",
         "input_series": [{"series": selector, "values": values} for selector, values in placed.items()],
-        "alert_rule_test": [{"alertname": alert, "eval_time": "20m"}],
+        "alert_rule_test": [
+            {"alertname": alert, "eval_time": f"{max(1_200, RULES.alert(alert).hold_seconds + 60):.0f}s"}
+        ],
     }
     (folder / "rules.yml").write_text(json.dumps(rules))
     (folder / "test.yml").write_text(json.dumps({"rule_files": ["rules.yml"], "tests": [test]}))

@@ -22,6 +22,7 @@ BY_NAME = {rule.alert: rule for rule in ALERTS}
 WITHOUT_A_VALUE = {
     "NomadQuorumLost", "NomadNoLeader", "NomadQuorumAtRisk", "NomadClientNotReady",
     "NomadJobDown", "OutriderJobsUnwatched", "OutriderBlind", "OutriderDiscoveryStale", "OutriderHistoryFailing",
+    "NomadKeyringBroken", "NomadEvalBrokerPaused", "NomadDriverUnhealthy", "OutriderTestJobDenied",
 }  # fmt: skip
 """Their value says nothing; their description looks up the cause, or says where it is."""
 ACTIONS = {
@@ -91,7 +92,7 @@ def test_what_to_do_begins_with_an_action(rule):
     text = " ".join(rule.document(Links())["annotations"]["description"].split())
 
     if "$labels.exported_job" in rule.summary:
-        assert "`nomad " in text
+        assert "`outrider why " in text
     else:
         first = re.sub(r"\{\{.*?\}\}", "", text).split()[0]
         assert first in ACTIONS, "begin the description with an imperative, and add a new verb to ACTIONS"

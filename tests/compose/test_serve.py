@@ -19,7 +19,7 @@ from click.testing import CliRunner
 from alert_rules.rule_set import rule_set
 from compose.commands.serve import serve_command
 from compose.local.settings import default_agent_command
-from compose.serve.files import UNIT_FILE, build_warnings, serve_files
+from compose.serve.files import POLICY_FILE, UNIT_FILE, build_warnings, serve_files
 from compose.serve.plan import Options, read_plan
 from compose.serve.server import Server
 from compose.serve.service import Service
@@ -305,3 +305,35 @@ def test_the_command_of_the_unit_watches_reloads_and_ends(tmp_path):
                 process.kill()
     assert f"state={tmp_path / 'state'}" in log.read_text()
     assert "Traceback" not in log.read_text()
+
+
+@pytest.mark.parametrize("test_job", ["", ", test_job: {namespace: probe, driver: docker, image: busybox}"])
+def test_only_the_test_job_gets_a_right_to_write(tmp_path, test_job):
+    """It is off by default. The policy then allows jobs in its namespace, and in no other."""
+    file = tmp_path / "outrider.yaml"
+    file.write_text(f"{ONE}serve: {{name: s{test_job}}}")
+
+    plan = read_plan(Options(file=file, api=ApiSettings()))
+
+    [job] = [region.exporter.synthetic_job for region in plan.regions.values()]
+    policy = serve_files(plan.settings)[POLICY_FILE]
+    assert (("probe", "docker", "busybox") if test_job else None) == (job and (job.namespace, job.driver, job.image))
+    assert ["probe"] * bool(test_job) == re.findall(r'namespace "(\S+)" {[^}]*submit-job', policy)
+    assert bool(test_job) != ("None of them can change anything" in policy)
+
+
+@pytest.mark.parametrize(
+    ("fields", "problem"),
+    [
+        ("driver: exec", "test_job.namespace"),
+        ('namespace: "*", driver: exec', "write one namespace"),
+        ("namespace: a, driver: docker", "the driver docker needs one"),
+        ("namespace: a, driver: exec, command: []", "write a program"),
+        ("namespace: a, driver: exec, datacenters: []", "name a datacenter"),
+        ("namespace: a, driver: exec, pool: b", "pool"),
+    ],
+)
+def test_a_wrong_test_job_is_refused(fields, problem):
+    """The error names the setting, before Nomad would refuse the job every minute."""
+    with pytest.raises(SettingsError, match=problem):
+        parse_settings(f"{ONE}serve: {{test_job: {{{fields}}}}}")

@@ -75,7 +75,7 @@ DETAILS = (
     workload.RUNS_FAILED, workload.RUN_WAITING_SECONDS, exporter.CSI_VOLUMES_UNSCHEDULABLE,
 )  # fmt: skip
 NOTIFIED = {"job": "NomadJobDown", "list": "NomadJobDown", "client": "NomadClientDown", "plugin": "NomadCsiUnhealthy"}
-COMMAND = re.compile(r"`(nomad [^`]*)`")
+COMMAND = re.compile(r"`((?:nomad|outrider why) [^`]*)`")
 
 
 def series(number, name):
@@ -159,8 +159,9 @@ def alerts(evaluated):
 
 
 def arguments(commands, folder, shell="bash"):
-    """Return the arguments that each of *commands* gives to `nomad`; fails if it runs anything else."""
-    script = "nomad() { printf '%s\\0' \"$@\"; printf '\\1'; }\n" + "\n".join(commands)
+    """Return the arguments that each of *commands* gives to `nomad` or `outrider`; fails if it runs anything else."""
+    script = "nomad() { printf '%s\\0' \"$@\"; printf '\\1'; }\n"
+    script += 'outrider() { nomad "$@"; }\n' + "\n".join(commands)
     done = subprocess.run([shell], input=script.encode(), cwd=folder, capture_output=True, timeout=60, check=False)
     assert (b"", []) == (done.stderr, list(folder.iterdir()))
     return [call.split("\0")[:-1] for call in done.stdout.decode().split("\1")[:-1]]

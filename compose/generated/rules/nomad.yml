@@ -301,7 +301,8 @@ groups:
         "[`\\pC]" "?" }} does not answer. {{ else }}{{ range query (printf "outrider:server_up{cluster=%q, region=%q} == 0"
         $labels.cluster $labels.region) }}Server {{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }} does not answer. {{ end
         }}{{ end }} The region has no leader, and needs a majority of its servers to elect one. Running tasks keep running.
-        Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes.
+        Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes. `outrider
+        why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -413,6 +414,7 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} has no leader in region {{ $labels.region }}.
       description: Check the network between the servers, and their disks. The region has had no leader for longer than a
         failover takes. Running tasks keep running. Until there is a leader, Nomad cannot schedule work or accept changes.
+        `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadNoLeader.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -436,7 +438,8 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.
       description: Compare `nomad operator raft list-peers` on each server. {{ $value }} servers have acted as leader for
         longer than a failover takes. Either two clusters were bootstrapped instead of one, or an old leader has not stepped
-        down. Both leaders accept changes, and one leader's changes will be lost.
+        down. Both leaders accept changes, and one leader's changes will be lost. `outrider why` shows an overview of the
+        cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTwoLeaders.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -486,59 +489,25 @@ groups:
   - record: outrider:nodes_draining
     expr: max by (cluster, region) (outrider_nodes_draining{cluster="demo"})
 
-  # Keeps NomadClientNotReady open while it is inhibited, so that its end is notified.
-  - record: outrider:kept_open:NomadClientNotReady
+  # Nomad has no metric of drains. The exporter names each draining client. Outrider's agent only counts them.
+  - alert: NomadDrainStuck
     expr: |-
-      max without (alertname, alertstate, severity, incident) (
-        ALERTS{cluster="demo", alertname="NomadClientNotReady", alertstate="firing"}
-      )
-      and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader", alertstate="firing"}
-
-  # A client exports `initializing` until it has registered. After that, only the servers know that the client is down.
-  # Clients are matched by ID, because a target may have another name than its node.
-  - alert: NomadClientNotReady
-    expr: |-
-      (
-        group by (cluster, region, instance) (
-          (
-            nomad_client_allocations_running{cluster="demo", node_status="initializing"}
-            and present_over_time(nomad_client_allocations_running{cluster="demo", node_status="initializing"}[22s])
-          )
-          or (
-            last_over_time(nomad_client_allocations_running{cluster="demo"}[22s])
-            and on (cluster, region, node_id) last_over_time(outrider_verdict_client_down{cluster="demo"}[15m]) == 1
-          )
-        )
-        unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader", alertstate="firing"}
-      )
-      or outrider:kept_open:NomadClientNotReady{cluster="demo"}
-    for: 2m
+      max by (cluster, region, client) (outrider_drain_allocations{cluster="demo"})
+      or on (cluster, region) label_replace(outrider:nodes_draining{cluster="demo"} > 0, "client", "", "", "")
+    for: 1h
     keep_firing_for: 1m
     labels:
       severity: warning
-      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadClientNotReady'', cluster=%q,
-        region=%q, instance=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} runs, but is not ready.
-      description: Check that this client can reach the servers of region {{ $labels.region }} on port 4647. The client's
-        agent runs. Either Nomad lists the client as down, or the agent has not registered. Nomad places no work on this client.
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadClientNotReady.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
-      dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
-        | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=491490
-      __dashboardUid__: outrider-clients
-      __panelId__: '491490'
-
-  # Nomad has no metric of drains. The count comes from Outrider's exporter or agent.
-  - alert: NomadDrainStuck
-    expr: outrider:nodes_draining{cluster="demo"} > 0
-    for: 1h
-    labels:
-      severity: warning
-    annotations:
-      summary: A drain in Nomad cluster {{ $labels.cluster }} does not finish in region {{ $labels.region }}.
-      description: 'Check which allocations are left on the draining clients. Either no other client has room for them, or
-        their job''s `migrate` block moves too few at a time. Clients draining for longer than 1h: {{ $value }}.'
+      summary: The drain of {{ with $labels.client }}client {{ . }}{{ else }}a client{{ end }} of Nomad cluster {{ $labels.cluster
+        }} does not finish in region {{ $labels.region }}.
+      description: 'Check why the remaining allocations do not move. The drain has taken longer than 1h. {{ if $labels.client
+        }}Allocations left on the client{{ else }}Draining clients{{ end }}: {{ $value }}. {{ range query (printf "topk(1,
+        outrider_drain_allocations{cluster=%q, region=%q, client=%q, allocations!=''''})" $labels.cluster $labels.region $labels.client)
+        }}They are {{ .Labels.allocations | reReplaceAll "[`\\pC]" "?" }}. `nomad node status {{ if match "^-" .Labels.node_id
+        }}-- {{ end }}{{ template "word" .Labels.node_id }}` shows their status.{{ end }} `outrider why` shows an overview
+        of the cluster''s problems.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".."
+        "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadDrainStuck.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -569,20 +538,65 @@ groups:
         unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadDrainStuck", alertstate="firing"}
       )
       or outrider:kept_open:NomadClientIneligible{cluster="demo"}
-    for: 1h
+    for: 1h2m
     keep_firing_for: 10s
     labels:
       severity: warning
     annotations:
       summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} has been ineligible for a long time.
-      description: 'Make this client eligible again, or remove it. It has been ineligible or draining for longer than 1h,
-        so region {{ $labels.region }} cannot use its capacity. Allocations still running on it: {{ $value }}.'
+      description: 'Make this client eligible again, or remove it. It has been ineligible or draining for longer than 1h2m,
+        so region {{ $labels.region }} cannot use its capacity. Allocations still running on it: {{ $value }}. `outrider why`
+        shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientIneligible.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=642719
       __dashboardUid__: outrider-clients
       __panelId__: '642719'
+
+  # Keeps NomadClientNotReady open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadClientNotReady
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadClientNotReady", alertstate="firing"}
+      )
+      and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadKeyringBroken", alertstate="firing"}
+
+  # A client exports `initializing` until it has registered. After that, only the servers know that the client is down.
+  # Clients are matched by ID, because a target may have another name than its node.
+  - alert: NomadClientNotReady
+    expr: |-
+      (
+        group by (cluster, region, instance) (
+          (
+            nomad_client_allocations_running{cluster="demo", node_status="initializing"}
+            and present_over_time(nomad_client_allocations_running{cluster="demo", node_status="initializing"}[22s])
+          )
+          or (
+            last_over_time(nomad_client_allocations_running{cluster="demo"}[22s])
+            and on (cluster, region, node_id) last_over_time(outrider_verdict_client_down{cluster="demo"}[15m]) == 1
+          )
+        )
+        unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadKeyringBroken", alertstate="firing"}
+      )
+      or outrider:kept_open:NomadClientNotReady{cluster="demo"}
+    for: 2m
+    keep_firing_for: 1m
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadClientNotReady'', cluster=%q,
+        region=%q, instance=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} runs, but is not ready.
+      description: Check that this client can reach the servers of region {{ $labels.region }} on port 4647. The client's
+        agent runs. Either Nomad lists the client as down, or the agent has not registered. Nomad places no work on this client.
+        `outrider why` shows an overview of the cluster's problems.
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadClientNotReady.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=491490
+      __dashboardUid__: outrider-clients
+      __panelId__: '491490'
 
   # Servers whose last scrape succeeded. A page cannot read `outrider:servers_up` from another group.
   - record: outrider:servers_answering
@@ -622,7 +636,7 @@ groups:
       summary: Zone {{ $labels.datacenter }} of Nomad cluster {{ $labels.cluster }} is down in region {{ $labels.region }}.
       description: Check the power and network of this zone, or your provider's status page. None of the zone's {{ $value
         }} servers and clients answers. Nomad reschedules their allocations in the other zones if there is capacity. The cluster
-        may not tolerate the loss of another server.
+        may not tolerate the loss of another server. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadZoneDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&datacenter={{ $labels.datacenter | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -664,6 +678,9 @@ groups:
       summary: Many clients of Nomad cluster {{ $labels.cluster }} are down in region {{ $labels.region }}.
       description: Look for a common cause, such as a rack, a network or an update. {{ $value }} clients are down at the same
         time, which is at least 20 % of all clients. Nomad reschedules their allocations on other clients if there is capacity.
+        {{ range query (printf "topk(5, outrider:client_target_down{cluster=%q, region=%q})" $labels.cluster $labels.region)
+        }}Client {{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }} is down. {{ end }} `outrider why` shows an overview of
+        the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadManyClientsDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -703,7 +720,7 @@ groups:
       summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
       description: Check this client's host and its Nomad agent. Prometheus cannot scrape the client in region {{ $labels.region
         }} (`up` is {{ $value }}). Nomad reschedules the allocations once the client misses a heartbeat. If only the agent
-        died, the tasks are still running.
+        died, the tasks are still running. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -779,7 +796,8 @@ groups:
       )
 
   # Nomad's count names no client, and one dead client can raise it several times. So while a client is or was lately
-  # down, more clients must also answer scrapes than send heartbeats.
+  # down, more clients must also answer scrapes than send heartbeats. A leader that is missing a root key rejects
+  # heartbeats, and NomadKeyringBroken reports that.
   - alert: NomadHeartbeatsMissed
     expr: |-
       outrider:heartbeats_missed{cluster="demo"} > 0
@@ -793,6 +811,7 @@ groups:
           unless on (cluster, region) ALERTS{cluster="demo", alertname="NomadClientNotReady", alertstate="firing"}
         )
       )
+      unless on (cluster, region) max_over_time(outrider_keyring_broken{cluster="demo"}[5m]) == 1
     labels:
       severity: warning
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadHeartbeatsMissed'', cluster=%q,
@@ -801,7 +820,8 @@ groups:
       summary: Clients of Nomad cluster {{ $labels.cluster }} run but miss heartbeats in region {{ $labels.region }}.
       description: 'Check the network between clients and servers, and the load on the clients. The servers marked some clients
         as down, but Prometheus did not see those clients fail. Nomad reschedules their allocations, which may then run twice.
-        `nomad node status` lists the clients. Missed heartbeats within 5m: {{ $value }}.'
+        `nomad node status` lists the clients. Missed heartbeats within 5m: {{ $value }}. `outrider why` shows an overview
+        of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsMissed.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -820,7 +840,7 @@ groups:
         }}.
       description: Raise `max_heartbeats_per_second` on the servers. Nomad takes longer to detect a lost client, because the
         heartbeat interval is {{ $value | printf "%.0f" }} s. Nomad stretches the interval to stay below 50 heartbeats a second.
-        The interval has been above 1m for longer than 10m.
+        The interval has been above 1m for longer than 10m. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsStretched.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1038,7 +1058,7 @@ groups:
         (printf "outrider:server_up{cluster=%q, region=%q} unless outrider:leader_heard{cluster=%q, region=%q}" $labels.cluster
         $labels.region $labels.cluster $labels.region) }}Server {{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }} {{ if
         .Value }}has no leader{{ else }}does not answer{{ end }}. {{ end }} If one more server fails, the quorum is lost,
-        and Nomad cannot schedule work or accept changes.
+        and Nomad cannot schedule work or accept changes. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumAtRisk.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1074,7 +1094,8 @@ groups:
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.
       description: 'Bring the dead servers back, or lower `expected_servers` if they were removed on purpose. Autopilot has
-        removed these servers, so the cluster tolerates fewer failures. Servers now needed for a quorum: {{ $value }}.'
+        removed these servers, so the cluster tolerates fewer failures. Servers now needed for a quorum: {{ $value }}. `outrider
+        why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClusterShrunk.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1119,7 +1140,7 @@ groups:
       summary: Metrics of Nomad cluster {{ $labels.cluster }} are missing in region {{ $labels.region }}.
       description: 'Run `outrider check`. Either Prometheus does not scrape some servers, or a filter drops their Raft metrics.
         The cluster may be healthy, but an outage would be detected late or not at all. Servers with Raft metrics: {{ $value
-        }}.'
+        }}. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMetricsMissing.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=256574
@@ -1158,7 +1179,7 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} has more servers than expected in region {{ $labels.region }}.
       description: Raise `expected_servers` in outrider.yaml and run `outrider build`. {{ $value }} servers answer, which
         is more than expected. The extra servers have been up for longer than 10m. The quorum alerts rely on the expected
-        number and would fire too late.
+        number and would fire too late. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadExpectedServersOutdated.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -1177,9 +1198,11 @@ groups:
     labels:
       severity: info
     annotations:
-      summary: Nomad cluster {{ $labels.cluster }} expects an even number of servers, or too many.
+      summary: Nomad cluster {{ $labels.cluster }} expects an even number of servers, or too many, in region {{ $labels.region
+        }}.
       description: 'Run three or five servers. Region {{ $labels.region }} expects {{ $value }}. An even number adds no failure
-        tolerance: three and four servers both tolerate one failure. With more than 7 servers, writes are slower.'
+        tolerance: three and four servers both tolerate one failure. With more than 7 servers, writes are slower. `outrider
+        why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerCountUnwise.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -1223,7 +1246,8 @@ groups:
     annotations:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
       description: Bring this server back before another one fails. Prometheus cannot scrape it (`up` is {{ $value }}). The
-        other servers of region {{ $labels.region }} still have a quorum.
+        other servers of region {{ $labels.region }} still have a quorum. `outrider why` shows an overview of the cluster's
+        problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1273,7 +1297,8 @@ groups:
     annotations:
       summary: A server of Nomad cluster {{ $labels.cluster }} is unhealthy or has no vote in region {{ $labels.region }}.
       description: 'Run `nomad operator autopilot health` to find the server. That server answers too slowly, lags behind
-        or is not a voter. The region tolerates fewer failures than it should. Failures tolerated: {{ $value }}.'
+        or is not a voter. The region tolerates fewer failures than it should. Failures tolerated: {{ $value }}. `outrider
+        why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1352,7 +1377,8 @@ groups:
     annotations:
       summary: The leader of Nomad cluster {{ $labels.cluster }} keeps losing its lease in region {{ $labels.region }}.
       description: Check the network between the servers, and whether the leader's host pauses. A leader stepped down {{ $value
-        }} times within 10m, because it lost contact with a majority of servers.
+        }} times within 10m, because it lost contact with a majority of servers. `outrider why` shows an overview of the cluster's
+        problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadLeaseLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-review?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1393,7 +1419,8 @@ groups:
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} keeps changing its leader in region {{ $labels.region }}.
       description: Look for slow disks, a busy host or packet loss between the servers. There were {{ $value }} elections
-        within 10m, more than a rolling restart causes. Each election stops writes and scheduling for some seconds.
+        within 10m, more than a rolling restart causes. Each election stops writes and scheduling for some seconds. `outrider
+        why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadLeaderFlapping.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-review?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1472,7 +1499,7 @@ groups:
       summary: A Raft thread of Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is saturated.
       description: 'Give this server a faster disk or more CPU, or reduce the writes in region {{ $labels.region }}. The thread
         was busy for {{ $value | humanizePercentage }} of the last 1m (alert threshold: 80 %). Commits are slow, and heartbeats
-        and elections may soon be delayed.'
+        and elections may soon be delayed. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadRaftSaturated.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1505,7 +1532,8 @@ groups:
     annotations:
       summary: Raft commits of Nomad cluster {{ $labels.cluster }} are slow in region {{ $labels.region }}.
       description: 'Check the disks of the leader and of the followers: a slow disk is the usual cause. A commit takes {{
-        $value | printf "%.0f" }} ms on average (alert threshold: 100 ms). Every change to the cluster waits that long.'
+        $value | printf "%.0f" }} ms on average (alert threshold: 100 ms). Every change to the cluster waits that long. `outrider
+        why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCommitSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1556,7 +1584,7 @@ groups:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} takes no snapshots of its Raft log.
       description: Check the server's log for snapshot errors, and the free space on its disk. The server's Raft log in region
         {{ $labels.region }} has grown by {{ $value | printf "%.0f" }} entries without a snapshot. The log fills the disk,
-        and a restart has to replay all of it.
+        and a restart has to replay all of it. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadRaftLogGrowing.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1596,7 +1624,8 @@ groups:
     annotations:
       summary: Followers in Nomad cluster {{ $labels.cluster }} answer their leader slowly in region {{ $labels.region }}.
       description: 'Check the network between the servers and the load on their hosts. On average, the leader last heard from
-        a follower {{ $value | printf "%.0f" }} ms ago (alert threshold: 250 ms). At 500 ms the leader steps down.'
+        a follower {{ $value | printf "%.0f" }} ms ago (alert threshold: 250 ms). At 500 ms the leader steps down. `outrider
+        why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadFollowersSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1638,13 +1667,169 @@ groups:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} lags behind its leader.
       description: 'Check this server''s disk and its network to the leader. The server is {{ $value | printf "%.0f" }} Raft
         entries behind in region {{ $labels.region }} (alert threshold: 1000) and is not catching up. The server''s schedulers
-        work with stale state.'
+        work with stale state. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadFollowerLagging.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
         | urlquery }}&var-instance={{ $labels.instance | urlquery }}&viewPanel=570953
       __dashboardUid__: outrider-raft
       __panelId__: '570953'
+
+# What keeps tasks from starting while a region has a leader, and the test job.
+- name: outrider-starting
+  interval: 5s
+  rules:
+
+  # While no exporter reports on the region, the last report stands. So a dead exporter does not resolve the page.
+  - alert: NomadKeyringBroken
+    expr: |-
+      max by (cluster, region, server) (
+        outrider_keyring_broken{cluster="demo"}
+        or (
+          last_over_time(outrider_keyring_broken{cluster="demo"}[1h])
+          unless on (cluster, region) outrider_keyring_broken{cluster="demo"}
+        )
+      ) == 1
+    for: 25s
+    keep_firing_for: 10s
+    labels:
+      severity: critical
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadKeyringBroken'', cluster=%q,
+        region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: A root key is missing from the keyring of Nomad server {{ $labels.server }} (cluster {{ $labels.cluster }},
+        region {{ $labels.region }}).
+      description: Read the lines with `keyring` in the server's log. If a KMS or Vault protects the keyring, check that the
+        server can use it. Without the key, the server cannot sign workload identities or decrypt variables. If this server
+        is the leader, new tasks do not start, and clients may be marked down. `outrider why` shows an overview of the cluster's
+        problems.
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadKeyringBroken.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&viewPanel=108733
+      __dashboardUid__: outrider-scheduler
+      __panelId__: '108733'
+
+  # Nomad's gauges of a paused broker are all 0, so the exporter reads the scheduler configuration.
+  - alert: NomadEvalBrokerPaused
+    expr: max by (cluster, region) (outrider_eval_broker_paused{cluster="demo"}) == 1
+    for: 1m
+    keep_firing_for: 1m
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadEvalBrokerPaused'', cluster=%q,
+        region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: Nomad schedules nothing, because the evaluation broker is paused (cluster {{ $labels.cluster }}, region {{
+        $labels.region }}).
+      description: Run `nomad operator scheduler set-config -pause-eval-broker=false`, unless the pause is intended. Nomad
+        places no new allocation and replaces no failed one. Running tasks keep running. `outrider why` shows an overview
+        of the cluster's problems.
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadEvalBrokerPaused.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&viewPanel=108733
+      __dashboardUid__: outrider-scheduler
+      __panelId__: '108733'
+
+  # An idle worker takes a ready evaluation at once. The average allows for workers that take other job types.
+  - alert: NomadNoSchedulerWorkers
+    expr: |-
+      max by (cluster, region) (
+        nomad_nomad_broker_total_ready{cluster="demo"} > 0
+        and avg_over_time(nomad_nomad_broker_total_unacked{cluster="demo"}[22s]) < 0.5
+      )
+    for: 1m
+    keep_firing_for: 1m
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadNoSchedulerWorkers'', cluster=%q,
+        region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: No scheduler worker takes the evaluations that wait in Nomad (cluster {{ $labels.cluster }}, region {{ $labels.region
+        }}).
+      description: 'Check `num_schedulers` and `enabled_schedulers` on every server. Evaluations that wait for a worker: {{
+        $value }}. Nomad does not place or replace the allocations of their jobs. Running tasks keep running. `outrider why`
+        shows an overview of the cluster''s problems.'
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadNoSchedulerWorkers.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&viewPanel=710482
+      __dashboardUid__: outrider-scheduler
+      __panelId__: '710482'
+
+  # Nomad has no metric of the drivers' health. The exporter reads it from the list of clients.
+  - alert: NomadDriverUnhealthy
+    expr: max by (cluster, region, client, node_id, driver, reason) (outrider_driver_unhealthy{cluster="demo"})
+    for: 1m15s
+    keep_firing_for: 1m
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadDriverUnhealthy'', cluster=%q,
+        region=%q, node_id=%q}[4h])) > 1" $labels.cluster $labels.region $labels.node_id) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: The {{ $labels.driver }} driver is unhealthy on Nomad client {{ $labels.client }} (cluster {{ $labels.cluster
+        }}, region {{ $labels.region }}).
+      description: 'Check the driver''s daemon on the client. The driver reports: {{ $labels.reason | reReplaceAll "[`\\pC]"
+        "?" }}. Nomad places no task that needs this driver on the client. `nomad node status -verbose {{ if match "^-" $labels.node_id
+        }}-- {{ end }}{{ template "word" $labels.node_id }}` shows the client''s drivers and events. `outrider why` shows
+        an overview of the cluster''s problems.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
+        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadDriverUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&viewPanel=173775
+      __dashboardUid__: outrider-clients
+      __panelId__: '173775'
+
+  # The inner aggregation counts each job once, also with two exporters.
+  - alert: NomadVaultSecretsUnavailable
+    expr: |-
+      count by (cluster, region) (
+        max by (cluster, region, namespace, exported_job) (outrider_job_without_secrets{cluster="demo"})
+      ) >= 3
+    for: 1m
+    keep_firing_for: 1m
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadVaultSecretsUnavailable'',
+        cluster=%q, region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: Several Nomad jobs cannot get their secrets from Vault (cluster {{ $labels.cluster }}, region {{ $labels.region
+        }}).
+      description: 'Run `vault status`, and check that the clients reach Vault. Tasks of {{ $value }} jobs cannot log in to
+        Vault or read a secret (alert threshold: 3). These tasks do not start. The runbook lists the jobs. `outrider why`
+        shows an overview of the cluster''s problems.'
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadVaultSecretsUnavailable.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}
+      __dashboardUid__: outrider-jobs
+      __panelId__: '819939'
+
+  # The value is the step that failed. With two processes of `outrider serve`, one successful run is enough.
+  - alert: NomadTestJobFailing
+    expr: min by (cluster, region) (outrider_test_job_failed_step{cluster="demo"}) > 0
+    for: 2m30s
+    keep_firing_for: 1m
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadTestJobFailing'', cluster=%q,
+        region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: Outrider's test job does not finish on Nomad (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
+      description: Read the line "the test job failed" in the log of `outrider serve`. {{ if eq $value 1.0 }}Nomad answers
+        a request about the job with an error, or does not answer.{{ end }}{{ if eq $value 2.0 }}The scheduler finds no client
+        for the job.{{ end }}{{ if eq $value 3.0 }}Nomad accepts the job, but creates no allocation.{{ end }}{{ if eq $value
+        4.0 }}Nomad places the job, but the client does not start the task.{{ end }}{{ if eq $value 5.0 }}The task starts,
+        but does not exit with code 0 in time.{{ end }} Other jobs may fail in the same way. `outrider why` shows an overview
+        of the cluster's problems.
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadTestJobFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&viewPanel=108733
+      __dashboardUid__: outrider-scheduler
+      __panelId__: '108733'
 
 # The speed of the scheduler, and its plans.
 - name: outrider-plans
@@ -1717,7 +1902,7 @@ groups:
         }}.
       description: 'Look for very large jobs, `spread` over many clients, servers short of CPU, and slow commits. One evaluation
         takes {{ $value | printf "%.0f" }} ms on average (alert threshold: 2000 ms). New allocations and replacements are
-        placed late.'
+        placed late. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadSchedulingSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1750,7 +1935,8 @@ groups:
     annotations:
       summary: Plans pile up on the leader of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
       description: 'Check the leader''s CPU and the servers'' disks. {{ $value }} plans are waiting in the plan queue (alert
-        threshold: 10). The leader cannot keep up, because it must apply and commit plans one at a time.'
+        threshold: 10). The leader cannot keep up, because it must apply and commit plans one at a time. `outrider why` shows
+        an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanQueueBacklog.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1782,10 +1968,11 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadPlanRejections'', cluster=%q,
         region=%q, node_id=%q}[4h])) > 1" $labels.cluster $labels.region $labels.node_id) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Nomad cluster {{ $labels.cluster }} keeps rejecting plans for one client.
+      summary: Nomad cluster {{ $labels.cluster }} keeps rejecting plans for client {{ $labels.node_id }}.
       description: 'Drain client {{ $labels.node_id | reReplaceAll "[`\\pC]" "?" }} in region {{ $labels.region }}, and see
         whether the rejections stop. The leader rejected {{ $value | printf "%.0f" }} plans for this client within 10m (alert
-        threshold: 15). The servers'' view of this client differs from its real state.'
+        threshold: 15). Allocations for this client are placed late or not at all. `outrider why` shows an overview of the
+        cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanRejections.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1818,12 +2005,24 @@ groups:
       or sum by (cluster, region) (nomad_nomad_job_summary_queued{cluster="demo"} > bool 0)
       or clamp_min(max by (cluster, region) (nomad_nomad_blocked_evals_total_blocked{cluster="demo"}), 0)
 
+  # Keeps NomadEvaluationsStuck open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadEvaluationsStuck
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadEvaluationsStuck", alertstate="firing"}
+      )
+      and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadKeyringBroken", alertstate="firing"}
+
   # Workers hold evaluations and finish none. Nomad takes an evaluation from a hung worker after a minute, and the next
   # worker hangs on it too.
   - alert: NomadEvaluationsStuck
     expr: |-
-      outrider:evaluations_unacked{cluster="demo"} > 0
-      unless sum by (cluster, region) (increase(nomad_nomad_eval_ack_count{cluster="demo"}[2m])) > 0
+      (
+        outrider:evaluations_unacked{cluster="demo"} > 0
+        unless sum by (cluster, region) (increase(nomad_nomad_eval_ack_count{cluster="demo"}[2m])) > 0
+        unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadKeyringBroken", alertstate="firing"}
+      )
+      or outrider:kept_open:NomadEvaluationsStuck{cluster="demo"}
     for: 1m
     keep_firing_for: 10s
     labels:
@@ -1834,7 +2033,7 @@ groups:
       summary: Evaluations of Nomad cluster {{ $labels.cluster }} do not finish in region {{ $labels.region }}.
       description: 'Check the servers'' logs for hung scheduler workers. A worker can hang on the plan queue, a Raft write
         or an evaluation. No evaluation has finished for 2m, so nothing new is placed. Evaluations in progress: {{ $value
-        }}.'
+        }}. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsStuck.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1846,7 +2045,7 @@ groups:
   - record: outrider:inhibited:NomadEvaluationBacklog
     expr: |-
       group by (cluster, region) (
-        ALERTS{cluster="demo", alertname=~"NomadCommitSlow|NomadSchedulingSlow|NomadPlanQueueBacklog|NomadEvaluationsStuck", alertstate="firing"}
+        ALERTS{cluster="demo", alertname=~"NomadCommitSlow|NomadSchedulingSlow|NomadPlanQueueBacklog|NomadEvaluationsStuck|NomadKeyringBroken|NomadEvalBrokerPaused|NomadNoSchedulerWorkers", alertstate="firing"}
       )
 
   # Keeps NomadEvaluationBacklog open while it is inhibited, so that its end is notified.
@@ -1874,7 +2073,8 @@ groups:
     annotations:
       summary: Evaluations pile up in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
       description: 'Look for a flood of job registrations, jobs in a crash loop, and slow schedulers. {{ $value }} evaluations
-        are waiting for a worker (alert threshold: 100). Nomad is slow to start, stop and replace allocations.'
+        are waiting for a worker (alert threshold: 100). Nomad is slow to start, stop and replace allocations. `outrider why`
+        shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationBacklog.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1882,17 +2082,33 @@ groups:
       __dashboardUid__: outrider-scheduler
       __panelId__: '710482'
 
+  # Keeps NomadEvaluationsBlocked open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadEvaluationsBlocked
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadEvaluationsBlocked", alertstate="firing"}
+      )
+      and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadKeyringBroken", alertstate="firing"}
+
   # The count is 0 for a moment after a failover. The maximum over a window keeps `for` from starting again.
   - alert: NomadEvaluationsBlocked
-    expr: max_over_time(outrider:evaluations_blocked{cluster="demo"}[1m]) > 0
+    expr: |-
+      (
+        max_over_time(outrider:evaluations_blocked{cluster="demo"}[1m]) > 0
+        unless on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadKeyringBroken", alertstate="firing"}
+      )
+      or outrider:kept_open:NomadEvaluationsBlocked{cluster="demo"}
     for: 15m
+    keep_firing_for: 10s
     labels:
       severity: warning
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} cannot place some jobs in region {{ $labels.region }}.
-      description: 'Run `nomad eval list -status blocked` to find the jobs, and `nomad job status` to see what each needs.
-        No client has enough free resources or meets their constraints. Evaluations blocked for longer than 15m: {{ $value
-        }}.'
+      description: 'Run `nomad eval list -namespace ''*'' -status blocked` to find the jobs. `nomad job status` then shows
+        why Nomad cannot place each job. Evaluations blocked for longer than 15m: {{ $value }}. {{ range query (printf "topk(5,
+        group by (namespace, exported_job) (nomad_nomad_job_summary_queued{cluster=%q, region=%q} > 0))" $labels.cluster $labels.region)
+        }}Job {{ .Labels.exported_job | reReplaceAll "[`\\pC]" "?" }} in namespace {{ .Labels.namespace | reReplaceAll "[`\\pC]"
+        "?" }} waits for a client. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsBlocked.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1916,11 +2132,35 @@ groups:
         )
       )
 
+  # 1 for each region in which NomadEvaluationsFailing must not begin, because another alert's fault caused its events.
+  - record: outrider:explained:NomadEvaluationsFailing
+    expr: |-
+      group by (cluster, region) (
+        max_over_time(ALERTS{cluster="demo", alertname=~"NomadKeyringBroken", alertstate="firing"}[10m])
+      )
+      unless on (cluster, region) ALERTS{cluster="demo", alertname="NomadEvaluationsFailing", alertstate="firing"}
+
+  # Keeps NomadEvaluationsFailing open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadEvaluationsFailing
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadEvaluationsFailing", alertstate="firing"}
+      )
+      and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadKeyringBroken", alertstate="firing"}
+
   # Outrider's agent counts failed evaluations. Nomad counts only the evaluation that follows a failed one.
   - alert: NomadEvaluationsFailing
     expr: |-
-      sum by (cluster, region) (increase(outrider_evaluations_failed_total{cluster="demo"}[10m])) >= 3
-      or outrider:follow_up_evaluations{cluster="demo"} >= 3
+      (
+        (
+          sum by (cluster, region) (increase(outrider_evaluations_failed_total{cluster="demo"}[10m])) >= 3
+          or outrider:follow_up_evaluations{cluster="demo"} >= 3
+        )
+        unless on (cluster, region) outrider:explained:NomadEvaluationsFailing{cluster="demo"}
+      )
+      or outrider:kept_open:NomadEvaluationsFailing{cluster="demo"}
+    for: 40s
+    keep_firing_for: 10s
     labels:
       severity: warning
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadEvaluationsFailing'', cluster=%q,
@@ -1928,7 +2168,8 @@ groups:
     annotations:
       summary: Evaluations of Nomad cluster {{ $labels.cluster }} fail in region {{ $labels.region }}.
       description: Check the servers' logs for scheduler errors. {{ $value | printf "%.0f" }} evaluations failed within 10m,
-        each after several attempts. Their jobs are not placed until an evaluation succeeds.
+        each after several attempts. Their jobs are not placed until an evaluation succeeds. `outrider why` shows an overview
+        of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1983,7 +2224,7 @@ groups:
       summary: Region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} is cut off from the other regions.
       description: 'Check ports 4647 and 4648 between the regions. Another region is running, but this region''s servers see
         only each other in gossip (live members: {{ $value }}). Each region still runs and accepts jobs. Requests between
-        regions fail, and ACL changes are not replicated.'
+        regions fail, and ACL changes are not replicated. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadRegionCutOff.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2012,7 +2253,8 @@ groups:
     annotations:
       summary: ACL replication to region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} has stalled.
       description: Read the error in the leader's log, and check `acl.replication_token` and port 4647. The leader last reached
-        the authoritative region {{ $value | humanizeDuration }} ago. Tokens that were revoked there still work here.
+        the authoritative region {{ $value | humanizeDuration }} ago. Tokens that were revoked there still work here. `outrider
+        why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadAclReplicationStalled.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -2035,7 +2277,9 @@ groups:
       summary: Agents of Nomad cluster {{ $labels.cluster }} cannot update Consul in region {{ $labels.region }}.
       description: 'Check the Consul agents on the Nomad hosts, and Nomad''s Consul token. Nomad keeps failing to register
         or deregister services. Tasks keep running, but Consul''s catalog may be out of date, and deployments wait for their
-        checks. Agents affected: {{ $value }}.'
+        checks. Agents affected: {{ $value }}. {{ range query (printf "topk(5, changes(nomad_client_consul_sync_failure{cluster=%q,
+        region=%q}[1m]) > 0)" $labels.cluster $labels.region) }}Agent {{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }}
+        is affected. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadConsulSyncFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=256574
@@ -2116,7 +2360,8 @@ groups:
     annotations:
       summary: Servers of Nomad cluster {{ $labels.cluster }} keep failing and coming back in region {{ $labels.region }}.
       description: Look for UDP packet loss between the servers, and for a host that pauses. A server dropped out of gossip
-        and came back {{ $value | printf "%.0f" }} times within 10m. Prometheus could scrape the servers all that time.
+        and came back {{ $value | printf "%.0f" }} times within 10m. Prometheus could scrape the servers all that time. `outrider
+        why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMemberFlapping.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2209,8 +2454,9 @@ groups:
     annotations:
       summary: Gossip marks a running server of Nomad cluster {{ $labels.cluster }} as failed in region {{ $labels.region
         }}.
-      description: 'Check port 4648 between the servers, TCP and UDP. Prometheus reaches every server, but gossip is blocked.
-        Autopilot will remove the server that is marked failed. Gossip failures within 10m: {{ $value | printf "%.0f" }}.'
+      description: 'Check port 4648 between the servers, TCP and UDP. Prometheus reaches every server, but gossip does not.
+        Autopilot will remove the server that is marked failed. Gossip failures within 10m: {{ $value | printf "%.0f" }}.
+        `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMemberFailed.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2258,7 +2504,8 @@ groups:
     annotations:
       summary: Servers of Nomad cluster {{ $labels.cluster }} see different gossip members in region {{ $labels.region }}.
       description: Compare `nomad server members` on each server, and check port 4648 between the servers that differ. The
-        servers' counts of live members have differed by {{ $value }} for longer than 10m.
+        servers' counts of live members have differed by {{ $value }} for longer than 10m. `outrider why` shows an overview
+        of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMembersDisagree.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2293,7 +2540,7 @@ groups:
       summary: Scrapes of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} are slow.
       description: Drop series with `prefix_filter`, or scrape less often. A leader exports ten series for each job. Scrapes
         of this agent in region {{ $labels.region }} take {{ $value | printf "%.1f" }} s, more than 50 % of the scrape interval.
-        If a scrape times out, the agent looks dead.
+        If a scrape times out, the agent looks dead. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadScrapeSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2339,7 +2586,8 @@ groups:
     annotations:
       summary: Metrics of Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} do not change.
       description: Look for a proxy or cache in front of this server, or restart its agent. Scrapes in region {{ $labels.region
-        }} succeed (`up` is {{ $value }}), but always return the same values. Alerts about this server cannot fire.
+        }} succeed (`up` is {{ $value }}), but always return the same values. Alerts about this server cannot fire. `outrider
+        why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMetricsFrozen.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2384,7 +2632,8 @@ groups:
       summary: A certificate of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is about to expire.
       description: Renew this agent's certificate or its CA certificate now, and reload the agent. The certificate expires
         in {{ $value | humanizeDuration }}. A negative time means that it has already expired. Servers with expired certificates
-        cannot connect to each other, so region {{ $labels.region }} can lose its quorum.
+        cannot connect to each other, so region {{ $labels.region }} can lose its quorum. `outrider why` shows an overview
+        of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCertificateAlmostExpired.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2417,7 +2666,8 @@ groups:
     annotations:
       summary: A certificate of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} expires soon.
       description: Renew this agent's certificate or its CA certificate, and reload the agent. The certificate expires in
-        {{ $value | humanizeDuration }}. After that, TLS connections to this agent in region {{ $labels.region }} fail.
+        {{ $value | humanizeDuration }}. After that, TLS connections to this agent in region {{ $labels.region }} fail. `outrider
+        why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCertificateExpiring.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2443,7 +2693,7 @@ groups:
       summary: Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is running out of file descriptors.
       description: 'Raise `LimitNOFILE` for this agent in region {{ $labels.region }}, and look for programs that leave connections
         open. The agent uses {{ $value | humanizePercentage }} of its file descriptors (alert threshold: 80 %). When they
-        run out, the agent accepts no new connections.'
+        run out, the agent accepts no new connections. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadFileDescriptorsLow.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2480,17 +2730,75 @@ groups:
     annotations:
       summary: Servers of Nomad cluster {{ $labels.cluster }} run different versions in region {{ $labels.region }}.
       description: Upgrade all servers to the same version. They have run {{ $value }} different versions for longer than
-        1h, so an upgrade may have stopped halfway. Older servers may not understand what newer servers write.
+        1h, so an upgrade may have stopped halfway. Older servers may not understand what newer servers write. {{ range query
+        (printf "max by (server, version) (outrider_server_info{cluster=%q, region=%q})" $labels.cluster $labels.region) }}Server
+        {{ .Labels.server | reReplaceAll "[`\\pC]" "?" }} runs {{ .Labels.version | reReplaceAll "[`\\pC]" "?" }}. {{ end
+        }} `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadVersionSkew.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
       __dashboardUid__: outrider-fleet
       __panelId__: '242714'
 
+  # Without GOMEMLIMIT, Go reports a limit of 2^63 bytes, and an older Nomad reports none. Then the configured size
+  # applies.
+  - alert: NomadServerMemoryLow
+    expr: |-
+      process_resident_memory_bytes{cluster="demo", role="server"}
+        / (
+          go_gc_gomemlimit_bytes{cluster="demo", role="server"} < 2 ^ 62
+          or up{cluster="demo", role="server"} * 8 * 2 ^ 30
+        )
+      > 0.9
+    for: 2m
+    keep_firing_for: 1m
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadServerMemoryLow'', cluster=%q,
+        region=%q, instance=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance $labels.exported_job)
+        }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is running out of memory in region {{
+        $labels.region }}.
+      description: 'Run `free -m` on this server. The agent uses {{ $value | humanizePercentage }} of its memory limit (alert
+        threshold: 90 %). The limit is the agent''s `GOMEMLIMIT`, or else 8 GiB from outrider.yaml. All servers hold the same
+        state, so they can run out of memory together. `outrider why` shows an overview of the cluster''s problems.'
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadServerMemoryLow.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
+        | urlquery }}&viewPanel=491821
+      __dashboardUid__: outrider-telemetry
+      __panelId__: '491821'
+
 # Whether `outrider serve` can see the jobs and the agents.
 - name: outrider-exporter
   interval: 5s
   rules:
+
+  # OutriderJobsUnwatched reports a token that may not read the jobs either.
+  - alert: OutriderTestJobDenied
+    expr: |-
+      max by (cluster, region, namespace) (
+        outrider_test_job_denied{cluster="demo"} == 1
+        unless on (cluster, region, instance) outrider_jobs_blind{cluster="demo", reason="denied"}
+      )
+    for: 1m30s
+    keep_firing_for: 1m
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''OutriderTestJobDenied'', cluster=%q,
+        region=%q, namespace=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: Nomad does not allow Outrider's token to run the test job in namespace {{ $labels.namespace }} (cluster {{
+        $labels.cluster }}, region {{ $labels.region }}).
+      description: Run `outrider build`, then `nomad acl policy apply -description Outrider outrider generated/policy.hcl`.
+        The token of `outrider serve` needs the capability `submit-job` in this namespace. Until then, the test job does not
+        test the cluster. `outrider why` shows an overview of the cluster's problems.
+      runbook_url: http://127.0.0.1:4650/runbooks/OutriderTestJobDenied.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=256574
+      __dashboardUid__: outrider-telemetry
+      __panelId__: '256574'
 
   # The alert also fires when the exporter's target disappears, unless the region has another exporter.
   - alert: OutriderExporterDown
@@ -2510,7 +2818,7 @@ groups:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is down.
       description: Start the exporter. Either its scrape fails, or its target is gone from Prometheus (`up` is {{ $value }}).
         Unless a second exporter runs, no page is sent when a job in region {{ $labels.region }} goes down. Job alerts that
-        are already firing do not resolve.
+        are already firing do not resolve. `outrider why` shows an overview of the cluster's problems.
       runbook_url: runbooks/OutriderExporterDown.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=256574
@@ -2554,7 +2862,8 @@ groups:
         token, and that the servers reach the clients. The exporter cannot read Nomad''s check results. {{ end }}{{ if eq
         .Labels.reason "consul" }}Check Consul''s address and token in outrider.yaml: the exporter cannot read Consul''s checks.
         {{ end }}Reason: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. {{ else }}Check why the exporter is restarting.{{
-        end }} If a job goes down now, the page may be missed. Job alerts that are already firing do not resolve.'
+        end }} If a job goes down now, the page may be missed. Job alerts that are already firing do not resolve. `outrider
+        why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2593,7 +2902,8 @@ groups:
         cannot read Nomad''s check results. {{ end }}{{ if eq .Labels.reason "consul" }}Check Consul''s address and token
         in outrider.yaml: the exporter cannot read Consul''s checks. {{ end }}Reason: {{ .Labels.reason | reReplaceAll "[`\\pC]"
         "?" }}. {{ else }}Check that the exporter runs, is a target of Prometheus and can reach Nomad.{{ end }} No exporter
-        has seen the jobs for 15m, so jobs may be down without a page. Job alerts that are already firing do not resolve.'
+        has seen the jobs for 15m, so jobs may be down without a page. Job alerts that are already firing do not resolve.
+        `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: runbooks/OutriderBlind.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=628172
       __dashboardUid__: outrider-telemetry
@@ -2613,7 +2923,7 @@ groups:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} watches only some namespaces.
       description: 'Give the exporter a token with its policy.hcl. Namespaces that the current token can read: {{ $value }}.
         Jobs in the other namespaces of region {{ $labels.region }} get no alerts. If this is intended, set `rules.OutriderNamespacesUnwatched.enabled`
-        to `false` in outrider.yaml.'
+        to `false` in outrider.yaml. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderNamespacesUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2643,7 +2953,8 @@ groups:
       description: 'Give the exporter a token with its policy.hcl. Nomad denies access to {{ $value }} of the sources that
         the exporter reads. {{ range query (printf "outrider_exporter_source_denied{cluster=%q, region=%q, instance=%q} ==
         1" $labels.cluster $labels.region $labels.instance) }}Denied: {{ .Labels.source | reReplaceAll "[`\\pC]" "?" }}. {{
-        end }} Alerts that need these sources fire late or not at all.'
+        end }} Alerts that need these sources fire late or not at all. `outrider why` shows an overview of the cluster''s
+        problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderExporterDenied.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2673,7 +2984,8 @@ groups:
       summary: The discovery service {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} cannot list the agents
         of region {{ $labels.region }}.
       description: Read the log of `outrider serve`, and check its Nomad token. Either the discovery service is down, or no
-        Nomad server has answered it for more than 1m. Prometheus keeps its targets, but does not scrape new clients.
+        Nomad server has answered it for more than 1m. Prometheus keeps its targets, but does not scrape new clients. `outrider
+        why` shows an overview of the cluster's problems.
       runbook_url: runbooks/OutriderDiscoveryStale.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=256574
@@ -2692,6 +3004,7 @@ groups:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} cannot keep the history of failures.
       description: Check the disk and the log of `outrider serve`. The reason is "{{ $labels.reason | reReplaceAll "[`\\pC]"
         "?" }}". Alerts are not affected, but `outrider why` may not find the cause of a failure after garbage collection.
+        `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderHistoryFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2770,14 +3083,14 @@ groups:
         }}Last failure of task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]"
         "?" }}.{{ end }} {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q, region=%q, namespace=%q,
         exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad
-        automatically reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `nomad
-        alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q,
-        task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task
-        {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-"
-        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace
-        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
-        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        automatically reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `outrider
+        why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
+        "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
+        $labels.task_group) }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace
+        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the
+        logs.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{
+        else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobCrashLooping.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -2829,15 +3142,14 @@ groups:
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
         It keeps firing until an exporter sees the job again.{{ else }}The kernel killed at least {{ $value }} of the group''s
-        tasks within the last hour, because they reached their memory limit. `nomad alloc logs -stderr{{ range query (printf
-        "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster
-        $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task {{ template "word" .Labels.task
-        }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{
-        end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace {{ template "word"
-        $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}`
-        lists the allocations. Raise `memory` in the task''s `resources`, or fix the leak.{{ end }}{{ define "word" }}{{ if
-        match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]"
-        "\\$0" . }}{{ end }}{{ end }}'
+        tasks within the last hour, because they reached their memory limit. `outrider why -namespace {{ template "word" $labels.namespace
+        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely
+        cause. `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
+        }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if
+        match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. Raise `memory`
+        in the task''s `resources`, or fix the leak.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf
+        "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobOutOfMemory.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -2886,20 +3198,20 @@ groups:
         {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
         It keeps firing until an exporter sees the job again.{{ else }}The deployment failed {{ $value | humanizeDuration
-        }} ago, because the new version did not become healthy. {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q,
-        region=%q, namespace=%q, exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
-        }}Nomad automatically reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
-        {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster
-        $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group | reReplaceAll
-        "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} Without `auto_revert`, old and new allocations
-        run side by side until the next deployment. `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
-        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace
-        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the
-        logs. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}--
-        {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match
-        "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0"
-        . }}{{ end }}{{ end }}'
+        }} ago. {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q, region=%q, namespace=%q, exported_job=%q,
+        reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad automatically
+        reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }} {{ range query (printf
+        "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region
+        $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group | reReplaceAll "[`\\pC]"
+        "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} Without `auto_revert`, old and new allocations
+        run side by side until the next deployment. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if
+        match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause.
+        `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
+        }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if
+        match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ end }}{{
+        define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
+        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadDeploymentFailed.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -2956,17 +3268,19 @@ groups:
         {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
         It keeps firing until an exporter sees the job again.{{ else }}The deployment has made no progress for {{ $value |
-        humanizeDuration }}. It may be paused, or unable to place its allocations. Healthy canaries may also be waiting for
-        `nomad deployment promote`. {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q,
-        exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group
-        {{ .Labels.task_group | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
-        `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
-        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if
-        match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job
-        status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
-        "word" $labels.exported_job }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
-        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        humanizeDuration }}. {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q, status=~''paused|promotion''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
+        }}{{ if eq .Labels.status "paused" }}The deployment is paused.{{ else }}Healthy canaries wait for a promotion.{{ end
+        }}{{ end }} {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})"
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group
+        | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `outrider why -namespace
+        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` shows the likely cause. `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
+        $labels.task_group) }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace
+        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the
+        logs.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{
+        else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadDeploymentStuck.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -3015,11 +3329,14 @@ groups:
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
         It keeps firing until an exporter sees the job again.{{ else }}An allocation was placed {{ $value | humanizeDuration
-        }} ago, and a main task has not started. Either a prestart task hangs, or an image, artifact, template, secret or
-        volume is missing. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations, and `nomad alloc status ID` shows
-        what an allocation is waiting for.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . |
-        reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        }} ago, and a main task has not started. {{ range query (printf "topk(1, outrider_job_without_secrets{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
+        }}A task of the job gets no secret from Vault.{{ end }} `outrider why -namespace {{ template "word" $labels.namespace
+        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely
+        cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations.{{ end }}{{ define "word" }}{{ if
+        match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]"
+        "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadAllocationNotStarting.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3053,13 +3370,21 @@ groups:
           (
             outrider_job_down{cluster="demo"}
             or ALERTS{cluster="demo", alertname=~"NomadJobSidecarDown|NomadJobServiceFailing|NomadJobAllocationsUnknown", alertstate="firing"}
+            or (
+              (
+                outrider_job_missing{cluster="demo"}
+                or outrider_job_unplaced{cluster="demo"}
+              )
+              and on (cluster, region) ALERTS{cluster="demo", alertname=~"NomadKeyringBroken|NomadEvalBrokerPaused|NomadNoSchedulerWorkers", alertstate="firing"}
+            )
           )
           unless on (cluster, region, namespace, exported_job) ALERTS{cluster="demo", alertname="NomadJobAllocationsMissing", alertstate="firing"}
         )
       )
 
   # Allocations that were lost with a client do not count while an alert about clients fires. During a deployment, only
-  # `outrider_job_unplaced` counts the missing allocations.
+  # `outrider_job_unplaced` counts the missing allocations. The alert does not begin while another alert says that the
+  # region schedules nothing.
   - alert: NomadJobAllocationsMissing
     expr: |-
       (
@@ -3088,14 +3413,14 @@ groups:
         "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} {{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
         region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
         $labels.task_group) }}Last failure of task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll
-        "[`\\pC]" "?" }}.{{ end }} Either no client can take the missing allocations, or Nomad is waiting to reschedule them.
-        `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
-        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if
-        match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job
-        status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
-        "word" $labels.exported_job }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
-        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        "[`\\pC]" "?" }}.{{ end }} `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ range
+        query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task {{ template "word"
+        .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]"
+        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
+        end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAllocationsMissing.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3145,20 +3470,20 @@ groups:
         $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
         It keeps firing until an exporter sees the job again.{{ else }}The group should run on every client, but is missing
-        on {{ $value }} of them. Either those clients have no capacity, or the allocation failed there. Nomad does not reschedule
-        failed system allocations. {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q,
+        on {{ $value }} of them. {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q,
         exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group
         {{ .Labels.task_group | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
         {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
         $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Last failure of task {{
-        .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `nomad alloc
-        logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q,
+        .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} Nomad does
+        not reschedule failed system allocations. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match
+        "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad
+        alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q,
         task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task
         {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-"
-        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace
-        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` lists the allocations.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
-        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ end }}{{ define "word"
+        }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]"
+        "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadSystemJobMissing.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3237,13 +3562,13 @@ groups:
         alert keeps firing until the group is serving again.{{ end }} {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q,
         region=%q, namespace=%q, exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
         }}Nomad automatically reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
-        `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
-        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if
-        match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job
-        status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
-        "word" $labels.exported_job }}` lists the allocations.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf
-        "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end
+        }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ range query (printf
+        "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster
+        $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task {{ template "word" .Labels.task
+        }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{
+        end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
+        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobDown.md?cluster={{ $labels.cluster
         | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3276,12 +3601,14 @@ groups:
         affected: {{ $value }}. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
         exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
         }}Last failure of task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]"
-        "?" }}.{{ end }} `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_sidecars_down{cluster=%q, region=%q,
-        namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace
-        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the
-        sidecar''s logs.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{
-        else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        "?" }}.{{ end }} `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ range
+        query (printf "topk(1, outrider_job_sidecars_down{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task {{ template "word"
+        .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the sidecar''s logs.{{ define "word" }}{{ if match
+        "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0"
+        . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobSidecarDown.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3310,15 +3637,15 @@ groups:
       description: '{{ range query (printf "max by (service) (outrider_job_service_failing{cluster=%q, region=%q, namespace=%q,
         exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
         }}The checks of service {{ .Labels.service | reReplaceAll "[`\\pC]" "?" }} fail on every allocation. {{ end }} The
-        checks have failed for 5m, and Outrider has never seen them pass. Allocations affected: {{ $value }}. `nomad alloc
-        logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q,
-        task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task
-        {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-"
-        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. `nomad job status -namespace
-        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` lists the allocations. Compare the port and path of the check with what the task serves.{{ define "word" }}{{
-        if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]"
-        "\\$0" . }}{{ end }}{{ end }}'
+        checks have failed for 5m, and Outrider has never seen them pass. Allocations affected: {{ $value }}. `outrider why
+        -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
+        "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
+        $labels.task_group) }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace
+        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the
+        logs. Compare the port and path of the check with what the task serves.{{ define "word" }}{{ if match "[`\\pC\\pZ]"
+        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
+        end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobServiceFailing.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3345,10 +3672,11 @@ groups:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has unknown allocations (namespace {{
         $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: 'Allocations on disconnected clients: {{ $value }}. Nomad cannot tell whether they still run, so NomadJobDown
-        does not fire for them. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows their clients.{{ define "word" }}{{ if match "[`\\pC\\pZ]"
-        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
-        end }}'
+        does not fire for them. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad job status -namespace {{
+        template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` shows their clients.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
+        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAllocationsUnknown.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3397,10 +3725,13 @@ groups:
         It keeps firing until an exporter sees the job again.{{ else }}Recent runs that failed: {{ $value }}. Nomad does not
         retry them. {{ range query (printf "topk(1, outrider_job_runs_failed{cluster=%q, region=%q, namespace=%q, exported_job=%q})"
         $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Last failure: {{ .Labels.reason | reReplaceAll
-        "[`\\pC]" "?" }} in group {{ .Labels.task_group | reReplaceAll "[`\\pC]" "?" }}. `nomad alloc logs -stderr -namespace
-        {{ template "word" .Labels.namespace }} -job {{ if match "^-" .Labels.run }}-- {{ end }}{{ template "word" .Labels.run
-        }}` shows the logs of that run.{{ end }}{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x"
-        . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        "[`\\pC]" "?" }} in group {{ .Labels.task_group | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `outrider why -namespace
+        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` shows the likely cause. {{ range query (printf "topk(1, outrider_job_runs_failed{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}`nomad alloc logs -stderr
+        -namespace {{ template "word" .Labels.namespace }} -job {{ if match "^-" .Labels.run }}-- {{ end }}{{ template "word"
+        .Labels.run }}` shows the logs of that run.{{ end }}{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
+        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobFailed.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -3434,12 +3765,11 @@ groups:
         }} ago. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q, region=%q, namespace=%q, exported_job=%q})"
         $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}The run {{ .Labels.run | reReplaceAll "[`\\pC]"
         "?" }}{{ with .Labels.task_group }} (group {{ . | reReplaceAll "[`\\pC]" "?" }}){{ end }} is waiting: {{ .Labels.reason
-        | reReplaceAll "[`\\pC]" "?" }}. `nomad job status -namespace {{ template "word" .Labels.namespace }} {{ if match
-        "^-" .Labels.run }}-- {{ end }}{{ template "word" .Labels.run }}` shows the details.{{ end }} `nomad job status -namespace
-        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` lists its runs, and `nomad alloc logs -namespace {{ template "word" $labels.namespace }} -job RUN` shows the logs
-        of a run.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
-        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match
+        "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad
+        job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{
+        template "word" $labels.exported_job }}` lists the runs.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
+        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadPeriodicJobMissed.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -3475,11 +3805,12 @@ groups:
         cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
         It keeps firing until an exporter sees the job again.{{ else }}This run has taken {{ $value | humanizeDuration }}
-        so far, more than 3 times as long as usual. The usual duration is the longest of the last ten successful runs. `nomad
-        job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{
-        template "word" $labels.exported_job }}` lists its runs, and `nomad alloc logs -namespace {{ template "word" $labels.namespace
-        }} -job RUN` shows the logs of a run.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" .
-        | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        so far, more than 3 times as long as usual. The usual duration is the longest of the last ten successful runs. `outrider
+        why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
+        "word" $labels.exported_job }}` shows the likely cause. `nomad job status -namespace {{ template "word" $labels.namespace
+        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the runs.{{
+        end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else
+        }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobSlow.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -3506,10 +3837,13 @@ groups:
       description: 'The run has waited for {{ $value | humanizeDuration }}. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q,
         region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
         }}The run {{ .Labels.run | reReplaceAll "[`\\pC]" "?" }}{{ with .Labels.task_group }} (group {{ . | reReplaceAll "[`\\pC]"
-        "?" }}){{ end }} is waiting: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. `nomad job status -namespace {{ template
-        "word" .Labels.namespace }} {{ if match "^-" .Labels.run }}-- {{ end }}{{ template "word" .Labels.run }}` shows the
-        details.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
-        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        "?" }}){{ end }} is waiting: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `outrider why -namespace
+        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` shows the likely cause. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q, region=%q,
+        namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}`nomad job
+        status -namespace {{ template "word" .Labels.namespace }} {{ if match "^-" .Labels.run }}-- {{ end }}{{ template "word"
+        .Labels.run }}` shows the details.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . |
+        reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobNotStarting.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -3535,11 +3869,11 @@ groups:
       summary: A run of Nomad job {{ $labels.exported_job }} blocks all later runs (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
       description: Nomad has skipped every launch for {{ $value | humanizeDuration }}, because an earlier run has not finished
-        and the job sets `prohibit_overlap`. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match
-        "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists its runs, and `nomad alloc
-        logs -namespace {{ template "word" $labels.namespace }} -job RUN` shows the logs of a run.{{ define "word" }}{{ if
-        match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0"
-        . }}{{ end }}{{ end }}
+        and the job sets `prohibit_overlap`. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match
+        "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad
+        job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{
+        template "word" $labels.exported_job }}` lists the runs.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf
+        "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadPeriodicJobBlocked.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -3682,7 +4016,7 @@ groups:
       description: Add a client{{ with $labels.node_pool }} to node pool {{ . | reReplaceAll "[`\\pC]" "?" }}{{ end }}, or
         lower the `resources` of jobs. If the largest client fails, the others cannot fit its allocations, and some jobs stay
         down. Spare capacity has been too low for longer than 15m. The largest client's memory or CPU is {{ $value | printf
-        "%.1f" }} times the free capacity of all clients.
+        "%.1f" }} times the free capacity of all clients. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadNoRoomForLostClient.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&node_pool={{ $labels.node_pool | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -3704,7 +4038,8 @@ groups:
       summary: Disk {{ $labels.disk }} of {{ $labels.instance }} in Nomad cluster {{ $labels.cluster }} will be full within
         four hours, in region {{ $labels.region }}.
       description: 'Make room on this disk: look for logs, old allocations and images. The disk is {{ $value | printf "%.0f"
-        }} % full. The forecast is based on its growth in the last half hour. Allocations fail when the disk is full.'
+        }} % full. The forecast is based on its growth in the last half hour. Allocations fail when the disk is full. `outrider
+        why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDiskFilling.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -3726,7 +4061,7 @@ groups:
         region {{ $labels.region }}.
       description: 'Run `free -m` and `df -i` on this client, then stop tasks or delete files. {{ $value | printf "%.0f" }}
         % of its memory or inodes are in use (alert threshold: 95 %). When memory runs out, the kernel kills tasks. When inodes
-        run out, tasks cannot create files.'
+        run out, tasks cannot create files. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientExhausted.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -3750,11 +4085,11 @@ groups:
         (group {{ $labels.task_group }}, namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region
         }}).
       description: The task uses {{ $value | printf "%.0f" }} % of its memory limit, and its usage has grown for longer than
-        30m. At the limit, the kernel kills the task. `nomad job status -namespace {{ template "word" $labels.namespace }}
-        {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations,
-        and `nomad alloc status -stats ID` shows the usage of one. Raise the task's `memory`, or restart the task if it leaks
-        memory.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else
-        }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+        30m. At the limit, the kernel kills the task. `outrider why -namespace {{ template "word" $labels.namespace }} {{
+        if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the state of the
+        job. `nomad alloc status -stats ID` shows the usage of an allocation. Raise the task's `memory`, or restart the task
+        if it leaks memory.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0"
+        }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTaskMemoryFilling.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
         }}&task_group={{ $labels.task_group | urlquery }}&task={{ $labels.task | urlquery }}
@@ -3773,10 +4108,10 @@ groups:
       summary: Task {{ $labels.task }} of Nomad job {{ $labels.exported_job }} is throttled by its CPU limit (group {{ $labels.task_group
         }}, namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: The kernel has throttled the task for longer than 10m. It is throttled in {{ $value | printf "%.0f" }}
-        % of its CPU periods. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations. Raise the task's `cpu`, or set `cpu_hard_limit
-        = false` to let it use idle CPU.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll
-        ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+        % of its CPU periods. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the state of the job. Raise the task's `cpu`, or set
+        `cpu_hard_limit = false` to let it use idle CPU.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf "%x"
+        . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTaskThrottled.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
         }}&task_group={{ $labels.task_group | urlquery }}&task={{ $labels.task | urlquery }}
@@ -3818,11 +4153,11 @@ groups:
         (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
         It keeps firing until an exporter sees the job again.{{ else }}The group has been at its maximum count for {{ $value
-        | humanizeDuration }}, so the autoscaler cannot add allocations. `nomad job status -namespace {{ template "word" $labels.namespace
-        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations.
-        Raise `max` in the group''s `scaling` block if the cluster has capacity.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]"
-        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
-        end }}'
+        | humanizeDuration }}, so the autoscaler cannot add allocations. `outrider why -namespace {{ template "word" $labels.namespace
+        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the state
+        of the job. Raise `max` in the group''s `scaling` block if the cluster has capacity.{{ end }}{{ define "word" }}{{
+        if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]"
+        "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAtMaximum.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3847,8 +4182,9 @@ groups:
         longer than 10m ({{ $value }} missing). {{ range query (printf "topk(1, outrider_csi_volumes_unschedulable{cluster=%q,
         region=%q, plugin=%q})" $labels.cluster $labels.region $labels.plugin) }}Unusable volumes: {{ .Value }}, such as {{
         .Labels.volume | reReplaceAll "[`\\pC]" "?" }} in namespace {{ .Labels.namespace | reReplaceAll "[`\\pC]" "?" }}.{{
-        end }} Tasks that need the plugin''s volumes may not start.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
-        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        end }} Tasks that need the plugin''s volumes may not start. `outrider why` shows an overview of the cluster''s problems.{{
+        define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
+        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCsiUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&plugin={{ $labels.plugin | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -3987,7 +4323,8 @@ groups:
     annotations:
       summary: Alerting for Nomad cluster {{ $labels.cluster }} works.
       description: 'Do nothing: this alert always fires (value: {{ $value }}). If it stops arriving, no other alert can reach
-        you either. In that case, check Prometheus, Alertmanager and the connection to the receiver.'
+        you either. In that case, check Prometheus, Alertmanager and the connection to the receiver. `outrider why` shows
+        an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/Watchdog.md?cluster={{ $labels.cluster | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=594582
       __dashboardUid__: outrider-telemetry

@@ -237,6 +237,20 @@ CASES = (
     ),
     Case(
         alert="NomadDrainStuck",
+        name="one drain is stuck while others come and go",
+        interval=60.0,
+        series={
+            'outrider_nodes_draining{instance="e",server="s1"}': "2x100",
+            'outrider_drain_allocations{instance="e",client="c1",node_id="n1",allocations="a, b"}': "2x30 stale",
+            'outrider_drain_allocations{instance="e",client="c1",node_id="n1",allocations="a"}': "_x31 1x69",
+            'outrider_drain_allocations{instance="f",client="c1",node_id="n1",allocations="a, b"}': "2x100",
+            'outrider_drain_allocations{instance="e",client="c2",node_id="n2",allocations="c"}': "1x50 stale",
+            'outrider_drain_allocations{instance="e",client="c3",node_id="n3",allocations="d"}': "_x51 1x49",
+        },
+        fires=(fires(3_720.0, value=2, client="c1"),),
+    ),
+    Case(
+        alert="NomadDrainStuck",
         name="a drain of half an hour",
         interval=60.0,
         series={'outrider_nodes_draining{instance="s1",server="s1"}': "0x9 1x30 0x80"},

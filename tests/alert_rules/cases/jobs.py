@@ -186,6 +186,21 @@ CASES = (
         },
         fires=(fires(190.0, exported_job="api"), fires(500.0, exported_job="api")),
     ),
+    *(
+        Case(
+            alert="NomadJobAllocationsMissing",
+            name=f"a warning stays, and no other begins, while {cause} fires",
+            series={
+                f'outrider_job_missing{{{_GROUP},type="service"}}': flat(1, _LONG),
+                f'outrider_job_missing{{{_GROUP.replace("web", "api")},type="service"}}': "_x40 1x80",
+                f"outrider_job_unplaced{{{_GROUP.replace('web', 'shop')}}}": "_x40 1x80",
+                f'outrider_job_deployment_seconds{{{_WEB.replace("web", "shop")},status="running"}}': "0+5x120",
+                f'ALERTS{{alertname="{cause}",alertstate="firing"}}': "_x50 1x70",
+            },
+            fires=(fires(500.0, exported_job="web"),),
+        )
+        for cause in ("NomadKeyringBroken", "NomadEvalBrokerPaused", "NomadNoSchedulerWorkers")
+    ),
     Case(
         alert="NomadJobAllocationsMissing",
         name="a deployment can place nothing, beside batch jobs that wait for a client",

@@ -7,7 +7,17 @@ from compose.check.silent import silent_alerts
 from tests.compose.check.world import healthy, target, with_body, with_prometheus
 
 OF_JOBS = {spec.alert for spec in SPECS if spec.is_owned} - {"NomadJobOutOfMemory"}
-OF_THE_EXPORTER = {"OutriderHistoryFailing", "OutriderExporterDenied", "OutriderNamespacesUnwatched"}
+OF_THE_EXPORTER = {
+    "OutriderHistoryFailing",
+    "NomadKeyringBroken",
+    "NomadEvalBrokerPaused",
+    "NomadDriverUnhealthy",
+    "NomadVaultSecretsUnavailable",
+    "NomadTestJobFailing",
+    "OutriderTestJobDenied",
+    "OutriderExporterDenied",
+    "OutriderNamespacesUnwatched",
+}
 
 
 def running(version, *, has_exporter):

@@ -128,7 +128,7 @@ def test_what_a_token_does_not_allow_is_known_as_that(make):
     """Without one only the leader is known; every other source is denied, and no series is made up for it."""
     world = make(RecordedNomad("s2", NO_TOKEN)).read_all()
 
-    denied = {source.value: float(source not in {Source.LEADER, Source.WORKLOAD}) for source in Source}
+    denied = {source.value: float(source in {Source.SELF, Source.AUTOPILOT, *LISTS}) for source in Source}
     assert denied == world.of(exporter.SOURCE_DENIED)
     assert {"s2": 1.0} == world.of(outrider.SERVER_HAS_LEADER)
     for metric in (outrider.RAFT_TERM, exporter.AUTOPILOT_HEALTHY, outrider.NODES, exporter.JOBS, exporter.EVALUATIONS):

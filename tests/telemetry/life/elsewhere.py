@@ -4,6 +4,7 @@ from telemetry.catalogue import (
     Metric,
     broker,
     client,
+    conditions,
     discovery,
     exporter,
     fsm,
@@ -22,6 +23,7 @@ from tests.telemetry.life.checks import Proven
 _READERS = "tests/telemetry/exporting/test_readers.py"
 _JOB_READER = "tests/telemetry/exporting/test_job_reader.py"
 _SERVING = "tests/telemetry/exporting/test_serving.py"
+_CONDITIONS = "tests/telemetry/exporting/test_conditions.py"
 _RUNS = "tests/telemetry/exporting/test_runs.py"
 _RECORDED = Proven(
     "tests/telemetry/exporting/test_recorded.py::test_a_leader_at_rest_is_understood_whole",
@@ -102,6 +104,26 @@ PROVEN: dict[Metric, Proven] = {
         Proven(
             "tests/telemetry/exporting/test_verdicts.py::test_verdicts_follow_a_random_history",
             "against the faults that the test draws",
+        ),
+    ),
+    **dict.fromkeys(
+        (conditions.BROKER_PAUSED, conditions.KEYRING_BROKEN),
+        Proven(f"{_CONDITIONS}::test_a_paused_broker_and_a_missing_key_are_exported", "against the servers' answers"),
+    ),
+    conditions.DRIVER_UNHEALTHY: Proven(
+        f"{_CONDITIONS}::test_only_a_broken_driver_of_a_client_in_service_counts", "against the list of the test"
+    ),
+    conditions.DRAIN_ALLOCATIONS: Proven(
+        f"{_CONDITIONS}::test_a_drain_names_the_allocations_that_are_left", "against the list of the test"
+    ),
+    workload.WITHOUT_SECRETS: Proven(
+        f"{_CONDITIONS}::test_a_job_is_without_secrets_until_its_task_runs", "against the task events of a real Nomad"
+    ),
+    **dict.fromkeys(
+        (conditions.TEST_JOB_FAILED_STEP, conditions.TEST_JOB_DENIED),
+        Proven(
+            "tests/telemetry/exporting/test_synthetic_job.py::test_a_run_reports_its_failed_step_and_leaves_no_job",
+            "against the step at which the test stops the run",
         ),
     ),
     workload.NAME: Proven(

@@ -1,0 +1,54 @@
+"""The alert about the memory of servers. A Nomad server exports what it uses, but not what its host has."""
+
+from alert_rules import budget
+from alert_rules.groups import Group
+from alert_rules.settings import Severity
+from alert_rules.spec import AlertSpec, Number
+from alert_rules.views import TELEMETRY
+from telemetry.catalogue.metric import Unit
+
+SERVER_MEMORY = AlertSpec(
+    alert="NomadServerMemoryLow",
+    group=Group.AGENTS,
+    why="Without GOMEMLIMIT, Go reports a limit of 2^63 bytes, and an older Nomad reports none. Then the configured size applies.",
+    expr="""
+    process_resident_memory_bytes{role="server"}
+    / (go_gc_gomemlimit_bytes{role="server"} < 2^62 or up{role="server"} * $gibibytes * 2^30)
+    > $share
+    """,
+    onset=budget.SCRAPE,
+    hold_seconds=120.0,
+    hold_why="A snapshot or a large response needs more memory for a moment.",
+    keep_firing_seconds=60.0,
+    unit=Unit.RATIO,
+    numbers=(
+        Number(
+            name="gibibytes",
+            default=8.0,
+            unit=Unit.COUNT,
+            least=0.1,
+            why="The memory of a server that has no `GOMEMLIMIT`. The default is the smallest size in HashiCorp's"
+            " reference architecture. Set it to the size of your servers.",
+        ),
+        Number(
+            name="share",
+            default=0.9,
+            unit=Unit.RATIO,
+            least=0.1,
+            most=1.0,
+            why="The rest is needed for the next snapshot and for the operating system.",
+        ),
+    ),
+    severity=Severity.WARNING,
+    summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is running out of memory in region {{ $labels.region }}.",
+    description="""
+    Run `free -m` on this server. The agent uses {{ $value | humanizePercentage }} of its memory limit (alert threshold:
+    $share). The limit is the agent's `GOMEMLIMIT`, or else $gibibytes GiB from outrider.yaml. All servers hold the same
+    state, so they can run out of memory together.
+    """,
+    dashboard=TELEMETRY,
+    panels=("Agent memory usage",),
+    fault="server-memory-low",
+)
+
+ALERTS = (SERVER_MEMORY,)

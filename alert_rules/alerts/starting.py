@@ -1,0 +1,216 @@
+"""Alerts about what keeps tasks from starting in a cluster that has a leader and clients, and about the test job."""
+
+from alert_rules import budget
+from alert_rules.alerts.jobs import EVENT_SECONDS, RESTART_SECONDS
+from alert_rules.budget import Onset
+from alert_rules.groups import Group
+from alert_rules.settings import Severity
+from alert_rules.spec import KEPT_SECONDS, AlertSpec, Number
+from alert_rules.views import CLIENTS, JOBS, SCHEDULER, TELEMETRY, On
+from telemetry.catalogue.metric import Unit
+from telemetry.exporting.conditions import ROUND_SECONDS
+from telemetry.exporting.source import LIST_SECONDS
+from telemetry.exporting.synthetic_job import DEADLINE_SECONDS, INTERVAL_SECONDS, Step
+
+_READ = Onset(scrapes=1, seconds=ROUND_SECONDS)
+_PLACE = "(cluster {{ $labels.cluster }}, region {{ $labels.region }})"
+_NO_PLACEMENTS = "Nomad places no new allocation and replaces no failed one. Running tasks keep running."
+
+KEYRING = AlertSpec(
+    alert="NomadKeyringBroken",
+    group=Group.STARTING,
+    why="While no exporter reports on the region, the last report stands. So a dead exporter does not resolve the page.",
+    expr="""
+    max by (cluster, region, server) (
+      outrider_keyring_broken
+      or last_over_time(outrider_keyring_broken[1h]) unless on (cluster, region) outrider_keyring_broken
+    ) == 1
+    """,
+    onset=_READ,
+    hold_seconds=25.0,
+    hold_why="Longer than two reads. A server needs a moment to decrypt its keys after a start or a key rotation.",
+    keep_firing_seconds=KEPT_SECONDS,
+    unit=Unit.BOOLEAN,
+    oldest_nomad=None,
+    works_with_exporter=True,
+    severity=Severity.CRITICAL,
+    summary=f"A root key is missing from the keyring of Nomad server {{{{ $labels.server }}}} {_PLACE}.",
+    description="""
+    Read the lines with `keyring` in the server's log. If a KMS or Vault protects the keyring, check that the server can use it.
+    Without the key, the server cannot sign workload identities or decrypt variables. If this server is the leader, new
+    tasks do not start, and clients may be marked down.
+    """,
+    dashboard=SCHEDULER,
+    panels=("Evaluation throughput", "Missed heartbeats"),
+    lengthens_holds=False,
+    fault="keyring-locked",
+)
+
+BROKER_PAUSED = AlertSpec(
+    alert="NomadEvalBrokerPaused",
+    group=Group.STARTING,
+    why="Nomad's gauges of a paused broker are all 0, so the exporter reads the scheduler configuration.",
+    expr="max by (cluster, region) (outrider_eval_broker_paused) == 1",
+    onset=_READ,
+    hold_seconds=60.0,
+    hold_why="Operators pause the broker for a moment to delete evaluations.",
+    keep_firing_seconds=RESTART_SECONDS,
+    unit=Unit.BOOLEAN,
+    oldest_nomad=None,
+    works_with_exporter=True,
+    severity=Severity.WARNING,
+    summary=f"Nomad schedules nothing, because the evaluation broker is paused {_PLACE}.",
+    description=f"""
+    Run `nomad operator scheduler set-config -pause-eval-broker=false`, unless the pause is intended. {_NO_PLACEMENTS}
+    """,
+    dashboard=SCHEDULER,
+    panels=("Evaluation throughput",),
+    lengthens_holds=False,
+    fault="broker-paused",
+)
+
+NO_WORKERS = AlertSpec(
+    alert="NomadNoSchedulerWorkers",
+    group=Group.STARTING,
+    why="An idle worker takes a ready evaluation at once. The average allows for workers that take other job types.",
+    expr="""
+    max by (cluster, region) (
+      nomad_nomad_broker_total_ready > 0 and avg_over_time(nomad_nomad_broker_total_unacked[$window]) < 0.5
+    )
+    """,
+    onset=budget.WINDOW,
+    hold_seconds=60.0,
+    hold_why="Longer than the restart of the only server that has workers.",
+    keep_firing_seconds=RESTART_SECONDS,
+    severity=Severity.WARNING,
+    summary=f"No scheduler worker takes the evaluations that wait in Nomad {_PLACE}.",
+    description="""
+    Check `num_schedulers` and `enabled_schedulers` on every server. Evaluations that wait for a worker: {{ $value }}.
+    Nomad does not place or replace the allocations of their jobs. Running tasks keep running.
+    """,
+    dashboard=SCHEDULER,
+    panels=("Evaluation queue", "Busy workers"),
+    lengthens_holds=False,
+    fault="backlog",
+)
+
+DRIVER = AlertSpec(
+    alert="NomadDriverUnhealthy",
+    group=Group.STARTING,
+    why="Nomad has no metric of the drivers' health. The exporter reads it from the list of clients.",
+    expr="max by (cluster, region, client, node_id, driver, reason) (outrider_driver_unhealthy)",
+    onset=Onset(scrapes=1, seconds=LIST_SECONDS),
+    hold_seconds=75.0,
+    hold_why="Longer than a restart of Docker. The client checks Docker every 30 s, and the exporter reads the clients"
+    " every 30 s.",
+    keep_firing_seconds=RESTART_SECONDS,
+    unit=Unit.BOOLEAN,
+    oldest_nomad=None,
+    works_with_exporter=True,
+    severity=Severity.WARNING,
+    summary=f"The {{{{ $labels.driver }}}} driver is unhealthy on Nomad client {{{{ $labels.client }}}} {_PLACE}.",
+    description="""
+    Check the driver's daemon on the client. The driver reports: {{ $labels.reason }}. Nomad places no task that needs
+    this driver on the client.
+    `nomad node status -verbose {{ $labels.node_id }}` shows the client's drivers and events.
+    """,
+    dashboard=CLIENTS,
+    panels=("Running allocations by client", On(JOBS, "Blocked placements")),
+    fault="docker-dead",
+)
+
+VAULT = AlertSpec(
+    alert="NomadVaultSecretsUnavailable",
+    group=Group.STARTING,
+    why="The inner aggregation counts each job once, also with two exporters.",
+    expr="""
+    count by (cluster, region) (
+      max by (cluster, region, namespace, exported_job) (outrider_job_without_secrets)
+    ) >= $jobs
+    """,
+    onset=Onset(scrapes=1, seconds=EVENT_SECONDS),
+    hold_seconds=60.0,
+    hold_why="Longer than a leader election in Vault.",
+    keep_firing_seconds=RESTART_SECONDS,
+    numbers=(
+        Number(
+            name="jobs",
+            default=3.0,
+            unit=Unit.COUNT,
+            least=1.0,
+            why="One or two jobs may name a wrong role or path. The alerts about those jobs report that.",
+        ),
+    ),
+    oldest_nomad=None,
+    works_with_exporter=True,
+    severity=Severity.WARNING,
+    summary=f"Several Nomad jobs cannot get their secrets from Vault {_PLACE}.",
+    description="""
+    Run `vault status`, and check that the clients reach Vault. Tasks of {{ $value }} jobs cannot log in to Vault or
+    read a secret (alert threshold: $jobs). These tasks do not start. The runbook lists the jobs.
+    """,
+    dashboard=JOBS,
+    panels=("Jobs",),
+    fault="vault-sealed",
+)
+
+_STEPS = {
+    Step.REGISTRATION: "Nomad answers a request about the job with an error, or does not answer.",
+    Step.PLACEMENT: "The scheduler finds no client for the job.",
+    Step.SCHEDULING: "Nomad accepts the job, but creates no allocation.",
+    Step.START: "Nomad places the job, but the client does not start the task.",
+    Step.EXIT: "The task starts, but does not exit with code 0 in time.",
+}
+_FAILED_STEP = "".join(f"{{{{ if eq $value {step}.0 }}}}{text}{{{{ end }}}}" for step, text in _STEPS.items())
+
+TEST_JOB = AlertSpec(
+    alert="NomadTestJobFailing",
+    group=Group.STARTING,
+    why="The value is the step that failed. With two processes of `outrider serve`, one successful run is enough.",
+    expr="min by (cluster, region) (outrider_test_job_failed_step) > 0",
+    onset=Onset(scrapes=1, seconds=INTERVAL_SECONDS + DEADLINE_SECONDS),
+    hold_seconds=150.0,
+    hold_why="Three consecutive runs. An election or the restart of a client can fail one run.",
+    keep_firing_seconds=RESTART_SECONDS,
+    unit=Unit.NONE,
+    oldest_nomad=None,
+    works_with_exporter=True,
+    severity=Severity.WARNING,
+    summary=f"Outrider's test job does not finish on Nomad {_PLACE}.",
+    description=f"""
+    Read the line "the test job failed" in the log of `outrider serve`. {_FAILED_STEP} Other jobs may fail in the same
+    way.
+    """,
+    dashboard=SCHEDULER,
+    panels=("Evaluation throughput", On(CLIENTS, "Ineligible clients")),
+    fault="test-job-unplaced",
+)
+
+TEST_JOB_DENIED = AlertSpec(
+    alert="OutriderTestJobDenied",
+    group=Group.EXPORTER,
+    why="OutriderJobsUnwatched reports a token that may not read the jobs either.",
+    expr="""
+    max by (cluster, region, namespace) (
+      outrider_test_job_denied == 1 unless on (cluster, region, instance) outrider_jobs_blind{reason="denied"}
+    )
+    """,
+    onset=Onset(scrapes=1, seconds=INTERVAL_SECONDS),
+    hold_seconds=90.0,
+    hold_why="Two consecutive runs. Somebody may be changing the policy.",
+    keep_firing_seconds=RESTART_SECONDS,
+    unit=Unit.BOOLEAN,
+    oldest_nomad=None,
+    works_with_exporter=True,
+    severity=Severity.WARNING,
+    summary=f"Nomad does not allow Outrider's token to run the test job in namespace {{{{ $labels.namespace }}}} {_PLACE}.",
+    description="""
+    Run `outrider build`, then `nomad acl policy apply -description Outrider outrider generated/policy.hcl`. The token
+    of `outrider serve` needs the capability `submit-job` in this namespace. Until then, the test job does not test the cluster.
+    """,
+    dashboard=TELEMETRY,
+    panels=("Target availability",),
+    no_fault="Needs ACLs, which the drill's cluster with the test job does not have.",
+)
+
+ALERTS = (KEYRING, BROKER_PAUSED, NO_WORKERS, DRIVER, VAULT, TEST_JOB, TEST_JOB_DENIED)

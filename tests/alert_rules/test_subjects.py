@@ -1,0 +1,78 @@
+"""Every alert says which thing is affected, blames no cause that it has not seen, and names `outrider why`."""
+
+import re
+
+import pytest
+
+from alert_rules.alerts import SPECS, monitoring
+from alert_rules.rule_set import rule_set
+from alert_rules.settings import SHIPPED
+
+RULES = rule_set(SHIPPED)
+SUBJECTS = {
+    "instance", "server", "client", "node_id", "datacenter", "namespace", "exported_job", "task_group", "task", "plugin",
+    "disk", "driver", "scheduler",
+}  # fmt: skip
+"""Labels that say which thing an alert is about."""
+ABOUT_A_REGION = {
+    "NomadAclReplicationStalled", "NomadClusterShrunk", "NomadCommitSlow", "NomadEvalBrokerPaused",
+    "NomadEvaluationBacklog", "NomadEvaluationsFailing", "NomadEvaluationsStuck", "NomadHeartbeatsStretched",
+    "NomadLeaderFlapping", "NomadLeaseLost", "NomadNoSchedulerWorkers", "NomadPlanQueueBacklog", "NomadRegionCutOff",
+    "NomadExpectedServersOutdated", "NomadNoLeader", "NomadServerCountUnwise", "NomadTwoLeaders", "NomadMetricsMissing",
+    "NomadTestJobFailing",
+}  # fmt: skip
+"""The affected thing is the region itself, its leader, its scheduler or its number of servers."""
+COUNTING = {
+    "NomadFollowersSlow", "NomadHeartbeatsMissed", "NomadMemberFailed", "NomadMemberFlapping", "NomadMembersDisagree",
+    "NomadServerUnhealthy", "NomadVaultSecretsUnavailable",
+}  # fmt: skip
+"""These count the affected things. Their runbooks have the command that lists them."""
+
+every_alert = pytest.mark.parametrize("spec", SPECS, ids=lambda spec: spec.alert)
+
+
+def subjects_of(spec):
+    """Return the labels that tell two alerts of *spec* apart."""
+    labels = RULES.alert(spec.alert).surely_labelled & SUBJECTS
+    # The series of a target may have the first two labels, but need not. A name makes an ID needless.
+    return labels - (
+        {"exported_job", "datacenter"} if "instance" in labels else {"node_id"} if "client" in labels else set()
+    )
+
+
+def description_of(spec):
+    return RULES.alert(spec.alert).document(SHIPPED.links)["annotations"]["description"]
+
+
+@every_alert
+def test_a_summary_names_every_label_that_tells_two_alerts_apart(spec):
+    """A pager may show nothing but the summary."""
+    assert set() == subjects_of(spec) - set(re.findall(r"\$labels\.(\w+)", spec.summary))
+
+
+@every_alert
+def test_an_alert_without_a_subject_label_looks_the_subject_up(spec):
+    """The exceptions are listed, so that a new alert needs a decision."""
+    is_named = bool(subjects_of(spec)) or "range query" in description_of(spec) or "node_pool" in spec.description
+
+    assert is_named or spec.alert in ABOUT_A_REGION | COUNTING
+    assert "$labels.region" in spec.summary or subjects_of(spec)
+
+
+@every_alert
+def test_an_alert_names_outrider_why(spec):
+    """For a job it is the first command, with the job's names quoted. Alerts about Prometheus have no use for it."""
+    commands = re.findall(r"`([^`]*)`", RULES.alert(spec.alert).description)
+
+    if "$labels.exported_job" in spec.summary:
+        first = next(each for each in commands if each.startswith(("nomad ", "outrider ")))
+        assert "outrider why -namespace {{ $labels.namespace }} {{ $labels.exported_job }}" == first
+        assert '`outrider why -namespace {{ template "word" $labels.namespace }}' in description_of(spec)
+    else:
+        assert (spec not in monitoring.ALERTS) == ("outrider why" in commands)
+
+
+@pytest.mark.parametrize("spec", [spec for spec in SPECS if spec.is_owned], ids=lambda spec: spec.alert)
+def test_an_alert_about_a_job_does_not_guess(spec):
+    """A cause is looked up from what the exporter has seen, or left to `outrider why`."""
+    assert [] == re.findall(r"\b(?:either|may|might|probably|perhaps)\b", spec.description, re.IGNORECASE)
