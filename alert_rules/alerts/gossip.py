@@ -140,7 +140,7 @@ FAILED = AlertSpec(
     severity=Severity.WARNING,
     summary="Gossip marks a running server of Nomad cluster {{ $labels.cluster }} as failed in region {{ $labels.region }}.",
     description="""
-    Check port 4648 between the servers, TCP and UDP. Prometheus reaches every server, but gossip does not. Autopilot
+    Check port 4648 between the servers, TCP and UDP. Prometheus reaches every server, but gossip between the servers fails. Autopilot
     will remove the server that is marked failed. Gossip failures within $events: {{ $value | printf "%.0f" }}.
     """,
     dashboard=RAFT,

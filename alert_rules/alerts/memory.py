@@ -43,7 +43,7 @@ SERVER_MEMORY = AlertSpec(
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is running out of memory in region {{ $labels.region }}.",
     description="""
     Run `free -m` on this server. The agent uses {{ $value | humanizePercentage }} of its memory limit (alert threshold:
-    $share). The limit is the agent's `GOMEMLIMIT`, or else $gibibytes GiB from outrider.yaml. All servers hold the same
+    $share). The limit is the agent's `GOMEMLIMIT` if set, and otherwise $gibibytes GiB from outrider.yaml. All servers hold the same
     state, so they can run out of memory together.
     """,
     dashboard=TELEMETRY,

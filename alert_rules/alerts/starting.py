@@ -83,7 +83,7 @@ NO_WORKERS = AlertSpec(
     hold_why="Longer than the restart of the only server that has workers.",
     keep_firing_seconds=RESTART_SECONDS,
     severity=Severity.WARNING,
-    summary=f"No scheduler worker takes the evaluations that wait in Nomad {_PLACE}.",
+    summary=f"No scheduler worker takes the waiting evaluations in Nomad {_PLACE}.",
     description="""
     Check `num_schedulers` and `enabled_schedulers` on every server. Evaluations that wait for a worker: {{ $value }}.
     Nomad does not place or replace the allocations of their jobs. Running tasks keep running.

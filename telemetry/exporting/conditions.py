@@ -94,7 +94,7 @@ def _scheduler(body: bytes) -> Any:
     try:
         return _SCHEDULER.decode(body)
     except msgspec.MsgspecError as error:
-        raise BodyError(f"the body is not a Nomad's: {error}") from error
+        raise BodyError(f"the response is not in Nomad's format: {error}") from error
 
 
 def _keyring(server: str, api: NomadApi) -> Iterator[Sampled]:

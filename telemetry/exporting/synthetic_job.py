@@ -202,5 +202,5 @@ def _placement_failures(body: Any) -> list[PlacementFailure]:
     try:
         plan: _Plan = msgspec.convert(body, _PLAN)
     except msgspec.ValidationError as error:
-        raise BodyError(f"the body is not a Nomad's: {error}") from error
+        raise BodyError(f"the response is not in Nomad's format: {error}") from error
     return list((plan.FailedTGAllocs or {}).values())

@@ -132,7 +132,7 @@ def _missing(message: str) -> str:
     if found is None or not source or found[3]:
         return f"waits for the data of a template. {message}"
     name = found[2].rpartition("@")[0] or found[2]
-    return f'waits for {source} "{name}", which does not exist or which the task may not read.'
+    return f'waits for {source} "{name}", which is missing or is not readable by the task.'
 
 
 def _failed_start(message: str) -> tuple[Kind, str]:

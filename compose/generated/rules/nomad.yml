@@ -1746,7 +1746,7 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadNoSchedulerWorkers'', cluster=%q,
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: No scheduler worker takes the evaluations that wait in Nomad (cluster {{ $labels.cluster }}, region {{ $labels.region
+      summary: No scheduler worker takes the waiting evaluations in Nomad (cluster {{ $labels.cluster }}, region {{ $labels.region
         }}).
       description: 'Check `num_schedulers` and `enabled_schedulers` on every server. Evaluations that wait for a worker: {{
         $value }}. Nomad does not place or replace the allocations of their jobs. Running tasks keep running. `outrider why`
@@ -2454,9 +2454,9 @@ groups:
     annotations:
       summary: Gossip marks a running server of Nomad cluster {{ $labels.cluster }} as failed in region {{ $labels.region
         }}.
-      description: 'Check port 4648 between the servers, TCP and UDP. Prometheus reaches every server, but gossip does not.
-        Autopilot will remove the server that is marked failed. Gossip failures within 10m: {{ $value | printf "%.0f" }}.
-        `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Check port 4648 between the servers, TCP and UDP. Prometheus reaches every server, but gossip between
+        the servers fails. Autopilot will remove the server that is marked failed. Gossip failures within 10m: {{ $value |
+        printf "%.0f" }}. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMemberFailed.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2761,8 +2761,8 @@ groups:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is running out of memory in region {{
         $labels.region }}.
       description: 'Run `free -m` on this server. The agent uses {{ $value | humanizePercentage }} of its memory limit (alert
-        threshold: 90 %). The limit is the agent''s `GOMEMLIMIT`, or else 8 GiB from outrider.yaml. All servers hold the same
-        state, so they can run out of memory together. `outrider why` shows an overview of the cluster''s problems.'
+        threshold: 90 %). The limit is the agent''s `GOMEMLIMIT` if set, and otherwise 8 GiB from outrider.yaml. All servers
+        hold the same state, so they can run out of memory together. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerMemoryLow.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
