@@ -46,9 +46,12 @@ class Aside:
         """Handle a collection; called by `gc.callbacks`."""
         if phase != "stop" or info["generation"] != 2:
             return
-        resident = memory_bytes()[1]
+        try:
+            resident, items = memory_bytes()[1], self.items()
+        except RecursionError:
+            return  # The collection interrupted a parser deep in nested input. The next one makes up for it.
         # The most, because a process keeps its memory when its state shrinks.
-        self._most_items = max(self._most_items, self.items())
+        self._most_items = max(self._most_items, items)
         if self._looks_at_all:
             self._limit = _GROWTH * resident + _GROWTH_BYTES
             self._first_limit = self._first_limit or self._limit

@@ -3,6 +3,7 @@
 import subprocess
 import sys
 
+from agent import pauses
 from agent.pauses import forget_frames
 
 KEPT = 100_000
@@ -87,3 +88,18 @@ def test_errors_that_caused_each_other_are_forgotten_once():
     forget_frames(first)
 
     assert [None, None] == [first.__traceback__, later.__traceback__]
+
+
+def test_a_collection_at_the_limit_of_the_stack_raises_nothing(monkeypatch):
+    """Python would print the error as a traceback in the agent's log."""
+    done = []
+    monkeypatch.setattr(pauses.gc, "freeze", lambda: done.append("freeze"))
+    aside = pauses.Aside()
+
+    def endless():
+        return endless()
+
+    aside.items = endless
+    aside("stop", {"generation": 2})
+
+    assert [] == done
