@@ -163,7 +163,7 @@ NAMESPACES_UNWATCHED = AlertSpec(
     severity=Severity.WARNING,
     summary=f"The exporter {_NAMED} watches only some namespaces.",
     description="""
-    Give the exporter a token with its policy.hcl. Namespaces that the current token can read: {{ $value }}. Jobs in the
+    Give the exporter a token that has the policy from generated/policy.hcl. Namespaces that the current token can read: {{ $value }}. Jobs in the
     other namespaces of region {{ $labels.region }} get no alerts. If this is intended, set
     `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml.
     """,
@@ -197,7 +197,7 @@ EXPORTER_DENIED = AlertSpec(
     severity=Severity.WARNING,
     summary=f"The token of the exporter {_NAMED} is missing permissions.",
     description=f"""
-    Give the exporter a token with its policy.hcl. Nomad denies access to {{{{ $value }}}} of the sources that the
+    Give the exporter a token that has the policy from generated/policy.hcl. Nomad denies access to {{{{ $value }}}} of the sources that the
     exporter reads. {DENIED} Alerts that need these sources fire late or not at all.
     """,
     dashboard=TELEMETRY,

@@ -224,7 +224,7 @@ ARCHITECTURE_CHECKS = (
         name="dedicated",
         what="No server is also a client.",
         why="A busy task can slow the server down, and a slow server can lose leadership.",
-        remedy="Drain these clients, and set `client { enabled = false }` on the servers.",
+        remedy="Drain each server that is also a client. Then set `client { enabled = false }` in its configuration.",
         subjects=_regions,
         look=_of_agents(
             Weight.WARNING,

@@ -61,7 +61,7 @@ def blocks(found: Found) -> Iterator[Block]:
         yield from _words_of(scraping)
     selectors = {**(scraping.selectors if scraping else {}), **(found.prometheus.selectors if found.prometheus else {})}
     if selectors:
-        yield Block("selectors", selectors, "The label selectors that match each kind of target in your Prometheus.")
+        yield Block("selectors", selectors, "These labels tell Outrider which of your Prometheus targets are servers, clients and so on.")
     yield from _watchers(found)
     yield _receivers(found.alertmanager)
     if found.grafana:
