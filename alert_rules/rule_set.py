@@ -65,15 +65,16 @@ def rule_set(settings: RuleSettings) -> RuleSet:
     incident = RecordingRule(record=INCIDENT_NUMBER, group=Group.INCIDENTS, expr=incident_number(settings), why=WHY)
     recording = recording_for([*recording_rules(settings), *([] if settings.is_portable else [incident])], settings)
     alerts: dict[str, AlertRule] = {}
+    on_time: dict[str, AlertRule] = {}
     for spec in causes_first(
         spec for spec in specs_for(settings) if settings.choices.get(spec.alert, Choice()).enabled
     ):
-        rule = spec.rule(settings, _hold_seconds(spec, alerts, settings))
+        rule = spec.rule(settings, _hold_seconds(spec, alerts, alerts | on_time, settings))
         rule = slowed(rule, settings) if settings.needs_verdicts else rule
         if settings.is_portable:  # that form counts every link of a chain
             alerts[spec.alert] = portable(spec, rule, recording, settings)
         else:
-            rule = _stateful(spec, rule, alerts, settings)
+            rule = on_time[spec.alert] = _stateful(spec, rule, alerts, settings)
             alerts[spec.alert] = replace(rule, onset=rule.onset.plus(evaluations=_crossings(rule, recording)))
     alerts[DEAD_MANS_SWITCH.alert] = DEAD_MANS_SWITCH.rule(settings, 0.0)
     return RuleSet(recording=tuple(recording), alerts=tuple(alerts.values()))
@@ -160,15 +161,18 @@ def _crossings(rule: AlertRule | RecordingRule, recording: Sequence[RecordingRul
     )
 
 
-def _hold_seconds(spec: AlertSpec, causes: dict[str, AlertRule], settings: RuleSettings) -> float:
+def _hold_seconds(
+    spec: AlertSpec, causes: dict[str, AlertRule], on_time: dict[str, AlertRule], settings: RuleSettings
+) -> float:
     """Return how long an alert is held: as shipped or chosen, and no shorter than its causes need to be notified first.
 
-    A consequence that fires before its cause is notified unless its cause fires within group_wait.
+    A consequence that fires before its cause is notified unless its cause fires within group_wait. A chosen hold
+    is checked against the causes *on_time*, without the lag between groups, so that regrouping rules refuses no settings.
     """
-    least, because = _least_hold(spec, causes, settings)
     chosen = settings.choices.get(spec.alert, Choice()).hold_seconds
     if chosen is None:
-        return max(spec.hold_seconds, least)
+        return max(spec.hold_seconds, _least_hold(spec, causes, settings)[0])
+    least, because = _least_hold(spec, on_time, settings)
     if chosen < least:
         raise RuleError(
             f"{spec.alert}: `for` is {chosen:g}s, but {because} inhibits this alert and may take longer to fire: set "

@@ -172,6 +172,6 @@ def test_what_never_notifies_has_no_number():
 
     unnumbered = {each["alert"] for each in rules if "incident" not in each["labels"]}
     assert {"Watchdog", "NomadServerCountUnwise"} < unnumbered
-    assert {"10m", "15m", "30m", "1h"} == {
+    assert {"10m", "15m", "30m", "1h", "1h2m"} == {
         each["for"] for each in rules if each["alert"] in unnumbered and "for" in each
     }

@@ -2853,17 +2853,17 @@ groups:
         region=%q, instance=%q, source=''workload''} == 1, ''reason'', ''denied'', '''', ''''))" $labels.cluster $labels.region
         $labels.instance $labels.cluster $labels.region $labels.instance) }}{{ if eq .Labels.reason "starting" }}Read the
         exporter''s log. The exporter has not finished reading the jobs. {{ end }}{{ if eq .Labels.reason "denied" }}Give
-        the exporter a token with its policy.hcl. The current token expired, was revoked or lacks permissions. {{ end }}{{
-        if eq .Labels.reason "unreachable" }}Check the server addresses, the firewall and the TLS settings: the exporter reaches
-        no Nomad server. {{ end }}{{ if eq .Labels.reason "no leader" }}Check the Nomad servers: they report no leader to
-        the exporter. {{ end }}{{ if eq .Labels.reason "unreadable" }}Read the exporter''s log: it names a response from Nomad
-        that the exporter cannot parse. {{ end }}{{ if eq .Labels.reason "too many jobs" }}Purge dead jobs with `nomad system
-        gc`: there are more jobs than the exporter can follow. {{ end }}{{ if eq .Labels.reason "checks" }}Check the exporter''s
-        token, and that the servers reach the clients. The exporter cannot read Nomad''s check results. {{ end }}{{ if eq
-        .Labels.reason "consul" }}Check Consul''s address and token in outrider.yaml: the exporter cannot read Consul''s checks.
-        {{ end }}Reason: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. {{ else }}Check why the exporter is restarting.{{
-        end }} If a job goes down now, the page may be missed. Job alerts that are already firing do not resolve. `outrider
-        why` shows an overview of the cluster''s problems.'
+        the exporter a token that has the policy from generated/policy.hcl. The current token expired, was revoked or lacks
+        permissions. {{ end }}{{ if eq .Labels.reason "unreachable" }}Check the server addresses, the firewall and the TLS
+        settings: the exporter reaches no Nomad server. {{ end }}{{ if eq .Labels.reason "no leader" }}Check the Nomad servers:
+        they report no leader to the exporter. {{ end }}{{ if eq .Labels.reason "unreadable" }}Read the exporter''s log: it
+        names a response from Nomad that the exporter cannot parse. {{ end }}{{ if eq .Labels.reason "too many jobs" }}Purge
+        dead jobs with `nomad system gc`: there are more jobs than the exporter can follow. {{ end }}{{ if eq .Labels.reason
+        "checks" }}Check the exporter''s token, and that the servers reach the clients. The exporter cannot read Nomad''s
+        check results. {{ end }}{{ if eq .Labels.reason "consul" }}Check Consul''s address and token in outrider.yaml: the
+        exporter cannot read Consul''s checks. {{ end }}Reason: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. {{ else
+        }}Check why the exporter is restarting.{{ end }} If a job goes down now, the page may be missed. Job alerts that are
+        already firing do not resolve. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2892,11 +2892,11 @@ groups:
       description: '{{ range query (printf "max by (reason) (outrider_jobs_blind{cluster=%q, region=%q} or label_replace(outrider_exporter_source_denied{cluster=%q,
         region=%q, source=''workload''} == 1, ''reason'', ''denied'', '''', ''''))" $labels.cluster $labels.region $labels.cluster
         $labels.region) }}{{ if eq .Labels.reason "starting" }}Read the exporter''s log. The exporter has not finished reading
-        the jobs. {{ end }}{{ if eq .Labels.reason "denied" }}Give the exporter a token with its policy.hcl. The current token
-        expired, was revoked or lacks permissions. {{ end }}{{ if eq .Labels.reason "unreachable" }}Check the server addresses,
-        the firewall and the TLS settings: the exporter reaches no Nomad server. {{ end }}{{ if eq .Labels.reason "no leader"
-        }}Check the Nomad servers: they report no leader to the exporter. {{ end }}{{ if eq .Labels.reason "unreadable" }}Read
-        the exporter''s log: it names a response from Nomad that the exporter cannot parse. {{ end }}{{ if eq .Labels.reason
+        the jobs. {{ end }}{{ if eq .Labels.reason "denied" }}Give the exporter a token that has the policy from generated/policy.hcl.
+        The current token expired, was revoked or lacks permissions. {{ end }}{{ if eq .Labels.reason "unreachable" }}Check
+        the server addresses, the firewall and the TLS settings: the exporter reaches no Nomad server. {{ end }}{{ if eq .Labels.reason
+        "no leader" }}Check the Nomad servers: they report no leader to the exporter. {{ end }}{{ if eq .Labels.reason "unreadable"
+        }}Read the exporter''s log: it names a response from Nomad that the exporter cannot parse. {{ end }}{{ if eq .Labels.reason
         "too many jobs" }}Purge dead jobs with `nomad system gc`: there are more jobs than the exporter can follow. {{ end
         }}{{ if eq .Labels.reason "checks" }}Check the exporter''s token, and that the servers reach the clients. The exporter
         cannot read Nomad''s check results. {{ end }}{{ if eq .Labels.reason "consul" }}Check Consul''s address and token
@@ -2921,9 +2921,10 @@ groups:
         }}'
     annotations:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} watches only some namespaces.
-      description: 'Give the exporter a token with its policy.hcl. Namespaces that the current token can read: {{ $value }}.
-        Jobs in the other namespaces of region {{ $labels.region }} get no alerts. If this is intended, set `rules.OutriderNamespacesUnwatched.enabled`
-        to `false` in outrider.yaml. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Give the exporter a token that has the policy from generated/policy.hcl. Namespaces that the current token
+        can read: {{ $value }}. Jobs in the other namespaces of region {{ $labels.region }} get no alerts. If this is intended,
+        set `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml. `outrider why` shows an overview of the
+        cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderNamespacesUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2950,11 +2951,11 @@ groups:
         region=%q, instance=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
       summary: The token of the exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is missing permissions.
-      description: 'Give the exporter a token with its policy.hcl. Nomad denies access to {{ $value }} of the sources that
-        the exporter reads. {{ range query (printf "outrider_exporter_source_denied{cluster=%q, region=%q, instance=%q} ==
-        1" $labels.cluster $labels.region $labels.instance) }}Denied: {{ .Labels.source | reReplaceAll "[`\\pC]" "?" }}. {{
-        end }} Alerts that need these sources fire late or not at all. `outrider why` shows an overview of the cluster''s
-        problems.'
+      description: 'Give the exporter a token that has the policy from generated/policy.hcl. Nomad denies access to {{ $value
+        }} of the sources that the exporter reads. {{ range query (printf "outrider_exporter_source_denied{cluster=%q, region=%q,
+        instance=%q} == 1" $labels.cluster $labels.region $labels.instance) }}Denied: {{ .Labels.source | reReplaceAll "[`\\pC]"
+        "?" }}. {{ end }} Alerts that need these sources fire late or not at all. `outrider why` shows an overview of the
+        cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderExporterDenied.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
