@@ -62,7 +62,7 @@ def test_a_test_alert_reaches_every_receiver_of_its_severity(chain, severity):
     wait_until(lambda: found.messages and found.to("/hook"), 60, "both receivers are told")
 
     assert 0 == finished.returncode, finished.stderr
-    assert "it should reach: hook, post.\n" in finished.stdout
+    assert "the alert should reach: hook, post.\n" in finished.stdout
     (alert,) = found.to("/hook")[0].body["alerts"]
     assert ("OutriderTest", severity) == (alert["labels"]["alertname"], alert["labels"]["severity"])
     message = found.messages[0]
@@ -79,7 +79,7 @@ def test_the_way_to_one_team_can_be_tested(chain):
     finished = send_test_alert(file, "--label", "team=core")
     wait_until(lambda: found.to("/core"), 60, "the team is told")
 
-    assert "it should reach: hook, post, core.\n" in finished.stdout
+    assert "the alert should reach: hook, post, core.\n" in finished.stdout
     assert "core" == found.to("/core")[0].body["alerts"][0]["labels"]["team"]
 
 
