@@ -5,7 +5,7 @@ from contextlib import closing
 
 import pytest
 
-from telemetry.catalogue import conditions, exporter
+from telemetry.catalogue import conditions, exporter, workload
 from telemetry.exporting.conditions import DRAINS_MAX, KEPT_SECONDS, ConditionsReader
 from telemetry.exporting.job_bodies import Allocation, Event, Payload, Task, TaskEvent, TaskGroup, TaskState
 from telemetry.exporting.source import Source
@@ -166,8 +166,9 @@ def test_a_job_is_without_secrets_until_its_task_runs(kind, status, event, messa
     if kind == "batch":
         tell(life, 2_002.0, "a1" if status == "pending" else "a2", "complete", "Started", "")
 
-    assert is_vault == ("without_secrets" in before)
-    assert "without_secrets" not in life.said(2_030.0)
+    name = workload.WITHOUT_SECRETS.name.removeprefix("outrider_job_")
+    assert is_vault == (name in before)
+    assert name not in life.said(2_030.0)
     if kind == "service":
         [(_, cause)] = before["state_seconds"]
         assert is_vault == ("secret from Vault" in cause)
