@@ -76,7 +76,7 @@ _GROUP = (*_JOB, "task_group")
 _REMEDIES = {
     "starting": "Read the exporter's log. The exporter has not finished reading the jobs.",
     "denied": "Give the exporter a token that has the policy from generated/policy.hcl. The current token expired, was revoked or lacks permissions.",
-    "unreachable": "Check the server addresses, the firewall and the TLS settings: the exporter reaches no Nomad server.",
+    "unreachable": "Check the exporter's server addresses, its TLS settings and the firewall. It cannot reach any server.",
     "no leader": "Check the Nomad servers: they report no leader to the exporter.",
     "unreadable": "Read the exporter's log: it names a response from Nomad that the exporter cannot parse.",
     "too many jobs": "Purge dead jobs with `nomad system gc`: there are more jobs than the exporter can follow.",

@@ -176,7 +176,7 @@ TEST_JOB = AlertSpec(
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
-    summary=f"Outrider's test job does not finish on Nomad {_PLACE}.",
+    summary=f"Outrider's test job is failing or stuck on Nomad {_PLACE}.",
     description=f"""
     Read the line "the test job failed" in the log of `outrider serve`. {_FAILED_STEP} Other jobs may fail in the same
     way.

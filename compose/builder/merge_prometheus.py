@@ -184,7 +184,7 @@ def _notes(
     jobs: Sequence[TheirJob], agents: Sequence[TheirJob], prefixes: Sequence[str], settings: Settings, file: Path
 ) -> Iterator[str]:
     for former in prefixes[1:]:
-        yield f"{file}: the parts named {former}… were replaced, because they were for the same servers"
+        yield f"{file}: replaced the entries named {former}…, because the new entries watch the same servers"
     if settings.rules.backend.remote_write:
         yield f"{file}: no job for Nomad's agents was added, because their series arrive by remote write"
     elif agents:

@@ -75,7 +75,7 @@ def unmet(description: ClusterDescription, dialect: Dialect) -> str:
     if not missing:
         return _contradiction(description, dialect)
     lines = [
-        "These selectors use patterns, so Outrider cannot derive label values from them. Add a matching label to the",
+        "These selectors use regular expressions, so Outrider cannot tell which labels to set. Add a matching label to the",
         "targets. Otherwise, the rules ignore the targets:",
         *(f"  {role}: {matcher}" for role, matcher in missing.items()),
     ]

@@ -156,7 +156,7 @@ class Planner:
             body = {"Name": name, "Description": "Written by outrider deploy", **new}
             line = f"{'~' if old else '+'} ACL policy {name}: read-only access to the cluster for the task `serve`"
             if "submit-job" in wish.policy:
-                line += ", and the right to run jobs in the namespace of the test job"
+                line += ", and permission to run the test job in its namespace"
             yield Step(line, partial(self._cluster.put, f"/v1/acl/policy/{name}", body))
 
     def _token(self, wish: Wish) -> Iterator[Step]:

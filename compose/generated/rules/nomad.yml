@@ -1817,7 +1817,7 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadTestJobFailing'', cluster=%q,
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Outrider's test job does not finish on Nomad (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
+      summary: Outrider's test job is failing or stuck on Nomad (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: Read the line "the test job failed" in the log of `outrider serve`. {{ if eq $value 1.0 }}Nomad answers
         a request about the job with an error, or does not answer.{{ end }}{{ if eq $value 2.0 }}The scheduler finds no client
         for the job.{{ end }}{{ if eq $value 3.0 }}Nomad accepts the job, but creates no allocation.{{ end }}{{ if eq $value
@@ -2854,8 +2854,8 @@ groups:
         $labels.instance $labels.cluster $labels.region $labels.instance) }}{{ if eq .Labels.reason "starting" }}Read the
         exporter''s log. The exporter has not finished reading the jobs. {{ end }}{{ if eq .Labels.reason "denied" }}Give
         the exporter a token that has the policy from generated/policy.hcl. The current token expired, was revoked or lacks
-        permissions. {{ end }}{{ if eq .Labels.reason "unreachable" }}Check the server addresses, the firewall and the TLS
-        settings: the exporter reaches no Nomad server. {{ end }}{{ if eq .Labels.reason "no leader" }}Check the Nomad servers:
+        permissions. {{ end }}{{ if eq .Labels.reason "unreachable" }}Check the exporter''s server addresses, its TLS settings
+        and the firewall. It cannot reach any server. {{ end }}{{ if eq .Labels.reason "no leader" }}Check the Nomad servers:
         they report no leader to the exporter. {{ end }}{{ if eq .Labels.reason "unreadable" }}Read the exporter''s log: it
         names a response from Nomad that the exporter cannot parse. {{ end }}{{ if eq .Labels.reason "too many jobs" }}Purge
         dead jobs with `nomad system gc`: there are more jobs than the exporter can follow. {{ end }}{{ if eq .Labels.reason
@@ -2894,16 +2894,16 @@ groups:
         $labels.region) }}{{ if eq .Labels.reason "starting" }}Read the exporter''s log. The exporter has not finished reading
         the jobs. {{ end }}{{ if eq .Labels.reason "denied" }}Give the exporter a token that has the policy from generated/policy.hcl.
         The current token expired, was revoked or lacks permissions. {{ end }}{{ if eq .Labels.reason "unreachable" }}Check
-        the server addresses, the firewall and the TLS settings: the exporter reaches no Nomad server. {{ end }}{{ if eq .Labels.reason
-        "no leader" }}Check the Nomad servers: they report no leader to the exporter. {{ end }}{{ if eq .Labels.reason "unreadable"
-        }}Read the exporter''s log: it names a response from Nomad that the exporter cannot parse. {{ end }}{{ if eq .Labels.reason
-        "too many jobs" }}Purge dead jobs with `nomad system gc`: there are more jobs than the exporter can follow. {{ end
-        }}{{ if eq .Labels.reason "checks" }}Check the exporter''s token, and that the servers reach the clients. The exporter
-        cannot read Nomad''s check results. {{ end }}{{ if eq .Labels.reason "consul" }}Check Consul''s address and token
-        in outrider.yaml: the exporter cannot read Consul''s checks. {{ end }}Reason: {{ .Labels.reason | reReplaceAll "[`\\pC]"
-        "?" }}. {{ else }}Check that the exporter runs, is a target of Prometheus and can reach Nomad.{{ end }} No exporter
-        has seen the jobs for 15m, so jobs may be down without a page. Job alerts that are already firing do not resolve.
-        `outrider why` shows an overview of the cluster''s problems.'
+        the exporter''s server addresses, its TLS settings and the firewall. It cannot reach any server. {{ end }}{{ if eq
+        .Labels.reason "no leader" }}Check the Nomad servers: they report no leader to the exporter. {{ end }}{{ if eq .Labels.reason
+        "unreadable" }}Read the exporter''s log: it names a response from Nomad that the exporter cannot parse. {{ end }}{{
+        if eq .Labels.reason "too many jobs" }}Purge dead jobs with `nomad system gc`: there are more jobs than the exporter
+        can follow. {{ end }}{{ if eq .Labels.reason "checks" }}Check the exporter''s token, and that the servers reach the
+        clients. The exporter cannot read Nomad''s check results. {{ end }}{{ if eq .Labels.reason "consul" }}Check Consul''s
+        address and token in outrider.yaml: the exporter cannot read Consul''s checks. {{ end }}Reason: {{ .Labels.reason
+        | reReplaceAll "[`\\pC]" "?" }}. {{ else }}Check that the exporter runs, is a target of Prometheus and can reach Nomad.{{
+        end }} No exporter has seen the jobs for 15m, so jobs may be down without a page. Job alerts that are already firing
+        do not resolve. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: runbooks/OutriderBlind.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=628172
       __dashboardUid__: outrider-telemetry
