@@ -77,8 +77,9 @@ def serve_command(
 ) -> None:
     """Run the exporter, service discovery and the runbook pages for all regions of outrider.yaml.
 
-    Serves /metrics, /targets, /history and /runbooks on one port. The command only reads from Nomad. With ACLs, it needs
-    a token that has the policy in generated/policy.hcl. SIGHUP reloads the settings file.
+    Serves /metrics, /targets, /history and /runbooks on one port. The command only reads from Nomad, unless you turn on
+    `serve.test_job`. With ACLs, it needs a token that has the policy in generated/policy.hcl. SIGHUP reloads the
+    settings file.
     """
     logging.basicConfig(level=log_level, format="%(asctime)s [%(levelname)s] %(name)s: %(message)s")
     credentials = taken_credentials(options)

@@ -43,7 +43,8 @@ class Block:
         others = [f"  # {line}" for line in _dumped(list(self.others)).splitlines()] if self.others else []
         is_plain = not isinstance(self.value, list | dict)
         text = _dumped({self.key: self.value}, is_flat=False if is_plain else None)
-        if isinstance(self.value, dict) and len(text) > _WIDTH:
+        # The manuals tell people to add lines below `serve`.
+        if isinstance(self.value, dict) and (len(text) > _WIDTH or self.key == "serve"):
             text = _dumped({self.key: self.value}, is_flat=False)
         return "\n".join([*head, text, *others])
 
@@ -61,7 +62,11 @@ def blocks(found: Found) -> Iterator[Block]:
         yield from _words_of(scraping)
     selectors = {**(scraping.selectors if scraping else {}), **(found.prometheus.selectors if found.prometheus else {})}
     if selectors:
-        yield Block("selectors", selectors, "These labels tell Outrider which of your Prometheus targets are servers, clients and so on.")
+        yield Block(
+            "selectors",
+            selectors,
+            "These labels tell Outrider which of your Prometheus targets are servers, clients and so on.",
+        )
     yield from _watchers(found)
     yield _receivers(found.alertmanager)
     if found.grafana:

@@ -19,6 +19,8 @@ _HAS_NOT_RUN = frozenset(
     {Kind.MISSING, Kind.TEMPLATE, Kind.PULL, Kind.ARTIFACT, Kind.START, Kind.LOST_CLIENT, Kind.DRAIN}
 )
 
+_OLD_REASON = "Nomad does not update this reason while the job waits. If clients have changed, `nomad job plan` gives the current one."
+
 ReadStderr = Callable[[Allocation, str], tuple[str, str]]
 """Returns the end of a task's stderr, or else a note about why there is none."""
 
@@ -36,6 +38,8 @@ def explain(evidence: Evidence, read_stderr: ReadStderr | None = None, region: s
     subject = _subject(evidence, verdict) if answer.kind != Kind.STOPPED.value else None
     stderr, notes = _stderr(evidence, verdict, subject, read_stderr) if subject else ((), ())
     others = [each for each in verdicts[1:] if each.is_current and each.fault]
+    if verdict.is_current and verdict.fault and verdict.fault.kind in {Kind.NO_ROOM, Kind.CONSTRAINT}:
+        notes = (*notes, _OLD_REASON)
     place = ("-namespace", evidence.namespace, *(("-region", region) if region else ()))
     return replace(
         answer,
@@ -96,7 +100,7 @@ def _state(evidence: Evidence, verdicts: list[Verdict]) -> Answer:
         word = "down" if not working else "degraded" if working < wanted else "unstable"
         if not first.is_current and (starting := _starting(evidence)):
             word, since = "starting", f" since {moment(starting[0].CreateTime / NANOSECONDS, now)}"
-    verb = f"has been {word}{since}" if since else f"is {word}, since an unknown time"
+    verb = f"has been {word}{since}" if since else f"is {word}"
     counts = f"Working allocations: {working} of {wanted}."
     return Answer(state=f"{name} {verb}. {counts}{_deployment(evidence)}", is_well=is_well)
 
@@ -205,7 +209,10 @@ def _stderr(
         return (), ()
     kept = evidence.logs.get((allocation.ID, task), "")
     if allocation.ID in evidence.collected:
-        text, note = "", "Garbage collection has removed the task's logs, and the history returned no log lines."
+        text, note = (
+            "",
+            "Garbage collection has removed the task's logs, and the history has none (`serve.history.logs`).",
+        )
     else:
         text, note = read(allocation, task)
     # After a restart that worked, the end of stderr is about the present run.

@@ -71,6 +71,7 @@ def test_it_names_the_cause_of_a_recorded_failure(nomad, why, name, cause):
     done = why(name.split()[-1])
 
     assert (1, True) == (done.exit_code, f"\nCause    {cause}" in done.output), done.output
+    assert cause.startswith("No ") == ("does not update this reason" in done.output)
 
 
 def test_the_answer_has_every_part_and_logs_stay_text(nomad, why):
