@@ -46,7 +46,7 @@ AUTOPILOT_SECONDS = 2.0
 class Onset:
     """What has to happen before an expression is true, at worst: a delay at the source, scrapes, scrapes that hang.
 
-    *evaluations* counts those that a look-back over recorded series needs beyond the one that fires. *gaps* is 1
+    *evaluations* is how many extra evaluations a look-back over recorded series needs. *gaps* is 1
     where samples must stay away for longer than a gap in remote write.
     """
 

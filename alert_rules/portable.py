@@ -94,7 +94,7 @@ def portable(spec: AlertSpec, rule: AlertRule, recording: Sequence[RecordingRule
     """Return *rule*, which *spec* gave, so that any ruler can evaluate it and Alertmanager alone inhibits it."""
     expr = without(rule.expr, ["ALERTS"])
     if f'or ALERTS{{alertname="{rule.alert}"' in " ".join(rule.expr.split()):
-        # The alert kept itself open once the event that opened it had left the window.
+        # Without ALERTS the alert cannot keep itself open, so it remembers its event for a day.
         expr = expr.replace(f"[{format_duration(settings.windows.events_seconds)}]", "[1d]")
     if spec.severity is Severity.CRITICAL:
         expr = inlined(expr, {each.record.name: each.expr for each in recording if not each.labels})

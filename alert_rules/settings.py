@@ -183,7 +183,7 @@ class RuleSettings:
 
     @property
     def form(self) -> Form:
-        """The form of the rules: as chosen, or else the one that the back end and the intervals need."""
+        """The form of the rules. Unless the settings choose it, it follows from the back end and the intervals."""
         if self.backend.form is not None:
             return self.backend.form
         if not self.backend.is_plain_prometheus:

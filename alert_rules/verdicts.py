@@ -9,7 +9,7 @@ from telemetry.exporting.probes import PROBE_SECONDS
 
 _PAGE_MEMORY = "1d"
 _WARNING_MEMORY = "15m"
-"""OutriderBlind pages by then. No longer, because a server or client that was removed meanwhile never gets a 0."""
+"""OutriderBlind pages by then. A longer memory would keep warning of a removed server or client, which never gets a 0."""
 _TIMEOUT_SECONDS = 2.0
 
 

@@ -13,7 +13,7 @@ from agent.model.job import SECOND_NS, JobType, RestartPolicy, Task, TaskGroup
 RUNS_FOR_EVER = frozenset({JobType.SERVICE, JobType.SYSTEM})
 
 IMAGE_SIGNAL = "STOPSIGNAL"
-"""The kill signal of a container whose task names none: the one that its image names."""
+"""Stands for the stop signal of the image, which a container gets if its task has no `kill_signal`."""
 
 
 def client_status(states: Mapping[str, TaskStateInfo]) -> tuple[ClientStatus, str]:

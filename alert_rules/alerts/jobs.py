@@ -91,7 +91,7 @@ _NOT_SCHEDULED = f"""
 
 
 def _other_alert(alert: str, more: str = "") -> Part:
-    """Return the jobs for which *alert* gives way to another one. *more* adds jobs for which it does not begin."""
+    """Return the jobs for which another alert inhibits *alert*. *more* adds jobs for which it does not begin."""
     others = "|".join(name for name in WARNINGS if name != alert)
     precise = "|".join(PRECISE)
     return Part(

@@ -70,7 +70,7 @@ def _settings_in(text: str) -> Settings | None:
 
 
 def _prometheus(asked: Asked, cluster: FoundCluster, old: Settings | None) -> FoundPrometheus:
-    """Ask the back end with the login in the options, else with the one that the present file has for that address."""
+    """Ask the back end. The login comes from the options, or else from the present file's entry for that address."""
     login = asked.login
     if old is not None and login == Login() and is_named(asked.prometheus, old):
         login = old.login

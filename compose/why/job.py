@@ -226,7 +226,7 @@ def _stderr(
 def _next(
     evidence: Evidence, verdict: Verdict, answer: Answer, subject: tuple[Allocation, str] | None, place: tuple[str, ...]
 ) -> str:
-    """Return the command that fixes the cause, or else the one that shows more about it."""
+    """Return the command that fixes the cause, or else a command that shows details."""
     fault, job, name = verdict.fault, evidence.job, evidence.run or evidence.name
     status = command("nomad", "job", "status", *place, "--", name)
     if job is None:

@@ -76,7 +76,7 @@ class Past:
 
     @property
     def may_have_page(self) -> bool:
-        """Whether the page of an earlier exporter may be open. A stop after the service that it knew of has ended that."""
+        """Whether an earlier exporter may have left a page open. It has not if the job was stopped after it last served."""
         return self.is_inherited and not 0 < self.served_before < self.floor
 
 

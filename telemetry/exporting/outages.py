@@ -66,7 +66,7 @@ class History:
     """From when allocations serve that Nomad has not stopped. Only they end a page: a client that comes back reports
     stopped ones as ending now, although they may have died with it."""
     recovered_since: float = -OPEN
-    """When the last 30 s of service began that are proven by allocations which Nomad has replaced on purpose."""
+    """The start of the last 30 s of service by an allocation that Nomad then replaced on purpose."""
     update_deadline_seconds: float = REPLACED_SECONDS
     migrate_deadline_seconds: float = REPLACED_SECONDS
 

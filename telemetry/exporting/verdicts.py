@@ -1,6 +1,6 @@
 """From what servers and clients answer to verdicts: quorum lost, no leader, which server or client is down. Pure.
 
-Silence alone proves nothing, because the exporter may be the one that is cut off. An outage needs an agent that answers
+Silence alone proves nothing, because the exporter itself may be cut off. An outage needs an agent that answers
 and has no leader, or servers that refuse connections. One agent that reports a leader disproves it.
 """
 

@@ -233,8 +233,8 @@ class Workload:
                 if (index := group.past.served_index)
             )
             # A job that was stopped while no exporter ran may have an open page, which its next start has to end.
-            unmet = ((*key, index) for key, index in self._served_before.items())
-            return Memory(frozenset(passed), frozenset((*served, *unmet)))
+            absent = ((*key, index) for key, index in self._served_before.items())
+            return Memory(frozenset(passed), frozenset((*served, *absent)))
 
     # What scrapes ask.
 

@@ -17,7 +17,7 @@ from telemetry.history.records import KEPT_SECONDS, History, Log, family_of, mer
 from telemetry.whole_files import File, Way, write_files
 
 FORMAT = 1
-"""The file's `user_version`. Raise it when an older release could no longer read the file."""
+"""The file's `user_version`. Raise it with every change that an older release cannot read."""
 BYTES_MAX = 64 * 1024 * 1024
 ROWS_EACH_MAX = 200
 """Allocations, and evaluations, of one job with its runs. One job that keeps failing must not push the others out."""

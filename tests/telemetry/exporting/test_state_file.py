@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from telemetry.catalogue import workload as series
 from telemetry.exporting.state_file import StateWriter, read_memory
+from telemetry.exporting.workload import Workload
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.telemetry.exporting.simulated_group import NEVER
 from tests.telemetry.exporting.test_serving import Stage
@@ -77,6 +78,15 @@ def test_a_stop_and_start_that_no_exporter_saw_ends_the_page_with_the_file(has_f
     watcher.start(memory if has_file else None)
 
     assert fires == watcher.fires(stage.after(5))
+
+
+def test_an_exporter_passes_on_what_it_knows_of_jobs_that_it_has_not_seen():
+    """The job may be stopped, or in a namespace that the token cannot read now."""
+    memory = Stage(has_check=True).watcher.workload.memory()
+
+    assert memory.passed
+    assert memory.served
+    assert memory == Workload(memory=memory).memory()
 
 
 @pytest.mark.parametrize(
