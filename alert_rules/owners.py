@@ -76,12 +76,18 @@ _GROUP = (*_JOB, "task_group")
 _REMEDIES = {
     "starting": "Read the exporter's log. The exporter has not finished reading the jobs.",
     "denied": "Give the exporter a token that has the policy from generated/policy.hcl. The current token expired, was revoked or lacks permissions.",
-    "unreachable": "Check the exporter's server addresses, its TLS settings and the firewall. It cannot reach any server.",
-    "no leader": "Check the Nomad servers: they report no leader to the exporter.",
-    "unreadable": "Read the exporter's log: it names a response from Nomad that the exporter cannot parse.",
-    "too many jobs": "Purge dead jobs with `nomad system gc`: there are more jobs than the exporter can follow.",
-    "checks": "Check the exporter's token, and that the servers reach the clients. The exporter cannot read Nomad's check results.",
-    "consul": "Check Consul's address and token in outrider.yaml: the exporter cannot read Consul's checks.",
+    "unreachable": (
+        "Check the exporter's server addresses, its TLS settings and the firewall. The exporter cannot reach any Nomad"
+        " server."
+    ),
+    "no leader": "Check the Nomad servers. They report that the cluster has no leader.",
+    "unreadable": "Read the exporter's log. The exporter cannot parse a response from Nomad.",
+    "too many jobs": "Purge dead jobs with `nomad system gc`. The cluster has more jobs than the exporter can monitor.",
+    "checks": (
+        "Check the exporter's token and the connection from the servers to the clients. The exporter cannot read the"
+        " results of Nomad's health checks."
+    ),
+    "consul": "Check Consul's address and token in outrider.yaml. The exporter cannot read Consul's health checks.",
 }
 """For each `reason` of `outrider_jobs_blind`."""
 _BLIND = (
@@ -158,7 +164,8 @@ _DETAILS = {
     UNSEEN: _Detail(
         f"absent({workload.LEFT_OUT.name}{{@}} unless ignoring (reason) {workload.BLIND.name}{{@, reason=~'{SEES_NO_JOB}'}})",
         _REGION,
-        "No exporter sees the jobs of this region now. The alert keeps firing until the group is serving again.",
+        "No exporter can currently read the jobs of this region. The alert keeps firing until the group is serving"
+        " again.",
         "note if no exporter sees the jobs",
     ),
     UNPLACED: _Detail(
@@ -198,7 +205,7 @@ _DETAILS = {
         _REGION,
         _BLIND,
         "remedy and reason",
-        otherwise="Check that the exporter runs, is a target of Prometheus and can reach Nomad.",
+        otherwise="Check that the exporter is running and can reach Nomad. Also check that Prometheus scrapes the exporter.",
         portable=_ASK_CHECK,
     ),
     DENIED: _Detail(
@@ -231,16 +238,20 @@ _DETAILS = {
     STUCK: _Detail(
         f"topk(1, {workload.DEPLOYMENT_SECONDS.name}{{@, status=~'paused|promotion'}})",
         _JOB,
-        '{{ if eq .Labels.status "paused" }}The deployment is paused.{{ else }}Healthy canaries wait for a promotion.{{ end }}',
+        '{{ if eq .Labels.status "paused" }}The deployment is paused.{{ else }}The canaries are healthy and are'
+        " waiting to be promoted.{{ end }}",
         "pause or promotion",
     ),
     SECRETS: _Detail(
-        f"topk(1, {workload.WITHOUT_SECRETS.name}{{@}})", _JOB, "A task of the job gets no secret from Vault.", "Vault"
+        f"topk(1, {workload.WITHOUT_SECRETS.name}{{@}})",
+        _JOB,
+        "One of the job's tasks cannot get its secrets from Vault.",
+        "Vault",
     ),
     BLOCKED_JOBS: _Detail(
         "topk(5, group by (namespace, exported_job) (nomad_nomad_job_summary_queued{@} > 0))",
         _REGION,
-        "Job {{ .Labels.exported_job }} in namespace {{ .Labels.namespace }} waits for a client. ",
+        "Job {{ .Labels.exported_job }} in namespace {{ .Labels.namespace }} is waiting for a suitable client. ",
         "up to five jobs",
     ),
     DOWN_CLIENTS: _Detail(
@@ -264,7 +275,8 @@ _DETAILS = {
     DRAINED: _Detail(
         f"topk(1, {conditions.DRAIN_ALLOCATIONS.name}{{@, allocations!=''}})",
         (*_REGION, "client"),
-        "They are {{ .Labels.allocations }}. `nomad node status {{ .Labels.node_id }}` shows their status.",
+        "The remaining allocations are {{ .Labels.allocations }}. `nomad node status {{ .Labels.node_id }}` shows"
+        " their status.",
         "allocations",
     ),
     VOLUMES: _Detail(

@@ -10,8 +10,8 @@ from telemetry.exporting.pages import MEMORY_SECONDS
 from telemetry.scrape.duration import format_duration
 
 _UNSEEN = """
-    No exporter sees the jobs of this region now, so this alert may be out of date. It keeps firing
-    until an exporter sees the job again.
+    No exporter can currently read the jobs of this region, so this alert may be out of date. The alert keeps
+    firing until an exporter can read the job again.
     """
 _UNLISTED = """
     Start the discovery, `outrider serve`. Prometheus has fewer agents than the discovery listed, so it is unknown whether

@@ -139,9 +139,9 @@ SCRAPE_SLOW = AlertSpec(
     severity=Severity.WARNING,
     summary="Scrapes of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} are slow.",
     description="""
-    Drop series with `prefix_filter`, or scrape less often. A leader exports ten series for each job. Scrapes of this
-    agent in region {{ $labels.region }} take {{ $value | printf "%.1f" }} s, more than $share of the scrape interval.
-    If a scrape times out, the agent looks dead.
+    Drop unneeded metrics with Nomad's `prefix_filter` setting, or scrape less often. A leader exports ten series for
+    each job. Scrapes of this agent in region {{ $labels.region }} take {{ $value | printf "%.1f" }} s, more than $share
+    of the scrape interval. If a scrape times out, Prometheus reports the agent as down.
     """,
     dashboard=TELEMETRY,
     panels=(
@@ -190,7 +190,8 @@ CERTIFICATE_EXPIRING = AlertSpec(
     summary="A certificate of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} expires soon.",
     description="""
     Renew this agent's certificate or its CA certificate, and reload the agent. The certificate expires in
-    {{ $value | humanizeDuration }}. After that, TLS connections to this agent in region {{ $labels.region }} fail.
+    {{ $value | humanizeDuration }}. Once it has expired, TLS connections to this agent in region {{ $labels.region }}
+    fail.
     """,
     dashboard=TELEMETRY,
     panels=("Certificate expiry",),
@@ -261,8 +262,8 @@ DESCRIPTORS = AlertSpec(
     summary="Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is running out of file descriptors.",
     description="""
     Raise `LimitNOFILE` for this agent in region {{ $labels.region }}, and look for programs that leave connections
-    open. The agent uses {{ $value | humanizePercentage }} of its file descriptors (alert threshold: $share). When they
-    run out, the agent accepts no new connections.
+    open. The agent uses {{ $value | humanizePercentage }} of its file descriptors (alert threshold: $share). When file
+    descriptors run out, the agent cannot accept new connections.
     """,
     dashboard=TELEMETRY,
     panels=("File descriptor usage",),
@@ -301,8 +302,8 @@ VERSION_SKEW = AlertSpec(
     severity=Severity.WARNING,
     summary="Servers of Nomad cluster {{ $labels.cluster }} run different versions in region {{ $labels.region }}.",
     description="""
-    Upgrade all servers to the same version. They have run {{ $value }} different versions for longer than $hold, so an
-    upgrade may have stopped halfway. Older servers may not understand what newer servers write.
+    Upgrade all servers to the same version. The servers have been running {{ $value }} different versions for longer
+    than $hold. An upgrade may have stopped halfway. Older servers may not understand what newer servers write.
     """
     + VERSIONS,
     dashboard=FLEET,

@@ -70,9 +70,9 @@ EXPORTER_DOWN = AlertSpec(
     severity=Severity.WARNING,
     summary=f"The exporter {_NAMED} is down.",
     description="""
-    Start the exporter. Either its scrape fails, or its target is gone from Prometheus (`up` is {{ $value }}). Unless a
-    second exporter runs, no page is sent when a job in region {{ $labels.region }} goes down. Job alerts that are
-    already firing do not resolve.
+    Start the exporter. Prometheus cannot scrape the exporter, or no longer lists it as a target (`up` is {{ $value }}).
+    Without a working exporter, you are not paged when a job in region {{ $labels.region }} goes down. Job alerts that
+    are already firing do not resolve.
     """,
     dashboard=TELEMETRY,
     panels=("Target availability", _SIGHT, "Servers reached by the exporter"),
@@ -109,9 +109,9 @@ JOBS_UNWATCHED = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary=f"The exporter {_NAMED} cannot watch the jobs of region {{{{ $labels.region }}}}.",
+    summary=f"The exporter {_NAMED} cannot monitor the jobs of region {{{{ $labels.region }}}}.",
     description=f"""
-    {BLINDNESS} If a job goes down now, the page may be missed. Job alerts that are already firing do not
+    {BLINDNESS} If a job goes down now, you may not be paged. Job alerts that are already firing do not
     resolve.
     """,
     dashboard=TELEMETRY,
@@ -138,10 +138,10 @@ BLIND = AlertSpec(
     unit=Unit.BOOLEAN,
     numbers=(_MEMORY,),
     severity=Severity.CRITICAL,
-    summary="The jobs of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }} are not watched.",
+    summary="The jobs of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }} are not being monitored.",
     description=f"""
-    {REGION_BLINDNESS} No exporter has seen the jobs for $hold, so jobs may be down without a page. Job alerts
-    that are already firing do not resolve.
+    {REGION_BLINDNESS} No exporter has been able to read the jobs for $hold. If a job goes down, you may not be paged.
+    Job alerts that are already firing do not resolve.
     """,
     dashboard=TELEMETRY,
     panels=(_SIGHT, "Reasons for blindness", "Target availability"),
@@ -161,7 +161,7 @@ NAMESPACES_UNWATCHED = AlertSpec(
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
-    summary=f"The exporter {_NAMED} watches only some namespaces.",
+    summary=f"The exporter {_NAMED} monitors only some namespaces.",
     description="""
     Give the exporter a token that has the policy from generated/policy.hcl. Namespaces that the current token can read: {{ $value }}. Jobs in the
     other namespaces of region {{ $labels.region }} get no alerts. If this is intended, set
@@ -195,10 +195,10 @@ EXPORTER_DENIED = AlertSpec(
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
-    summary=f"The token of the exporter {_NAMED} is missing permissions.",
+    summary=f"The exporter {_NAMED} has a token with too few permissions.",
     description=f"""
-    Give the exporter a token that has the policy from generated/policy.hcl. Nomad denies access to {{{{ $value }}}} of the sources that the
-    exporter reads. {DENIED} Alerts that need these sources fire late or not at all.
+    Give the exporter a token that has the policy from generated/policy.hcl. Nomad denies access to {{{{ $value }}}} of
+    the exporter's data sources. {DENIED} Alerts that depend on the denied data fire late or not at all.
     """,
     dashboard=TELEMETRY,
     panels=("Reasons for blindness",),
@@ -226,7 +226,8 @@ DISCOVERY_STALE = AlertSpec(
     summary=f"The discovery service {_NAMED} cannot list the agents of region {{{{ $labels.region }}}}.",
     description="""
     Read the log of `outrider serve`, and check its Nomad token. Either the discovery service is down, or no Nomad
-    server has answered it for more than $age. Prometheus keeps its targets, but does not scrape new clients.
+    server has answered it for more than $age. Prometheus keeps scraping the known agents, but does not discover new
+    clients.
     """,
     dashboard=TELEMETRY,
     panels=("Target availability",),
@@ -246,10 +247,10 @@ HISTORY_FAILING = AlertSpec(
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
-    summary=f"The exporter {_NAMED} cannot keep the history of failures.",
+    summary=f"The exporter {_NAMED} cannot save the history of job failures.",
     description="""
-    Check the disk and the log of `outrider serve`. The reason is "{{ $labels.reason }}". Alerts are not affected, but
-    `outrider why` may not find the cause of a failure after garbage collection.
+    Check the disk and the log of `outrider serve`. The reason is "{{ $labels.reason }}". Alerts are not affected.
+    However, `outrider why` may be unable to explain a failure once Nomad has garbage-collected the allocation.
     """,
     dashboard=TELEMETRY,
     panels=(_SIGHT,),

@@ -23,12 +23,12 @@ NO_SPARE_CLIENT = AlertSpec(
     hold_is_stated=True,
     unit=Unit.RATIO,
     severity=Severity.WARNING,
-    summary="Nomad cluster {{ $labels.cluster }} has too little spare capacity to lose a client in region {{ $labels.region }}.",
+    summary="Nomad cluster {{ $labels.cluster }} has too little spare capacity to tolerate a client failure in region {{ $labels.region }}.",
     description="""
     Add a client{{ with $labels.node_pool }} to node pool {{ . }}{{ end }}, or lower the `resources` of jobs. If the
-    largest client fails, the others cannot fit its allocations, and some jobs stay down. Spare capacity has been too
-    low for longer than $hold. The largest client's memory or CPU is {{ $value | printf "%.1f" }} times the free
-    capacity of all clients.
+    largest client fails, the other clients will not have room for all of its allocations. Some jobs would then stay
+    down. Spare capacity has been too low for longer than $hold. The largest client has {{ $value | printf "%.1f" }}
+    times as much memory or CPU as is free on all clients together.
     """,
     dashboard=CLIENTS,
     panels=(
@@ -59,10 +59,12 @@ DISK_FILLING = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary="Disk {{ $labels.disk }} of {{ $labels.instance }} in Nomad cluster {{ $labels.cluster }} will be full within four hours, in region {{ $labels.region }}.",
+    summary="Disk {{ $labels.disk }} of {{ $labels.instance }} in Nomad cluster {{ $labels.cluster }} will be full within"
+    " four hours (region {{ $labels.region }}).",
     description="""
-    Make room on this disk: look for logs, old allocations and images. The disk is {{ $value | printf "%.0f" }} % full.
-    The forecast is based on its growth in the last half hour. Allocations fail when the disk is full.
+    Free up space on this disk. Look for large logs, old allocations and unused images. The disk is
+    {{ $value | printf "%.0f" }} % full. The forecast is based on the growth of disk usage in the last 30 minutes.
+    Allocations fail when the disk is full.
     """,
     dashboard=CLIENTS,
     panels=("Host disk usage",),
@@ -92,9 +94,9 @@ NODE_PRESSURE = AlertSpec(
     severity=Severity.WARNING,
     summary="Client {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is running out of memory or inodes in region {{ $labels.region }}.",
     description="""
-    Run `free -m` and `df -i` on this client, then stop tasks or delete files. {{ $value | printf "%.0f" }} % of its
-    memory or inodes are in use (alert threshold: $used). When memory runs out, the kernel kills tasks. When inodes run
-    out, tasks cannot create files.
+    Run `free -m` and `df -i` on this client, then stop tasks or delete files. {{ $value | printf "%.0f" }} % of the
+    client's memory or inodes are in use (alert threshold: $used). When memory runs out, the kernel kills tasks. When
+    inodes run out, tasks cannot create files.
     """,
     dashboard=CLIENTS,
     panels=(
@@ -171,8 +173,8 @@ THROTTLED = AlertSpec(
     severity=Severity.INFO,
     summary=_task_summary("is throttled by its CPU limit"),
     description="""
-    The kernel has throttled the task for longer than $hold. It is throttled in {{ $value | printf "%.0f" }} % of its
-    CPU periods.
+    The kernel has throttled the task for longer than $hold. The task is throttled in {{ $value | printf "%.0f" }} % of
+    its CPU periods.
     """
     f"{_STATE} Raise the task's `cpu`, or set `cpu_hard_limit = false` to let it use idle CPU.",
     dashboard=CLIENTS,

@@ -76,8 +76,8 @@ MANY_DOWN = AlertSpec(
     severity=Severity.CRITICAL,
     summary="Many clients of Nomad cluster {{ $labels.cluster }} are down in region {{ $labels.region }}.",
     description="""
-    Look for a common cause, such as a rack, a network or an update. {{ $value }} clients are down at the same time,
-    which is at least $share of all clients. Nomad reschedules their allocations on other clients if there is capacity.
+    Look for a common cause, such as a rack, a network or an update. {{ $value }} clients are down at the same time
+    (alert threshold: $share of all clients). Nomad reschedules their allocations on other clients if there is capacity.
     """
     + DOWN_CLIENTS,
     dashboard=CLIENTS,
@@ -136,8 +136,8 @@ CLIENT_DOWN = AlertSpec(
     summary="Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.",
     description="""
     Check this client's host and its Nomad agent. Prometheus cannot scrape the client in region {{ $labels.region }}
-    (`up` is {{ $value }}). Nomad reschedules the allocations once the client misses a heartbeat. If only the agent
-    died, the tasks are still running.
+    (`up` is {{ $value }}). Nomad reschedules the client's allocations once the client misses a heartbeat. If only the
+    agent died, the tasks are still running.
     """,
     dashboard=CLIENTS,
     panels=(
@@ -188,10 +188,11 @@ NOT_READY = AlertSpec(
     keep_firing_seconds=60.0,
     severity=Severity.WARNING,
     unit=Unit.BOOLEAN,
-    summary="Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} runs, but is not ready.",
+    summary="Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is running but is not ready.",
     description="""
-    Check that this client can reach the servers of region {{ $labels.region }} on port 4647. The client's agent runs.
-    Either Nomad lists the client as down, or the agent has not registered. Nomad places no work on this client.
+    Check that this client can reach the servers of region {{ $labels.region }} on port 4647. The Nomad agent on the
+    client is running. Either Nomad lists the client as down, or the agent has not registered. Nomad places no work on
+    this client.
     """,
     dashboard=CLIENTS,
     panels=("Client availability", On(SCHEDULER, "Clients up without heartbeat")),
@@ -225,11 +226,11 @@ HEARTBEATS_MISSED = AlertSpec(
     hold_why="The servers have already waited for the heartbeat. If the client were dead, its scrapes would have"
     " failed much earlier.",
     severity=Severity.WARNING,
-    summary="Clients of Nomad cluster {{ $labels.cluster }} run but miss heartbeats in region {{ $labels.region }}.",
+    summary="Clients of Nomad cluster {{ $labels.cluster }} are running but keep missing heartbeats in region {{ $labels.region }}.",
     description="""
     Check the network between clients and servers, and the load on the clients. The servers marked some clients as down,
-    but Prometheus did not see those clients fail. Nomad reschedules their allocations, which may then run twice. `nomad
-    node status` lists the clients. Missed heartbeats within $recent: {{ $value }}.
+    although Prometheus saw no outage of those clients. Nomad reschedules their allocations, so two copies of an
+    allocation may be running. `nomad node status` lists the clients. Missed heartbeats within $recent: {{ $value }}.
     """,
     dashboard=SCHEDULER,
     panels=(
@@ -280,8 +281,8 @@ HEARTBEATS_STRETCHED = AlertSpec(
     summary="Nomad cluster {{ $labels.cluster }} has too many clients for its heartbeat limit in region {{ $labels.region }}.",
     description="""
     Raise `max_heartbeats_per_second` on the servers. Nomad takes longer to detect a lost client, because the heartbeat
-    interval is {{ $value | printf "%.0f" }} s. Nomad stretches the interval to stay below $rate heartbeats a second.
-    The interval has been above $limit for longer than $hold.
+    interval is {{ $value | printf "%.0f" }} s. Nomad lengthens the interval so that the servers receive at most $rate
+    heartbeats per second. The interval has been above $limit for longer than $hold.
     """,
     dashboard=SCHEDULER,
     panels=("Heartbeat TTL",),
@@ -308,8 +309,8 @@ INELIGIBLE = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} has been ineligible for a long time.",
     description="""
-    Make this client eligible again, or remove it. It has been ineligible or draining for longer than $hold, so region
-    {{ $labels.region }} cannot use its capacity. Allocations still running on it: {{ $value }}.
+    Make this client eligible again, or remove it. The client has been ineligible or draining for longer than $hold, so
+    region {{ $labels.region }} cannot use its capacity. Allocations still running on the client: {{ $value }}.
     """,
     dashboard=CLIENTS,
     panels=(

@@ -73,8 +73,9 @@ FLAPPING = AlertSpec(
     severity=Severity.WARNING,
     summary="Servers of Nomad cluster {{ $labels.cluster }} keep failing and coming back in region {{ $labels.region }}.",
     description="""
-    Look for UDP packet loss between the servers, and for a host that pauses. A server dropped out of gossip and came
-    back {{ $value | printf "%.0f" }} times within $events. Prometheus could scrape the servers all that time.
+    Look for UDP packet loss between the servers. Also check whether a server's host freezes from time to time. A server
+    dropped out of gossip and came back {{ $value | printf "%.0f" }} times within $events. Prometheus scraped the
+    servers successfully during that time.
     """,
     dashboard=RAFT,
     panels=("Gossip member changes",),
@@ -140,8 +141,9 @@ FAILED = AlertSpec(
     severity=Severity.WARNING,
     summary="Gossip marks a running server of Nomad cluster {{ $labels.cluster }} as failed in region {{ $labels.region }}.",
     description="""
-    Check port 4648 between the servers, TCP and UDP. Prometheus reaches every server, but gossip between the servers fails. Autopilot
-    will remove the server that is marked failed. Gossip failures within $events: {{ $value | printf "%.0f" }}.
+    Check that TCP and UDP port 4648 is open between the servers. Prometheus reaches every server, but gossip between
+    the servers fails. Autopilot will remove the server that gossip has marked as failed. Gossip failures within
+    $events: {{ $value | printf "%.0f" }}.
     """,
     dashboard=RAFT,
     panels=("Gossip member changes",),
@@ -186,8 +188,9 @@ DISAGREE = AlertSpec(
     severity=Severity.WARNING,
     summary="Servers of Nomad cluster {{ $labels.cluster }} see different gossip members in region {{ $labels.region }}.",
     description="""
-    Compare `nomad server members` on each server, and check port 4648 between the servers that differ. The servers'
-    counts of live members have differed by {{ $value }} for longer than $hold.
+    Compare the output of `nomad server members` on all servers. Where the lists differ, check port 4648 between those
+    servers. The servers have disagreed about the number of live members for longer than $hold (difference:
+    {{ $value }}).
     """,
     dashboard=RAFT,
     panels=("Gossip members",),

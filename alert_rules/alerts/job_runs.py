@@ -24,7 +24,7 @@ FAILED = AlertSpec(
     severity=Severity.WARNING,
     summary=job_summary("A run of {job} failed"),
     description=f"""
-    Recent runs that failed: {{{{ $value }}}}. Nomad does not retry them. {RUN} {WHY} {RUN_LOGS}
+    Recent runs that failed: {{{{ $value }}}}. Nomad will not retry these runs. {RUN} {WHY} {RUN_LOGS}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -95,8 +95,8 @@ SLOW = AlertSpec(
     severity=Severity.WARNING,
     summary=job_summary("A run of {job} takes far longer than usual"),
     description=f"""
-    This run has taken {{{{ $value | humanizeDuration }}}} so far, more than $times times as long as usual. The usual
-    duration is the longest of the last ten successful runs. {_LOOK}
+    This run has taken {{{{ $value | humanizeDuration }}}} so far. That is more than $times times as long as the slowest
+    of the last ten successful runs. {_LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -161,8 +161,8 @@ BLOCKED = AlertSpec(
     severity=Severity.WARNING,
     summary=job_summary("A run of {job} blocks all later runs"),
     description=f"""
-    Nomad has skipped every launch for {{{{ $value | humanizeDuration }}}}, because an earlier run has not finished and
-    the job sets `prohibit_overlap`. {_LOOK}
+    Nomad has skipped every launch for {{{{ $value | humanizeDuration }}}}. An earlier run has not finished, and the job
+    sets `prohibit_overlap`. {_LOOK}
     """,
     is_owned=True,
     dashboard=JOB,

@@ -209,8 +209,8 @@ OUT_OF_MEMORY = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("ran out of memory"),
     description=f"""
-    The kernel killed at least {{{{ $value }}}} of the group's tasks within the last hour, because they reached their
-    memory limit. {LOOK} Raise `memory` in the task's `resources`, or fix the leak.
+    The kernel killed at least {{{{ $value }}}} of the group's tasks in the last hour for reaching their memory limit.
+    {LOOK} Raise `memory` in the task's `resources`, or fix the leak.
     """,
     is_owned=True,
     dashboard=JOB,
@@ -317,8 +317,8 @@ NOT_STARTING = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("does not start"),
     description=f"""
-    An allocation was placed {{{{ $value | humanizeDuration }}}} ago, and a main task has not started. {SECRETS} {WHY}
-    `nomad job status {_JOB}` lists the allocations.
+    An allocation was placed {{{{ $value | humanizeDuration }}}} ago, but at least one of its main tasks has not
+    started. {SECRETS} {WHY} `nomad job status {_JOB}` lists the allocations.
     """,
     is_owned=True,
     dashboard=JOB,
@@ -381,7 +381,7 @@ SYSTEM_MISSING = AlertSpec(
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
-    summary=group_summary("is missing on clients"),
+    summary=group_summary("is missing on some clients"),
     description=f"""
     The group should run on every client, but is missing on {{{{ $value }}}} of them. {UNPLACED} {REASON} Nomad
     does not reschedule failed system allocations. {LOOK}
@@ -415,7 +415,7 @@ SIDECAR_DOWN = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("runs without a sidecar"),
     description=f"""
-    {SIDECAR} The main tasks still run. Allocations affected: {{{{ $value }}}}. {REASON} {WHY} `nomad alloc logs
+    {SIDECAR} The main tasks are still running. Allocations affected: {{{{ $value }}}}. {REASON} {WHY} `nomad alloc logs
     -stderr{SIDECAR_OPTION} {_JOB_BY_FLAG}` shows the sidecar's logs.
     """,
     is_owned=True,
@@ -441,10 +441,10 @@ SERVICE_FAILING = AlertSpec(
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
-    summary=group_summary("fails its checks"),
+    summary=group_summary("is failing its health checks"),
     description=f"""
     {SERVICE} The checks have failed for $hold, and Outrider has never seen them pass. Allocations affected:
-    {{{{ $value }}}}. {LOOK} Compare the port and path of the check with what the task serves.
+    {{{{ $value }}}}. {LOOK} Make sure that the health check uses the port and path that the task serves.
     """,
     is_owned=True,
     dashboard=JOB,
@@ -470,8 +470,8 @@ ALLOCATIONS_UNKNOWN = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("has unknown allocations"),
     description=f"""
-    Allocations on disconnected clients: {{{{ $value }}}}. Nomad cannot tell whether they still run, so NomadJobDown
-    does not fire for them. {WHY} `nomad job status {_JOB}` shows their clients.
+    Allocations on disconnected clients: {{{{ $value }}}}. Nomad cannot tell whether these allocations are still
+    running, so they do not trigger NomadJobDown. {WHY} `nomad job status {_JOB}` shows their clients.
     """,
     is_owned=True,
     dashboard=JOB,

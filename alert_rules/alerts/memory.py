@@ -43,8 +43,8 @@ SERVER_MEMORY = AlertSpec(
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is running out of memory in region {{ $labels.region }}.",
     description="""
     Run `free -m` on this server. The agent uses {{ $value | humanizePercentage }} of its memory limit (alert threshold:
-    $share). The limit is the agent's `GOMEMLIMIT` if set, and otherwise $gibibytes GiB from outrider.yaml. All servers hold the same
-    state, so they can run out of memory together.
+    $share). If the agent sets `GOMEMLIMIT`, that value is the limit. Otherwise the limit is $gibibytes GiB, as set in
+    outrider.yaml. All servers hold the same state, so they can run out of memory together.
     """,
     dashboard=TELEMETRY,
     panels=("Agent memory usage",),

@@ -45,7 +45,7 @@ RULES_FAILING = AlertSpec(
     severity=Severity.WARNING,
     summary="Prometheus {{ $labels.instance }} does not evaluate all of its rules.",
     description="""
-    Open the page "Rules" of this Prometheus to see the rules and their errors. {{ $value | printf "%.0f" }} rule
+    Open the "Rules" page of this Prometheus to see the rules and their errors. {{ $value | printf "%.0f" }} rule
     evaluations failed or were skipped within $recent. Alerts that depend on these rules fire late or not at all.
     """,
     dashboard=TELEMETRY,
@@ -72,9 +72,9 @@ CONFIG_REJECTED = AlertSpec(
     severity=Severity.WARNING,
     summary="{{ $labels.instance }} rejected its new configuration and runs with the old one.",
     description="""
-    Read the error in the log of this Prometheus or Alertmanager, or run `promtool check config` or
-    `amtool check-config`. The last reload failed (`config_last_reload_successful` is {{ $value }}). Recent changes have
-    no effect, and a restart would fail.
+    Read the error in this instance's log. You can also find the error with `promtool check config` (for Prometheus) or
+    `amtool check-config` (for Alertmanager). The last reload failed (`config_last_reload_successful` is {{ $value }}).
+    Recent changes have no effect, and a restart would fail.
     """,
     dashboard=TELEMETRY,
     panels=("Configuration reloads",),
@@ -146,9 +146,9 @@ ALERTMANAGER_DOWN = AlertSpec(
     severity=Severity.WARNING,
     summary="An Alertmanager is down, or missing from Prometheus: {{ $labels.instance }}.",
     description="""
-    Start this Alertmanager, or check `alerting` in the configuration of Prometheus. Either the scrape fails, or
-    Prometheus has discovered too few Alertmanagers (value: {{ $value }}). If no Alertmanager is left, no notification
-    is sent. Only your dead-man's switch would then warn you.
+    Start this Alertmanager, or check `alerting` in the configuration of Prometheus. Either Prometheus cannot scrape the
+    Alertmanager, or Prometheus has discovered too few Alertmanagers (value: {{ $value }}). If no Alertmanager is left,
+    no notification is sent. Only your dead-man's switch would then warn you.
     """,
     dashboard=TELEMETRY,
     panels=(
@@ -181,8 +181,8 @@ PROMETHEUS_DOWN = AlertSpec(
     severity=Severity.WARNING,
     summary="Prometheus {{ $labels.instance }} is down.",
     description="""
-    Start this Prometheus. The other Prometheus of the pair cannot scrape it (`up` is {{ $value }}). Alerting now
-    depends on that other Prometheus alone.
+    Start this Prometheus. The second Prometheus cannot scrape it (`up` is {{ $value }}). Until this Prometheus is back,
+    all alerts depend on the second Prometheus.
     """,
     dashboard=TELEMETRY,
     panels=(
@@ -205,8 +205,8 @@ DEAD_MANS_SWITCH = AlertSpec(
     severity=Severity.NONE,
     summary="Alerting for Nomad cluster {{ $labels.cluster }} works.",
     description="""
-    Do nothing: this alert always fires (value: {{ $value }}). If it stops arriving, no other alert can reach you
-    either. In that case, check Prometheus, Alertmanager and the connection to the receiver.
+    Do nothing: this alert always fires (value: {{ $value }}). If this alert stops arriving, other alerts cannot reach
+    you either. In that case, check Prometheus, Alertmanager and the connection to the receiver.
     """,
     dashboard=TELEMETRY,
     panels=("Alerts sent to Alertmanager", "All firing alerts"),

@@ -105,9 +105,9 @@ QUORUM_LOST = AlertSpec(
         """,
         onset=_verdict_on_leader,
         description=f"""
-        Start the servers that are down, or restore the network to them. A majority of the servers does not answer, and
-        no agent reports a leader. `outrider why` names the servers. If the servers are healthy, check why their metrics
-        do not arrive. {_WITHOUT_QUORUM}
+        Start the servers that are down, or restore the network to them. A majority of the servers is unreachable, and
+        no agent reports a leader. `outrider why` names the servers. If the servers are healthy, find out why their
+        metrics are missing. {_WITHOUT_QUORUM}
         """,
     ),
     onset=_outage,
@@ -194,8 +194,8 @@ NO_LEADER = AlertSpec(
     keep_firing_seconds=20.0,
     summary="Nomad cluster {{ $labels.cluster }} has no leader in region {{ $labels.region }}.",
     description="""
-    Check the network between the servers, and their disks. The region has had no leader for longer than a failover
-    takes. Running tasks keep running. Until there is a leader, Nomad cannot schedule work or accept changes.
+    Check the servers' disks and the network between the servers. The region has had no leader for longer than a normal
+    failover takes. Running tasks keep running. Until there is a leader, Nomad cannot schedule work or accept changes.
     """,
     dashboard=CLUSTER,
     panels=(
@@ -244,9 +244,9 @@ TWO_LEADERS = AlertSpec(
     severity=Severity.CRITICAL,
     summary="Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.",
     description="""
-    Compare `nomad operator raft list-peers` on each server. {{ $value }} servers have acted as leader for longer than a
-    failover takes. Either two clusters were bootstrapped instead of one, or an old leader has not stepped down. Both
-    leaders accept changes, and one leader's changes will be lost.
+    Compare `nomad operator raft list-peers` on each server. {{ $value }} servers are acting as leader at the same time.
+    This has lasted longer than a normal failover. Either two clusters were bootstrapped instead of one, or an old
+    leader has not stepped down. Both leaders accept changes, and one leader's changes will be lost.
     """,
     dashboard=RAFT,
     panels=(
@@ -321,8 +321,8 @@ AT_RISK = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.",
     description=f"""
-    Bring the missing server back, or lower `expected_servers` if it was removed on purpose. {UNHEARD_SERVERS} If one
-    more server fails, the quorum is lost, and Nomad cannot schedule work or accept changes.
+    Bring the missing server back. If you removed the server on purpose, lower `expected_servers` instead.
+    {UNHEARD_SERVERS} If one more server fails, the quorum is lost, and Nomad cannot schedule work or accept changes.
     """,
     dashboard=CLUSTER,
     panels=(
@@ -352,8 +352,9 @@ SHRUNK = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.",
     description="""
-    Bring the dead servers back, or lower `expected_servers` if they were removed on purpose. Autopilot has removed
-    these servers, so the cluster tolerates fewer failures. Servers now needed for a quorum: {{ $value }}.
+    Bring the dead servers back. If you shut them down on purpose, lower `expected_servers` instead. Autopilot has
+    removed the dead servers from the cluster, so the cluster tolerates fewer failures. Servers now needed for a quorum:
+    {{ $value }}.
     """,
     dashboard=CLUSTER,
     panels=(
@@ -383,7 +384,7 @@ SERVER_DOWN = AlertSpec(
         onset=after(_GOSSIP_SECONDS + verdicts.RESTART_SECONDS),
         description="""
         Bring this server back before another one fails. `outrider serve` has been unable to reach the server for longer
-        than a restart takes. The other servers of region {{ $labels.region }} still have a quorum.
+        than a normal restart takes. The other servers of region {{ $labels.region }} still have a quorum.
         """,
     ),
     onset=budget.GONE,
@@ -394,8 +395,8 @@ SERVER_DOWN = AlertSpec(
     unit=UP.unit,
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.",
     description="""
-    Bring this server back before another one fails. Prometheus cannot scrape it (`up` is {{ $value }}). The other
-    servers of region {{ $labels.region }} still have a quorum.
+    Bring this server back before another one fails. Prometheus cannot scrape the server (`up` is {{ $value }}). The
+    other servers of region {{ $labels.region }} still have a quorum.
     """,
     dashboard=CLUSTER,
     panels=(
@@ -470,9 +471,9 @@ EXPECTED_OUTDATED = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} has more servers than expected in region {{ $labels.region }}.",
     description="""
-    Raise `expected_servers` in outrider.yaml and run `outrider build`. {{ $value }} servers answer, which is more than
-    expected. The extra servers have been up for longer than $hold. The quorum alerts rely on the expected number and
-    would fire too late.
+    Raise `expected_servers` in outrider.yaml and run `outrider build`. {{ $value }} servers are up, more than
+    `expected_servers` specifies. The extra servers have been up for longer than $hold. While `expected_servers` is too
+    low, the quorum alerts fire too late.
     """,
     dashboard=FLEET,
     panels=(
@@ -504,10 +505,11 @@ COUNT_UNWISE = AlertSpec(
         ),
     ),
     severity=Severity.INFO,
-    summary="Nomad cluster {{ $labels.cluster }} expects an even number of servers, or too many, in region {{ $labels.region }}.",
+    summary="Nomad cluster {{ $labels.cluster }} is configured for an even or excessive number of servers in region {{ $labels.region }}.",
     description="""
-    Run three or five servers. Region {{ $labels.region }} expects {{ $value }}. An even number adds no failure
-    tolerance: three and four servers both tolerate one failure. With more than $most servers, writes are slower.
+    Run three or five servers. Region {{ $labels.region }} is configured for {{ $value }} servers. An even number of
+    servers does not improve fault tolerance. For example, four servers tolerate only one failure, the same as three
+    servers. With more than $most servers, writes are slower.
     """,
     dashboard=FLEET,
     panels=(

@@ -38,8 +38,9 @@ FLAPPING = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} keeps changing its leader in region {{ $labels.region }}.",
     description="""
-    Look for slow disks, a busy host or packet loss between the servers. There were {{ $value }} elections within
-    $events, more than a rolling restart causes. Each election stops writes and scheduling for some seconds.
+    Look for slow disks, a busy host or packet loss between the servers. There were {{ $value }} leader elections within
+    $events. That is too many to be explained by a rolling restart. Each election stops writes and scheduling for a few
+    seconds.
     """,
     dashboard=REVIEW,
     panels=(
@@ -86,8 +87,8 @@ LEASE_LOST = AlertSpec(
     severity=Severity.WARNING,
     summary="The leader of Nomad cluster {{ $labels.cluster }} keeps losing its lease in region {{ $labels.region }}.",
     description="""
-    Check the network between the servers, and whether the leader's host pauses. A leader stepped down {{ $value }}
-    times within $events, because it lost contact with a majority of servers.
+    Check the network between the servers. Also check whether the leader's host freezes from time to time. A leader
+    stepped down {{ $value }} times within $events, because it lost contact with a majority of servers.
     """,
     dashboard=REVIEW,
     panels=(
@@ -132,8 +133,9 @@ FOLLOWERS_SLOW = AlertSpec(
     severity=Severity.WARNING,
     summary="Followers in Nomad cluster {{ $labels.cluster }} answer their leader slowly in region {{ $labels.region }}.",
     description="""
-    Check the network between the servers and the load on their hosts. On average, the leader last heard from a follower
-    {{ $value | printf "%.0f" }} ms ago (alert threshold: $limit). At 500 ms the leader steps down.
+    Check the network between the servers and the load on their hosts. The time since the leader's last contact with a
+    follower averages {{ $value | printf "%.0f" }} ms (alert threshold: $limit). If this time reaches 500 ms, the leader
+    steps down.
     """,
     dashboard=RAFT,
     panels=(
@@ -170,8 +172,9 @@ COMMIT_SLOW = AlertSpec(
     severity=Severity.WARNING,
     summary="Raft commits of Nomad cluster {{ $labels.cluster }} are slow in region {{ $labels.region }}.",
     description="""
-    Check the disks of the leader and of the followers: a slow disk is the usual cause. A commit takes
-    {{ $value | printf "%.0f" }} ms on average (alert threshold: $limit). Every change to the cluster waits that long.
+    Check the disks of the leader and the followers. A slow disk is the usual cause. A commit takes
+    {{ $value | printf "%.0f" }} ms on average (alert threshold: $limit). Every change to the cluster has to wait for a
+    commit.
     """,
     dashboard=RAFT,
     panels=(
@@ -231,11 +234,11 @@ LOG_GROWING = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} takes no snapshots of its Raft log.",
+    summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is not taking snapshots of its Raft log.",
     description="""
-    Check the server's log for snapshot errors, and the free space on its disk. The server's Raft log in region
-    {{ $labels.region }} has grown by {{ $value | printf "%.0f" }} entries without a snapshot. The log fills the disk,
-    and a restart has to replay all of it.
+    Check the server's log for snapshot errors. Also check its free disk space. The server's Raft log in region
+    {{ $labels.region }} has grown by {{ $value | printf "%.0f" }} entries without a snapshot. The growing Raft log
+    fills the disk. After a restart, the server has to replay the whole log.
     """,
     dashboard=RAFT,
     panels=(
@@ -272,9 +275,9 @@ LAGGING = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} lags behind its leader.",
     description="""
-    Check this server's disk and its network to the leader. The server is {{ $value | printf "%.0f" }} Raft entries
-    behind in region {{ $labels.region }} (alert threshold: $entries) and is not catching up. The server's schedulers
-    work with stale state.
+    Check this server's disk and its network connection to the leader. The server is {{ $value | printf "%.0f" }} Raft
+    entries behind in region {{ $labels.region }} (alert threshold: $entries) and is not catching up. The server's
+    schedulers work with stale state.
     """,
     dashboard=RAFT,
     panels=(
@@ -309,8 +312,8 @@ SATURATED = AlertSpec(
     summary="A Raft thread of Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is saturated.",
     description="""
     Give this server a faster disk or more CPU, or reduce the writes in region {{ $labels.region }}. The thread was busy
-    for {{ $value | humanizePercentage }} of the last $mean (alert threshold: $share). Commits are slow, and heartbeats
-    and elections may soon be delayed.
+    for {{ $value | humanizePercentage }} of the last $mean (alert threshold: $share). Raft commits are slow. Heartbeats
+    and elections may soon be delayed too.
     """,
     dashboard=RAFT,
     panels=(

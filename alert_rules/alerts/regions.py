@@ -46,9 +46,9 @@ ZONE_DOWN = AlertSpec(
     severity=Severity.CRITICAL,
     summary="Zone {{ $labels.datacenter }} of Nomad cluster {{ $labels.cluster }} is down in region {{ $labels.region }}.",
     description="""
-    Check the power and network of this zone, or your provider's status page. None of the zone's {{ $value }} servers
-    and clients answers. Nomad reschedules their allocations in the other zones if there is capacity. The cluster may
-    not tolerate the loss of another server.
+    Check the power and network of this zone, or your provider's status page. All {{ $value }} servers and clients in
+    the zone are unreachable. Nomad reschedules their allocations in the other zones if there is capacity. If another
+    server fails, the cluster may lose its quorum.
     """,
     dashboard=CLUSTER,
     panels=("Failures tolerated", "Server state", On(CLIENTS, "Client availability")),
@@ -87,9 +87,9 @@ CUT_OFF = AlertSpec(
     severity=Severity.WARNING,
     summary="Region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} is cut off from the other regions.",
     description="""
-    Check ports 4647 and 4648 between the regions. Another region is running, but this region's servers see only each
-    other in gossip (live members: {{ $value }}). Each region still runs and accepts jobs. Requests between regions
-    fail, and ACL changes are not replicated.
+    Check ports 4647 and 4648 between the regions. This region's servers cannot reach the other regions through gossip
+    (live members: {{ $value }}). At least one other region is running. Each region still runs and accepts jobs.
+    Requests between regions fail, and ACL changes are not replicated.
     """,
     dashboard=RAFT,
     panels=("Gossip members", On(FLEET, "Region status")),
@@ -126,8 +126,9 @@ REPLICATION_STALLED = AlertSpec(
     severity=Severity.WARNING,
     summary="ACL replication to region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} has stalled.",
     description="""
-    Read the error in the leader's log, and check `acl.replication_token` and port 4647. The leader last reached the
-    authoritative region {{ $value | humanizeDuration }} ago. Tokens that were revoked there still work here.
+    Read the error in the leader's log. Then check `acl.replication_token`, and check that port 4647 is reachable. The
+    leader last reached the authoritative region {{ $value | humanizeDuration }} ago. Tokens revoked in the
+    authoritative region since then still work in this region.
     """,
     dashboard=FLEET,
     panels=("Region status", "Leader by region"),
@@ -157,9 +158,9 @@ CONSUL_FAILING = AlertSpec(
     severity=Severity.WARNING,
     summary="Agents of Nomad cluster {{ $labels.cluster }} cannot update Consul in region {{ $labels.region }}.",
     description="""
-    Check the Consul agents on the Nomad hosts, and Nomad's Consul token. Nomad keeps failing to register or deregister
-    services. Tasks keep running, but Consul's catalog may be out of date, and deployments wait for their checks. Agents
-    affected: {{ $value }}.
+    Check Nomad's Consul token and the Consul agents on the Nomad hosts. Nomad keeps failing to register or deregister
+    services. Tasks keep running, but Consul's catalog may be out of date. Deployments stall while they wait for Consul
+    health checks. Agents affected: {{ $value }}.
     """
     + UNSYNCED_AGENTS,
     dashboard=TELEMETRY,

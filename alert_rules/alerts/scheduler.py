@@ -47,9 +47,9 @@ SCHEDULING_SLOW = AlertSpec(
     severity=Severity.WARNING,
     summary="The {{ $labels.scheduler }} scheduler of Nomad cluster {{ $labels.cluster }} is slow in region {{ $labels.region }}.",
     description="""
-    Look for very large jobs, `spread` over many clients, servers short of CPU, and slow commits. One evaluation takes
-    {{ $value | printf "%.0f" }} ms on average (alert threshold: $limit). New allocations and replacements are placed
-    late.
+    Check the servers' CPU usage and the Raft commit time. Also look for very large jobs, and for jobs that use `spread`
+    across many clients. One evaluation takes {{ $value | printf "%.0f" }} ms on average (alert threshold: $limit). New
+    allocations and replacements are placed late.
     """,
     dashboard=SCHEDULER,
     panels=(
@@ -88,9 +88,9 @@ STUCK = AlertSpec(
     severity=Severity.WARNING,
     summary="Evaluations of Nomad cluster {{ $labels.cluster }} do not finish in region {{ $labels.region }}.",
     description="""
-    Check the servers' logs for hung scheduler workers. A worker can hang on the plan queue, a Raft write or an
-    evaluation. No evaluation has finished for $patience, so nothing new is placed. Evaluations in progress:
-    {{ $value }}.
+    Check the servers' logs for scheduler workers that are stuck. A worker can hang while it processes an evaluation, or
+    while it waits for the plan queue or for Raft. No evaluation has finished for $patience, so Nomad is not placing new
+    allocations. Evaluations in progress: {{ $value }}.
     """,
     dashboard=SCHEDULER,
     panels=(
@@ -120,10 +120,10 @@ PLAN_QUEUE = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary="Plans pile up on the leader of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
+    summary="Scheduler plans are piling up on the leader of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
     description="""
     Check the leader's CPU and the servers' disks. {{ $value }} plans are waiting in the plan queue (alert threshold:
-    $plans). The leader cannot keep up, because it must apply and commit plans one at a time.
+    $plans). The leader applies plans one at a time and cannot keep up.
     """,
     dashboard=SCHEDULER,
     panels=(
@@ -156,7 +156,7 @@ BACKLOG = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary="Evaluations pile up in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
+    summary="Evaluations are piling up in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
     description="""
     Look for a flood of job registrations, jobs in a crash loop, and slow schedulers. {{ $value }} evaluations are
     waiting for a worker (alert threshold: $evaluations). Nomad is slow to start, stop and replace allocations.
@@ -283,8 +283,8 @@ FAILING = AlertSpec(
     severity=Severity.WARNING,
     summary="Evaluations of Nomad cluster {{ $labels.cluster }} fail in region {{ $labels.region }}.",
     description="""
-    Check the servers' logs for scheduler errors. {{ $value | printf "%.0f" }} evaluations failed within $events, each
-    after several attempts. Their jobs are not placed until an evaluation succeeds.
+    Check the servers' logs for scheduler errors. {{ $value | printf "%.0f" }} evaluations failed within $events. Nomad
+    tried each evaluation several times. The affected jobs are not placed until an evaluation succeeds.
     """,
     dashboard=SCHEDULER,
     panels=(

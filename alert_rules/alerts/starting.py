@@ -14,7 +14,7 @@ from telemetry.exporting.synthetic_job import DEADLINE_SECONDS, INTERVAL_SECONDS
 
 _READ = Onset(scrapes=1, seconds=ROUND_SECONDS)
 _PLACE = "(cluster {{ $labels.cluster }}, region {{ $labels.region }})"
-_NO_PLACEMENTS = "Nomad places no new allocation and replaces no failed one. Running tasks keep running."
+_NO_PLACEMENTS = "Nomad does not place new allocations or replace failed allocations. Running tasks keep running."
 
 KEYRING = AlertSpec(
     alert="NomadKeyringBroken",
@@ -36,9 +36,9 @@ KEYRING = AlertSpec(
     severity=Severity.CRITICAL,
     summary=f"A root key is missing from the keyring of Nomad server {{{{ $labels.server }}}} {_PLACE}.",
     description="""
-    Read the lines with `keyring` in the server's log. If a KMS or Vault protects the keyring, check that the server can use it.
-    Without the key, the server cannot sign workload identities or decrypt variables. If this server is the leader, new
-    tasks do not start, and clients may be marked down.
+    Look for `keyring` in the server's log. If the keyring is protected by a KMS or Vault, check that the server has
+    access to that service. Without the key, the server cannot sign workload identities or decrypt variables. If this
+    server is the leader, new tasks do not start, and clients may be marked down.
     """,
     dashboard=SCHEDULER,
     panels=("Evaluation throughput", "Missed heartbeats"),
@@ -59,7 +59,7 @@ BROKER_PAUSED = AlertSpec(
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
-    summary=f"Nomad schedules nothing, because the evaluation broker is paused {_PLACE}.",
+    summary=f"Nomad has stopped scheduling because the evaluation broker is paused {_PLACE}.",
     description=f"""
     Run `nomad operator scheduler set-config -pause-eval-broker=false`, unless the pause is intended. {_NO_PLACEMENTS}
     """,
@@ -83,10 +83,10 @@ NO_WORKERS = AlertSpec(
     hold_why="Longer than the restart of the only server that has workers.",
     keep_firing_seconds=RESTART_SECONDS,
     severity=Severity.WARNING,
-    summary=f"No scheduler worker takes the waiting evaluations in Nomad {_PLACE}.",
+    summary=f"No Nomad scheduler worker is processing the waiting evaluations {_PLACE}.",
     description="""
-    Check `num_schedulers` and `enabled_schedulers` on every server. Evaluations that wait for a worker: {{ $value }}.
-    Nomad does not place or replace the allocations of their jobs. Running tasks keep running.
+    Check `num_schedulers` and `enabled_schedulers` on every server. Evaluations waiting for a worker: {{ $value }}.
+    Nomad does not place or replace the allocations of the affected jobs. Running tasks keep running.
     """,
     dashboard=SCHEDULER,
     panels=("Evaluation queue", "Busy workers"),
@@ -110,9 +110,9 @@ DRIVER = AlertSpec(
     severity=Severity.WARNING,
     summary=f"The {{{{ $labels.driver }}}} driver is unhealthy on Nomad client {{{{ $labels.client }}}} {_PLACE}.",
     description="""
-    Check the driver's daemon on the client. The driver reports: {{ $labels.reason }}. Nomad places no task that needs
-    this driver on the client.
-    `nomad node status -verbose {{ $labels.node_id }}` shows the client's drivers and events.
+    Check the driver's daemon on the client. The driver reports: {{ $labels.reason }}. Nomad does not place tasks on
+    this client if they need the driver. `nomad node status -verbose {{ $labels.node_id }}` shows the client's drivers
+    and events.
     """,
     dashboard=CLIENTS,
     panels=("Running allocations by client", On(JOBS, "Blocked placements")),
@@ -146,8 +146,8 @@ VAULT = AlertSpec(
     severity=Severity.WARNING,
     summary=f"Several Nomad jobs cannot get their secrets from Vault {_PLACE}.",
     description="""
-    Run `vault status`, and check that the clients reach Vault. Tasks of {{ $value }} jobs cannot log in to Vault or
-    read a secret (alert threshold: $jobs). These tasks do not start. The runbook lists the jobs.
+    Run `vault status`, and check that the Nomad clients can reach Vault. Tasks of {{ $value }} jobs cannot log in to
+    Vault or read a secret (alert threshold: $jobs). These tasks do not start. The runbook lists the jobs.
     """,
     dashboard=JOBS,
     panels=("Jobs",),
@@ -155,7 +155,7 @@ VAULT = AlertSpec(
 )
 
 _STEPS = {
-    Step.REGISTRATION: "Nomad answers a request about the job with an error, or does not answer.",
+    Step.REGISTRATION: "An API request for the job failed or got no response.",
     Step.PLACEMENT: "The scheduler finds no client for the job.",
     Step.SCHEDULING: "Nomad accepts the job, but creates no allocation.",
     Step.START: "Nomad places the job, but the client does not start the task.",
@@ -178,7 +178,7 @@ TEST_JOB = AlertSpec(
     severity=Severity.WARNING,
     summary=f"Outrider's test job is failing or stuck on Nomad {_PLACE}.",
     description=f"""
-    Read the line "the test job failed" in the log of `outrider serve`. {_FAILED_STEP} Other jobs may fail in the same
+    Look for "the test job failed" in the log of `outrider serve`. {_FAILED_STEP} Other jobs may fail in the same
     way.
     """,
     dashboard=SCHEDULER,
@@ -206,7 +206,8 @@ TEST_JOB_DENIED = AlertSpec(
     summary=f"Nomad does not allow Outrider's token to run the test job in namespace {{{{ $labels.namespace }}}} {_PLACE}.",
     description="""
     Run `outrider build`, then `nomad acl policy apply -description Outrider outrider generated/policy.hcl`. The token
-    of `outrider serve` needs the capability `submit-job` in this namespace. Until then, the test job does not test the cluster.
+    of `outrider serve` needs the capability `submit-job` in this namespace. Without that capability, the test job
+    cannot run.
     """,
     dashboard=TELEMETRY,
     panels=("Target availability",),

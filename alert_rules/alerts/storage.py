@@ -24,7 +24,7 @@ CSI_UNHEALTHY = AlertSpec(
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
-    summary="CSI plugin {{ $labels.plugin }} of Nomad cluster {{ $labels.cluster }} is unhealthy, in region {{ $labels.region }}.",
+    summary="CSI plugin {{ $labels.plugin }} of Nomad cluster {{ $labels.cluster }} is unhealthy in region {{ $labels.region }}.",
     description=f"""
     Run `nomad plugin status {{{{ $labels.plugin }}}}`, and read the logs of the allocations that it lists. The plugin
     has had too few healthy controllers or nodes for longer than $hold ({{{{ $value }}}} missing). {VOLUMES} Tasks that

@@ -23,7 +23,7 @@ DOWN = {f"outrider_job_down{{{GROUP}}}": ALWAYS}
 CAUSE = {f'outrider_job_state_seconds{{{GROUP},state="down",cause="Task shop failed: exit code 1."}}': ALWAYS}
 FAILURES = f'outrider_job_failures{{{GROUP},task="shop",reason="exit code 1"}}'
 DENIED = {'outrider_jobs_blind{instance="e",reason="denied"}': ALWAYS}
-UNSEEN = "No exporter sees the jobs of this region now"
+UNSEEN = "No exporter can currently read the jobs of this region"
 
 SERVERS = {
     "outrider:servers_up": "1x20",
@@ -49,7 +49,7 @@ TEXTS = {
         SERVERS
         | {'outrider:server_up{instance="s3"}': ALWAYS, 'outrider:leader_heard{instance="s1"}': ALWAYS}
         | {"outrider:servers_expected": "5x20", "outrider:failure_tolerance": "0x20"},
-        "purpose. Server s2 does not answer. Server s3 has no leader. If one",
+        "instead. Server s2 does not answer. Server s3 has no leader. If one",
     ),
     "the cause": (
         "NomadJobDown",
@@ -130,12 +130,12 @@ TEXTS = {
     "what holds a drain": (
         "NomadDrainStuck",
         {'outrider_drain_allocations{instance="e",client="c1",node_id="n1",allocations="db.g[0]"}': "1x80"},
-        "on the client: 1. They are db.g[0]. `nomad node status n1`",
+        "on the client: 1. The remaining allocations are db.g[0]. `nomad node status n1`",
     ),
     "blocked jobs": (
         "NomadEvaluationsBlocked",
         {"outrider:evaluations_blocked": ALWAYS, f"nomad_nomad_job_summary_queued{{{GROUP}}}": ALWAYS},
-        "Job web in namespace default waits for a client. `outrider why`",
+        "Job web in namespace default is waiting for a suitable client. `outrider why`",
     ),
     "clients that are down": (
         "NomadManyClientsDown",
@@ -166,7 +166,7 @@ TEXTS = {
     "dead for long": (
         "OutriderBlind",
         {'up{role="exporter",instance="e"}': "0x20"},
-        "exporter runs … 15m",
+        "exporter is running … 15m",
     ),
     "a denied source": (
         "OutriderExporterDenied",

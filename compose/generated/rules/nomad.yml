@@ -412,9 +412,9 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has no leader in region {{ $labels.region }}.
-      description: Check the network between the servers, and their disks. The region has had no leader for longer than a
-        failover takes. Running tasks keep running. Until there is a leader, Nomad cannot schedule work or accept changes.
-        `outrider why` shows an overview of the cluster's problems.
+      description: Check the servers' disks and the network between the servers. The region has had no leader for longer than
+        a normal failover takes. Running tasks keep running. Until there is a leader, Nomad cannot schedule work or accept
+        changes. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadNoLeader.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -436,10 +436,10 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.
-      description: Compare `nomad operator raft list-peers` on each server. {{ $value }} servers have acted as leader for
-        longer than a failover takes. Either two clusters were bootstrapped instead of one, or an old leader has not stepped
-        down. Both leaders accept changes, and one leader's changes will be lost. `outrider why` shows an overview of the
-        cluster's problems.
+      description: Compare `nomad operator raft list-peers` on each server. {{ $value }} servers are acting as leader at the
+        same time. This has lasted longer than a normal failover. Either two clusters were bootstrapped instead of one, or
+        an old leader has not stepped down. Both leaders accept changes, and one leader's changes will be lost. `outrider
+        why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTwoLeaders.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -504,10 +504,10 @@ groups:
       description: 'Check why the remaining allocations do not move. The drain has taken longer than 1h. {{ if $labels.client
         }}Allocations left on the client{{ else }}Draining clients{{ end }}: {{ $value }}. {{ range query (printf "topk(1,
         outrider_drain_allocations{cluster=%q, region=%q, client=%q, allocations!=''''})" $labels.cluster $labels.region $labels.client)
-        }}They are {{ .Labels.allocations | reReplaceAll "[`\\pC]" "?" }}. `nomad node status {{ if match "^-" .Labels.node_id
-        }}-- {{ end }}{{ template "word" .Labels.node_id }}` shows their status.{{ end }} `outrider why` shows an overview
-        of the cluster''s problems.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".."
-        "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        }}The remaining allocations are {{ .Labels.allocations | reReplaceAll "[`\\pC]" "?" }}. `nomad node status {{ if match
+        "^-" .Labels.node_id }}-- {{ end }}{{ template "word" .Labels.node_id }}` shows their status.{{ end }} `outrider why`
+        shows an overview of the cluster''s problems.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" .
+        | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadDrainStuck.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -544,9 +544,9 @@ groups:
       severity: warning
     annotations:
       summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} has been ineligible for a long time.
-      description: 'Make this client eligible again, or remove it. It has been ineligible or draining for longer than 1h2m,
-        so region {{ $labels.region }} cannot use its capacity. Allocations still running on it: {{ $value }}. `outrider why`
-        shows an overview of the cluster''s problems.'
+      description: 'Make this client eligible again, or remove it. The client has been ineligible or draining for longer than
+        1h2m, so region {{ $labels.region }} cannot use its capacity. Allocations still running on the client: {{ $value }}.
+        `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientIneligible.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -587,10 +587,10 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadClientNotReady'', cluster=%q,
         region=%q, instance=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} runs, but is not ready.
-      description: Check that this client can reach the servers of region {{ $labels.region }} on port 4647. The client's
-        agent runs. Either Nomad lists the client as down, or the agent has not registered. Nomad places no work on this client.
-        `outrider why` shows an overview of the cluster's problems.
+      summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is running but is not ready.
+      description: Check that this client can reach the servers of region {{ $labels.region }} on port 4647. The Nomad agent
+        on the client is running. Either Nomad lists the client as down, or the agent has not registered. Nomad places no
+        work on this client. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientNotReady.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -634,9 +634,9 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Zone {{ $labels.datacenter }} of Nomad cluster {{ $labels.cluster }} is down in region {{ $labels.region }}.
-      description: Check the power and network of this zone, or your provider's status page. None of the zone's {{ $value
-        }} servers and clients answers. Nomad reschedules their allocations in the other zones if there is capacity. The cluster
-        may not tolerate the loss of another server. `outrider why` shows an overview of the cluster's problems.
+      description: Check the power and network of this zone, or your provider's status page. All {{ $value }} servers and
+        clients in the zone are unreachable. Nomad reschedules their allocations in the other zones if there is capacity.
+        If another server fails, the cluster may lose its quorum. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadZoneDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&datacenter={{ $labels.datacenter | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -676,11 +676,11 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Many clients of Nomad cluster {{ $labels.cluster }} are down in region {{ $labels.region }}.
-      description: Look for a common cause, such as a rack, a network or an update. {{ $value }} clients are down at the same
-        time, which is at least 20 % of all clients. Nomad reschedules their allocations on other clients if there is capacity.
-        {{ range query (printf "topk(5, outrider:client_target_down{cluster=%q, region=%q})" $labels.cluster $labels.region)
+      description: 'Look for a common cause, such as a rack, a network or an update. {{ $value }} clients are down at the
+        same time (alert threshold: 20 % of all clients). Nomad reschedules their allocations on other clients if there is
+        capacity. {{ range query (printf "topk(5, outrider:client_target_down{cluster=%q, region=%q})" $labels.cluster $labels.region)
         }}Client {{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }} is down. {{ end }} `outrider why` shows an overview of
-        the cluster's problems.
+        the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadManyClientsDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -719,8 +719,8 @@ groups:
     annotations:
       summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
       description: Check this client's host and its Nomad agent. Prometheus cannot scrape the client in region {{ $labels.region
-        }} (`up` is {{ $value }}). Nomad reschedules the allocations once the client misses a heartbeat. If only the agent
-        died, the tasks are still running. `outrider why` shows an overview of the cluster's problems.
+        }} (`up` is {{ $value }}). Nomad reschedules the client's allocations once the client misses a heartbeat. If only
+        the agent died, the tasks are still running. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -817,11 +817,12 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadHeartbeatsMissed'', cluster=%q,
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Clients of Nomad cluster {{ $labels.cluster }} run but miss heartbeats in region {{ $labels.region }}.
+      summary: Clients of Nomad cluster {{ $labels.cluster }} are running but keep missing heartbeats in region {{ $labels.region
+        }}.
       description: 'Check the network between clients and servers, and the load on the clients. The servers marked some clients
-        as down, but Prometheus did not see those clients fail. Nomad reschedules their allocations, which may then run twice.
-        `nomad node status` lists the clients. Missed heartbeats within 5m: {{ $value }}. `outrider why` shows an overview
-        of the cluster''s problems.'
+        as down, although Prometheus saw no outage of those clients. Nomad reschedules their allocations, so two copies of
+        an allocation may be running. `nomad node status` lists the clients. Missed heartbeats within 5m: {{ $value }}. `outrider
+        why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsMissed.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -839,8 +840,9 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} has too many clients for its heartbeat limit in region {{ $labels.region
         }}.
       description: Raise `max_heartbeats_per_second` on the servers. Nomad takes longer to detect a lost client, because the
-        heartbeat interval is {{ $value | printf "%.0f" }} s. Nomad stretches the interval to stay below 50 heartbeats a second.
-        The interval has been above 1m for longer than 10m. `outrider why` shows an overview of the cluster's problems.
+        heartbeat interval is {{ $value | printf "%.0f" }} s. Nomad lengthens the interval so that the servers receive at
+        most 50 heartbeats per second. The interval has been above 1m for longer than 10m. `outrider why` shows an overview
+        of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsStretched.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1054,11 +1056,11 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.
-      description: Bring the missing server back, or lower `expected_servers` if it was removed on purpose. {{ range query
-        (printf "outrider:server_up{cluster=%q, region=%q} unless outrider:leader_heard{cluster=%q, region=%q}" $labels.cluster
-        $labels.region $labels.cluster $labels.region) }}Server {{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }} {{ if
-        .Value }}has no leader{{ else }}does not answer{{ end }}. {{ end }} If one more server fails, the quorum is lost,
-        and Nomad cannot schedule work or accept changes. `outrider why` shows an overview of the cluster's problems.
+      description: Bring the missing server back. If you removed the server on purpose, lower `expected_servers` instead.
+        {{ range query (printf "outrider:server_up{cluster=%q, region=%q} unless outrider:leader_heard{cluster=%q, region=%q}"
+        $labels.cluster $labels.region $labels.cluster $labels.region) }}Server {{ .Labels.instance | reReplaceAll "[`\\pC]"
+        "?" }} {{ if .Value }}has no leader{{ else }}does not answer{{ end }}. {{ end }} If one more server fails, the quorum
+        is lost, and Nomad cannot schedule work or accept changes. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumAtRisk.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1093,9 +1095,9 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.
-      description: 'Bring the dead servers back, or lower `expected_servers` if they were removed on purpose. Autopilot has
-        removed these servers, so the cluster tolerates fewer failures. Servers now needed for a quorum: {{ $value }}. `outrider
-        why` shows an overview of the cluster''s problems.'
+      description: 'Bring the dead servers back. If you shut them down on purpose, lower `expected_servers` instead. Autopilot
+        has removed the dead servers from the cluster, so the cluster tolerates fewer failures. Servers now needed for a quorum:
+        {{ $value }}. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClusterShrunk.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1177,9 +1179,9 @@ groups:
       severity: warning
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has more servers than expected in region {{ $labels.region }}.
-      description: Raise `expected_servers` in outrider.yaml and run `outrider build`. {{ $value }} servers answer, which
-        is more than expected. The extra servers have been up for longer than 10m. The quorum alerts rely on the expected
-        number and would fire too late. `outrider why` shows an overview of the cluster's problems.
+      description: Raise `expected_servers` in outrider.yaml and run `outrider build`. {{ $value }} servers are up, more than
+        `expected_servers` specifies. The extra servers have been up for longer than 10m. While `expected_servers` is too
+        low, the quorum alerts fire too late. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadExpectedServersOutdated.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -1198,11 +1200,11 @@ groups:
     labels:
       severity: info
     annotations:
-      summary: Nomad cluster {{ $labels.cluster }} expects an even number of servers, or too many, in region {{ $labels.region
+      summary: Nomad cluster {{ $labels.cluster }} is configured for an even or excessive number of servers in region {{ $labels.region
         }}.
-      description: 'Run three or five servers. Region {{ $labels.region }} expects {{ $value }}. An even number adds no failure
-        tolerance: three and four servers both tolerate one failure. With more than 7 servers, writes are slower. `outrider
-        why` shows an overview of the cluster''s problems.'
+      description: Run three or five servers. Region {{ $labels.region }} is configured for {{ $value }} servers. An even
+        number of servers does not improve fault tolerance. For example, four servers tolerate only one failure, the same
+        as three servers. With more than 7 servers, writes are slower. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerCountUnwise.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -1245,9 +1247,9 @@ groups:
         }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
-      description: Bring this server back before another one fails. Prometheus cannot scrape it (`up` is {{ $value }}). The
-        other servers of region {{ $labels.region }} still have a quorum. `outrider why` shows an overview of the cluster's
-        problems.
+      description: Bring this server back before another one fails. Prometheus cannot scrape the server (`up` is {{ $value
+        }}). The other servers of region {{ $labels.region }} still have a quorum. `outrider why` shows an overview of the
+        cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1376,9 +1378,9 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: The leader of Nomad cluster {{ $labels.cluster }} keeps losing its lease in region {{ $labels.region }}.
-      description: Check the network between the servers, and whether the leader's host pauses. A leader stepped down {{ $value
-        }} times within 10m, because it lost contact with a majority of servers. `outrider why` shows an overview of the cluster's
-        problems.
+      description: Check the network between the servers. Also check whether the leader's host freezes from time to time.
+        A leader stepped down {{ $value }} times within 10m, because it lost contact with a majority of servers. `outrider
+        why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadLeaseLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-review?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1418,9 +1420,9 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} keeps changing its leader in region {{ $labels.region }}.
-      description: Look for slow disks, a busy host or packet loss between the servers. There were {{ $value }} elections
-        within 10m, more than a rolling restart causes. Each election stops writes and scheduling for some seconds. `outrider
-        why` shows an overview of the cluster's problems.
+      description: Look for slow disks, a busy host or packet loss between the servers. There were {{ $value }} leader elections
+        within 10m. That is too many to be explained by a rolling restart. Each election stops writes and scheduling for a
+        few seconds. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadLeaderFlapping.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-review?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1498,8 +1500,8 @@ groups:
     annotations:
       summary: A Raft thread of Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is saturated.
       description: 'Give this server a faster disk or more CPU, or reduce the writes in region {{ $labels.region }}. The thread
-        was busy for {{ $value | humanizePercentage }} of the last 1m (alert threshold: 80 %). Commits are slow, and heartbeats
-        and elections may soon be delayed. `outrider why` shows an overview of the cluster''s problems.'
+        was busy for {{ $value | humanizePercentage }} of the last 1m (alert threshold: 80 %). Raft commits are slow. Heartbeats
+        and elections may soon be delayed too. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadRaftSaturated.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1531,9 +1533,9 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Raft commits of Nomad cluster {{ $labels.cluster }} are slow in region {{ $labels.region }}.
-      description: 'Check the disks of the leader and of the followers: a slow disk is the usual cause. A commit takes {{
-        $value | printf "%.0f" }} ms on average (alert threshold: 100 ms). Every change to the cluster waits that long. `outrider
-        why` shows an overview of the cluster''s problems.'
+      description: 'Check the disks of the leader and the followers. A slow disk is the usual cause. A commit takes {{ $value
+        | printf "%.0f" }} ms on average (alert threshold: 100 ms). Every change to the cluster has to wait for a commit.
+        `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCommitSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1581,10 +1583,11 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadRaftLogGrowing'', cluster=%q,
         region=%q, instance=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} takes no snapshots of its Raft log.
-      description: Check the server's log for snapshot errors, and the free space on its disk. The server's Raft log in region
-        {{ $labels.region }} has grown by {{ $value | printf "%.0f" }} entries without a snapshot. The log fills the disk,
-        and a restart has to replay all of it. `outrider why` shows an overview of the cluster's problems.
+      summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is not taking snapshots of its Raft log.
+      description: Check the server's log for snapshot errors. Also check its free disk space. The server's Raft log in region
+        {{ $labels.region }} has grown by {{ $value | printf "%.0f" }} entries without a snapshot. The growing Raft log fills
+        the disk. After a restart, the server has to replay the whole log. `outrider why` shows an overview of the cluster's
+        problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadRaftLogGrowing.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1623,9 +1626,9 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Followers in Nomad cluster {{ $labels.cluster }} answer their leader slowly in region {{ $labels.region }}.
-      description: 'Check the network between the servers and the load on their hosts. On average, the leader last heard from
-        a follower {{ $value | printf "%.0f" }} ms ago (alert threshold: 250 ms). At 500 ms the leader steps down. `outrider
-        why` shows an overview of the cluster''s problems.'
+      description: 'Check the network between the servers and the load on their hosts. The time since the leader''s last contact
+        with a follower averages {{ $value | printf "%.0f" }} ms (alert threshold: 250 ms). If this time reaches 500 ms, the
+        leader steps down. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadFollowersSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1665,9 +1668,9 @@ groups:
         region=%q, instance=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} lags behind its leader.
-      description: 'Check this server''s disk and its network to the leader. The server is {{ $value | printf "%.0f" }} Raft
-        entries behind in region {{ $labels.region }} (alert threshold: 1000) and is not catching up. The server''s schedulers
-        work with stale state. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Check this server''s disk and its network connection to the leader. The server is {{ $value | printf "%.0f"
+        }} Raft entries behind in region {{ $labels.region }} (alert threshold: 1000) and is not catching up. The server''s
+        schedulers work with stale state. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadFollowerLagging.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1699,10 +1702,10 @@ groups:
     annotations:
       summary: A root key is missing from the keyring of Nomad server {{ $labels.server }} (cluster {{ $labels.cluster }},
         region {{ $labels.region }}).
-      description: Read the lines with `keyring` in the server's log. If a KMS or Vault protects the keyring, check that the
-        server can use it. Without the key, the server cannot sign workload identities or decrypt variables. If this server
-        is the leader, new tasks do not start, and clients may be marked down. `outrider why` shows an overview of the cluster's
-        problems.
+      description: Look for `keyring` in the server's log. If the keyring is protected by a KMS or Vault, check that the server
+        has access to that service. Without the key, the server cannot sign workload identities or decrypt variables. If this
+        server is the leader, new tasks do not start, and clients may be marked down. `outrider why` shows an overview of
+        the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadKeyringBroken.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1720,11 +1723,11 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadEvalBrokerPaused'', cluster=%q,
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Nomad schedules nothing, because the evaluation broker is paused (cluster {{ $labels.cluster }}, region {{
-        $labels.region }}).
+      summary: Nomad has stopped scheduling because the evaluation broker is paused (cluster {{ $labels.cluster }}, region
+        {{ $labels.region }}).
       description: Run `nomad operator scheduler set-config -pause-eval-broker=false`, unless the pause is intended. Nomad
-        places no new allocation and replaces no failed one. Running tasks keep running. `outrider why` shows an overview
-        of the cluster's problems.
+        does not place new allocations or replace failed allocations. Running tasks keep running. `outrider why` shows an
+        overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvalBrokerPaused.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1746,11 +1749,11 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadNoSchedulerWorkers'', cluster=%q,
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: No scheduler worker takes the waiting evaluations in Nomad (cluster {{ $labels.cluster }}, region {{ $labels.region
+      summary: No Nomad scheduler worker is processing the waiting evaluations (cluster {{ $labels.cluster }}, region {{ $labels.region
         }}).
-      description: 'Check `num_schedulers` and `enabled_schedulers` on every server. Evaluations that wait for a worker: {{
-        $value }}. Nomad does not place or replace the allocations of their jobs. Running tasks keep running. `outrider why`
-        shows an overview of the cluster''s problems.'
+      description: 'Check `num_schedulers` and `enabled_schedulers` on every server. Evaluations waiting for a worker: {{
+        $value }}. Nomad does not place or replace the allocations of the affected jobs. Running tasks keep running. `outrider
+        why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadNoSchedulerWorkers.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1771,10 +1774,10 @@ groups:
       summary: The {{ $labels.driver }} driver is unhealthy on Nomad client {{ $labels.client }} (cluster {{ $labels.cluster
         }}, region {{ $labels.region }}).
       description: 'Check the driver''s daemon on the client. The driver reports: {{ $labels.reason | reReplaceAll "[`\\pC]"
-        "?" }}. Nomad places no task that needs this driver on the client. `nomad node status -verbose {{ if match "^-" $labels.node_id
-        }}-- {{ end }}{{ template "word" $labels.node_id }}` shows the client''s drivers and events. `outrider why` shows
-        an overview of the cluster''s problems.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
-        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        "?" }}. Nomad does not place tasks on this client if they need the driver. `nomad node status -verbose {{ if match
+        "^-" $labels.node_id }}-- {{ end }}{{ template "word" $labels.node_id }}` shows the client''s drivers and events.
+        `outrider why` shows an overview of the cluster''s problems.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
+        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadDriverUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1797,9 +1800,9 @@ groups:
     annotations:
       summary: Several Nomad jobs cannot get their secrets from Vault (cluster {{ $labels.cluster }}, region {{ $labels.region
         }}).
-      description: 'Run `vault status`, and check that the clients reach Vault. Tasks of {{ $value }} jobs cannot log in to
-        Vault or read a secret (alert threshold: 3). These tasks do not start. The runbook lists the jobs. `outrider why`
-        shows an overview of the cluster''s problems.'
+      description: 'Run `vault status`, and check that the Nomad clients can reach Vault. Tasks of {{ $value }} jobs cannot
+        log in to Vault or read a secret (alert threshold: 3). These tasks do not start. The runbook lists the jobs. `outrider
+        why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadVaultSecretsUnavailable.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1818,12 +1821,12 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Outrider's test job is failing or stuck on Nomad (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Read the line "the test job failed" in the log of `outrider serve`. {{ if eq $value 1.0 }}Nomad answers
-        a request about the job with an error, or does not answer.{{ end }}{{ if eq $value 2.0 }}The scheduler finds no client
-        for the job.{{ end }}{{ if eq $value 3.0 }}Nomad accepts the job, but creates no allocation.{{ end }}{{ if eq $value
-        4.0 }}Nomad places the job, but the client does not start the task.{{ end }}{{ if eq $value 5.0 }}The task starts,
-        but does not exit with code 0 in time.{{ end }} Other jobs may fail in the same way. `outrider why` shows an overview
-        of the cluster's problems.
+      description: Look for "the test job failed" in the log of `outrider serve`. {{ if eq $value 1.0 }}An API request for
+        the job failed or got no response.{{ end }}{{ if eq $value 2.0 }}The scheduler finds no client for the job.{{ end
+        }}{{ if eq $value 3.0 }}Nomad accepts the job, but creates no allocation.{{ end }}{{ if eq $value 4.0 }}Nomad places
+        the job, but the client does not start the task.{{ end }}{{ if eq $value 5.0 }}The task starts, but does not exit
+        with code 0 in time.{{ end }} Other jobs may fail in the same way. `outrider why` shows an overview of the cluster's
+        problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTestJobFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1900,9 +1903,9 @@ groups:
     annotations:
       summary: The {{ $labels.scheduler }} scheduler of Nomad cluster {{ $labels.cluster }} is slow in region {{ $labels.region
         }}.
-      description: 'Look for very large jobs, `spread` over many clients, servers short of CPU, and slow commits. One evaluation
-        takes {{ $value | printf "%.0f" }} ms on average (alert threshold: 2000 ms). New allocations and replacements are
-        placed late. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Check the servers'' CPU usage and the Raft commit time. Also look for very large jobs, and for jobs that
+        use `spread` across many clients. One evaluation takes {{ $value | printf "%.0f" }} ms on average (alert threshold:
+        2000 ms). New allocations and replacements are placed late. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadSchedulingSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1933,10 +1936,11 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadPlanQueueBacklog'', cluster=%q,
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Plans pile up on the leader of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
+      summary: Scheduler plans are piling up on the leader of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region
+        }}.
       description: 'Check the leader''s CPU and the servers'' disks. {{ $value }} plans are waiting in the plan queue (alert
-        threshold: 10). The leader cannot keep up, because it must apply and commit plans one at a time. `outrider why` shows
-        an overview of the cluster''s problems.'
+        threshold: 10). The leader applies plans one at a time and cannot keep up. `outrider why` shows an overview of the
+        cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanQueueBacklog.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2031,9 +2035,9 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Evaluations of Nomad cluster {{ $labels.cluster }} do not finish in region {{ $labels.region }}.
-      description: 'Check the servers'' logs for hung scheduler workers. A worker can hang on the plan queue, a Raft write
-        or an evaluation. No evaluation has finished for 2m, so nothing new is placed. Evaluations in progress: {{ $value
-        }}. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Check the servers'' logs for scheduler workers that are stuck. A worker can hang while it processes an
+        evaluation, or while it waits for the plan queue or for Raft. No evaluation has finished for 2m, so Nomad is not placing
+        new allocations. Evaluations in progress: {{ $value }}. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsStuck.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2071,7 +2075,7 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadEvaluationBacklog'', cluster=%q,
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Evaluations pile up in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
+      summary: Evaluations are piling up in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
       description: 'Look for a flood of job registrations, jobs in a crash loop, and slow schedulers. {{ $value }} evaluations
         are waiting for a worker (alert threshold: 100). Nomad is slow to start, stop and replace allocations. `outrider why`
         shows an overview of the cluster''s problems.'
@@ -2108,7 +2112,7 @@ groups:
         why Nomad cannot place each job. Evaluations blocked for longer than 15m: {{ $value }}. {{ range query (printf "topk(5,
         group by (namespace, exported_job) (nomad_nomad_job_summary_queued{cluster=%q, region=%q} > 0))" $labels.cluster $labels.region)
         }}Job {{ .Labels.exported_job | reReplaceAll "[`\\pC]" "?" }} in namespace {{ .Labels.namespace | reReplaceAll "[`\\pC]"
-        "?" }} waits for a client. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
+        "?" }} is waiting for a suitable client. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsBlocked.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2167,9 +2171,9 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Evaluations of Nomad cluster {{ $labels.cluster }} fail in region {{ $labels.region }}.
-      description: Check the servers' logs for scheduler errors. {{ $value | printf "%.0f" }} evaluations failed within 10m,
-        each after several attempts. Their jobs are not placed until an evaluation succeeds. `outrider why` shows an overview
-        of the cluster's problems.
+      description: Check the servers' logs for scheduler errors. {{ $value | printf "%.0f" }} evaluations failed within 10m.
+        Nomad tried each evaluation several times. The affected jobs are not placed until an evaluation succeeds. `outrider
+        why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2222,9 +2226,10 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} is cut off from the other regions.
-      description: 'Check ports 4647 and 4648 between the regions. Another region is running, but this region''s servers see
-        only each other in gossip (live members: {{ $value }}). Each region still runs and accepts jobs. Requests between
-        regions fail, and ACL changes are not replicated. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Check ports 4647 and 4648 between the regions. This region''s servers cannot reach the other regions through
+        gossip (live members: {{ $value }}). At least one other region is running. Each region still runs and accepts jobs.
+        Requests between regions fail, and ACL changes are not replicated. `outrider why` shows an overview of the cluster''s
+        problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadRegionCutOff.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2252,9 +2257,9 @@ groups:
         cluster=%q, region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: ACL replication to region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} has stalled.
-      description: Read the error in the leader's log, and check `acl.replication_token` and port 4647. The leader last reached
-        the authoritative region {{ $value | humanizeDuration }} ago. Tokens that were revoked there still work here. `outrider
-        why` shows an overview of the cluster's problems.
+      description: Read the error in the leader's log. Then check `acl.replication_token`, and check that port 4647 is reachable.
+        The leader last reached the authoritative region {{ $value | humanizeDuration }} ago. Tokens revoked in the authoritative
+        region since then still work in this region. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadAclReplicationStalled.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -2275,9 +2280,9 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Agents of Nomad cluster {{ $labels.cluster }} cannot update Consul in region {{ $labels.region }}.
-      description: 'Check the Consul agents on the Nomad hosts, and Nomad''s Consul token. Nomad keeps failing to register
-        or deregister services. Tasks keep running, but Consul''s catalog may be out of date, and deployments wait for their
-        checks. Agents affected: {{ $value }}. {{ range query (printf "topk(5, changes(nomad_client_consul_sync_failure{cluster=%q,
+      description: 'Check Nomad''s Consul token and the Consul agents on the Nomad hosts. Nomad keeps failing to register
+        or deregister services. Tasks keep running, but Consul''s catalog may be out of date. Deployments stall while they
+        wait for Consul health checks. Agents affected: {{ $value }}. {{ range query (printf "topk(5, changes(nomad_client_consul_sync_failure{cluster=%q,
         region=%q}[1m]) > 0)" $labels.cluster $labels.region) }}Agent {{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }}
         is affected. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadConsulSyncFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
@@ -2359,9 +2364,9 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Servers of Nomad cluster {{ $labels.cluster }} keep failing and coming back in region {{ $labels.region }}.
-      description: Look for UDP packet loss between the servers, and for a host that pauses. A server dropped out of gossip
-        and came back {{ $value | printf "%.0f" }} times within 10m. Prometheus could scrape the servers all that time. `outrider
-        why` shows an overview of the cluster's problems.
+      description: Look for UDP packet loss between the servers. Also check whether a server's host freezes from time to time.
+        A server dropped out of gossip and came back {{ $value | printf "%.0f" }} times within 10m. Prometheus scraped the
+        servers successfully during that time. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMemberFlapping.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2454,9 +2459,9 @@ groups:
     annotations:
       summary: Gossip marks a running server of Nomad cluster {{ $labels.cluster }} as failed in region {{ $labels.region
         }}.
-      description: 'Check port 4648 between the servers, TCP and UDP. Prometheus reaches every server, but gossip between
-        the servers fails. Autopilot will remove the server that is marked failed. Gossip failures within 10m: {{ $value |
-        printf "%.0f" }}. `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Check that TCP and UDP port 4648 is open between the servers. Prometheus reaches every server, but gossip
+        between the servers fails. Autopilot will remove the server that gossip has marked as failed. Gossip failures within
+        10m: {{ $value | printf "%.0f" }}. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMemberFailed.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2503,9 +2508,9 @@ groups:
       severity: warning
     annotations:
       summary: Servers of Nomad cluster {{ $labels.cluster }} see different gossip members in region {{ $labels.region }}.
-      description: Compare `nomad server members` on each server, and check port 4648 between the servers that differ. The
-        servers' counts of live members have differed by {{ $value }} for longer than 10m. `outrider why` shows an overview
-        of the cluster's problems.
+      description: 'Compare the output of `nomad server members` on all servers. Where the lists differ, check port 4648 between
+        those servers. The servers have disagreed about the number of live members for longer than 10m (difference: {{ $value
+        }}). `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMembersDisagree.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2538,9 +2543,10 @@ groups:
         }}{{ .Value }}{{ end }}'
     annotations:
       summary: Scrapes of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} are slow.
-      description: Drop series with `prefix_filter`, or scrape less often. A leader exports ten series for each job. Scrapes
-        of this agent in region {{ $labels.region }} take {{ $value | printf "%.1f" }} s, more than 50 % of the scrape interval.
-        If a scrape times out, the agent looks dead. `outrider why` shows an overview of the cluster's problems.
+      description: Drop unneeded metrics with Nomad's `prefix_filter` setting, or scrape less often. A leader exports ten
+        series for each job. Scrapes of this agent in region {{ $labels.region }} take {{ $value | printf "%.1f" }} s, more
+        than 50 % of the scrape interval. If a scrape times out, Prometheus reports the agent as down. `outrider why` shows
+        an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadScrapeSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2666,8 +2672,8 @@ groups:
     annotations:
       summary: A certificate of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} expires soon.
       description: Renew this agent's certificate or its CA certificate, and reload the agent. The certificate expires in
-        {{ $value | humanizeDuration }}. After that, TLS connections to this agent in region {{ $labels.region }} fail. `outrider
-        why` shows an overview of the cluster's problems.
+        {{ $value | humanizeDuration }}. Once it has expired, TLS connections to this agent in region {{ $labels.region }}
+        fail. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCertificateExpiring.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2692,8 +2698,8 @@ groups:
     annotations:
       summary: Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is running out of file descriptors.
       description: 'Raise `LimitNOFILE` for this agent in region {{ $labels.region }}, and look for programs that leave connections
-        open. The agent uses {{ $value | humanizePercentage }} of its file descriptors (alert threshold: 80 %). When they
-        run out, the agent accepts no new connections. `outrider why` shows an overview of the cluster''s problems.'
+        open. The agent uses {{ $value | humanizePercentage }} of its file descriptors (alert threshold: 80 %). When file
+        descriptors run out, the agent cannot accept new connections. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadFileDescriptorsLow.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2729,11 +2735,11 @@ groups:
       severity: warning
     annotations:
       summary: Servers of Nomad cluster {{ $labels.cluster }} run different versions in region {{ $labels.region }}.
-      description: Upgrade all servers to the same version. They have run {{ $value }} different versions for longer than
-        1h, so an upgrade may have stopped halfway. Older servers may not understand what newer servers write. {{ range query
-        (printf "max by (server, version) (outrider_server_info{cluster=%q, region=%q})" $labels.cluster $labels.region) }}Server
-        {{ .Labels.server | reReplaceAll "[`\\pC]" "?" }} runs {{ .Labels.version | reReplaceAll "[`\\pC]" "?" }}. {{ end
-        }} `outrider why` shows an overview of the cluster's problems.
+      description: Upgrade all servers to the same version. The servers have been running {{ $value }} different versions
+        for longer than 1h. An upgrade may have stopped halfway. Older servers may not understand what newer servers write.
+        {{ range query (printf "max by (server, version) (outrider_server_info{cluster=%q, region=%q})" $labels.cluster $labels.region)
+        }}Server {{ .Labels.server | reReplaceAll "[`\\pC]" "?" }} runs {{ .Labels.version | reReplaceAll "[`\\pC]" "?" }}.
+        {{ end }} `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadVersionSkew.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -2761,8 +2767,9 @@ groups:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is running out of memory in region {{
         $labels.region }}.
       description: 'Run `free -m` on this server. The agent uses {{ $value | humanizePercentage }} of its memory limit (alert
-        threshold: 90 %). The limit is the agent''s `GOMEMLIMIT` if set, and otherwise 8 GiB from outrider.yaml. All servers
-        hold the same state, so they can run out of memory together. `outrider why` shows an overview of the cluster''s problems.'
+        threshold: 90 %). If the agent sets `GOMEMLIMIT`, that value is the limit. Otherwise the limit is 8 GiB, as set in
+        outrider.yaml. All servers hold the same state, so they can run out of memory together. `outrider why` shows an overview
+        of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerMemoryLow.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2792,8 +2799,8 @@ groups:
       summary: Nomad does not allow Outrider's token to run the test job in namespace {{ $labels.namespace }} (cluster {{
         $labels.cluster }}, region {{ $labels.region }}).
       description: Run `outrider build`, then `nomad acl policy apply -description Outrider outrider generated/policy.hcl`.
-        The token of `outrider serve` needs the capability `submit-job` in this namespace. Until then, the test job does not
-        test the cluster. `outrider why` shows an overview of the cluster's problems.
+        The token of `outrider serve` needs the capability `submit-job` in this namespace. Without that capability, the test
+        job cannot run. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderTestJobDenied.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=256574
@@ -2816,9 +2823,9 @@ groups:
         }}{{ .Value }}{{ end }}'
     annotations:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is down.
-      description: Start the exporter. Either its scrape fails, or its target is gone from Prometheus (`up` is {{ $value }}).
-        Unless a second exporter runs, no page is sent when a job in region {{ $labels.region }} goes down. Job alerts that
-        are already firing do not resolve. `outrider why` shows an overview of the cluster's problems.
+      description: Start the exporter. Prometheus cannot scrape the exporter, or no longer lists it as a target (`up` is {{
+        $value }}). Without a working exporter, you are not paged when a job in region {{ $labels.region }} goes down. Job
+        alerts that are already firing do not resolve. `outrider why` shows an overview of the cluster's problems.
       runbook_url: runbooks/OutriderExporterDown.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=256574
@@ -2847,7 +2854,7 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''OutriderJobsUnwatched'', cluster=%q,
         region=%q, instance=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} cannot watch the jobs of region
+      summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} cannot monitor the jobs of region
         {{ $labels.region }}.
       description: '{{ range query (printf "max by (reason) (outrider_jobs_blind{cluster=%q, region=%q, instance=%q} or label_replace(outrider_exporter_source_denied{cluster=%q,
         region=%q, instance=%q, source=''workload''} == 1, ''reason'', ''denied'', '''', ''''))" $labels.cluster $labels.region
@@ -2855,15 +2862,16 @@ groups:
         exporter''s log. The exporter has not finished reading the jobs. {{ end }}{{ if eq .Labels.reason "denied" }}Give
         the exporter a token that has the policy from generated/policy.hcl. The current token expired, was revoked or lacks
         permissions. {{ end }}{{ if eq .Labels.reason "unreachable" }}Check the exporter''s server addresses, its TLS settings
-        and the firewall. It cannot reach any server. {{ end }}{{ if eq .Labels.reason "no leader" }}Check the Nomad servers:
-        they report no leader to the exporter. {{ end }}{{ if eq .Labels.reason "unreadable" }}Read the exporter''s log: it
-        names a response from Nomad that the exporter cannot parse. {{ end }}{{ if eq .Labels.reason "too many jobs" }}Purge
-        dead jobs with `nomad system gc`: there are more jobs than the exporter can follow. {{ end }}{{ if eq .Labels.reason
-        "checks" }}Check the exporter''s token, and that the servers reach the clients. The exporter cannot read Nomad''s
-        check results. {{ end }}{{ if eq .Labels.reason "consul" }}Check Consul''s address and token in outrider.yaml: the
-        exporter cannot read Consul''s checks. {{ end }}Reason: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. {{ else
-        }}Check why the exporter is restarting.{{ end }} If a job goes down now, the page may be missed. Job alerts that are
-        already firing do not resolve. `outrider why` shows an overview of the cluster''s problems.'
+        and the firewall. The exporter cannot reach any Nomad server. {{ end }}{{ if eq .Labels.reason "no leader" }}Check
+        the Nomad servers. They report that the cluster has no leader. {{ end }}{{ if eq .Labels.reason "unreadable" }}Read
+        the exporter''s log. The exporter cannot parse a response from Nomad. {{ end }}{{ if eq .Labels.reason "too many jobs"
+        }}Purge dead jobs with `nomad system gc`. The cluster has more jobs than the exporter can monitor. {{ end }}{{ if
+        eq .Labels.reason "checks" }}Check the exporter''s token and the connection from the servers to the clients. The exporter
+        cannot read the results of Nomad''s health checks. {{ end }}{{ if eq .Labels.reason "consul" }}Check Consul''s address
+        and token in outrider.yaml. The exporter cannot read Consul''s health checks. {{ end }}Reason: {{ .Labels.reason |
+        reReplaceAll "[`\\pC]" "?" }}. {{ else }}Check why the exporter is restarting.{{ end }} If a job goes down now, you
+        may not be paged. Job alerts that are already firing do not resolve. `outrider why` shows an overview of the cluster''s
+        problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2888,22 +2896,23 @@ groups:
     labels:
       severity: critical
     annotations:
-      summary: The jobs of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }} are not watched.
+      summary: The jobs of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }} are not being monitored.
       description: '{{ range query (printf "max by (reason) (outrider_jobs_blind{cluster=%q, region=%q} or label_replace(outrider_exporter_source_denied{cluster=%q,
         region=%q, source=''workload''} == 1, ''reason'', ''denied'', '''', ''''))" $labels.cluster $labels.region $labels.cluster
         $labels.region) }}{{ if eq .Labels.reason "starting" }}Read the exporter''s log. The exporter has not finished reading
         the jobs. {{ end }}{{ if eq .Labels.reason "denied" }}Give the exporter a token that has the policy from generated/policy.hcl.
         The current token expired, was revoked or lacks permissions. {{ end }}{{ if eq .Labels.reason "unreachable" }}Check
-        the exporter''s server addresses, its TLS settings and the firewall. It cannot reach any server. {{ end }}{{ if eq
-        .Labels.reason "no leader" }}Check the Nomad servers: they report no leader to the exporter. {{ end }}{{ if eq .Labels.reason
-        "unreadable" }}Read the exporter''s log: it names a response from Nomad that the exporter cannot parse. {{ end }}{{
-        if eq .Labels.reason "too many jobs" }}Purge dead jobs with `nomad system gc`: there are more jobs than the exporter
-        can follow. {{ end }}{{ if eq .Labels.reason "checks" }}Check the exporter''s token, and that the servers reach the
-        clients. The exporter cannot read Nomad''s check results. {{ end }}{{ if eq .Labels.reason "consul" }}Check Consul''s
-        address and token in outrider.yaml: the exporter cannot read Consul''s checks. {{ end }}Reason: {{ .Labels.reason
-        | reReplaceAll "[`\\pC]" "?" }}. {{ else }}Check that the exporter runs, is a target of Prometheus and can reach Nomad.{{
-        end }} No exporter has seen the jobs for 15m, so jobs may be down without a page. Job alerts that are already firing
-        do not resolve. `outrider why` shows an overview of the cluster''s problems.'
+        the exporter''s server addresses, its TLS settings and the firewall. The exporter cannot reach any Nomad server. {{
+        end }}{{ if eq .Labels.reason "no leader" }}Check the Nomad servers. They report that the cluster has no leader. {{
+        end }}{{ if eq .Labels.reason "unreadable" }}Read the exporter''s log. The exporter cannot parse a response from Nomad.
+        {{ end }}{{ if eq .Labels.reason "too many jobs" }}Purge dead jobs with `nomad system gc`. The cluster has more jobs
+        than the exporter can monitor. {{ end }}{{ if eq .Labels.reason "checks" }}Check the exporter''s token and the connection
+        from the servers to the clients. The exporter cannot read the results of Nomad''s health checks. {{ end }}{{ if eq
+        .Labels.reason "consul" }}Check Consul''s address and token in outrider.yaml. The exporter cannot read Consul''s health
+        checks. {{ end }}Reason: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. {{ else }}Check that the exporter is running
+        and can reach Nomad. Also check that Prometheus scrapes the exporter.{{ end }} No exporter has been able to read the
+        jobs for 15m. If a job goes down, you may not be paged. Job alerts that are already firing do not resolve. `outrider
+        why` shows an overview of the cluster''s problems.'
       runbook_url: runbooks/OutriderBlind.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=628172
       __dashboardUid__: outrider-telemetry
@@ -2920,7 +2929,7 @@ groups:
         cluster=%q, region=%q, instance=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end
         }}'
     annotations:
-      summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} watches only some namespaces.
+      summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} monitors only some namespaces.
       description: 'Give the exporter a token that has the policy from generated/policy.hcl. Namespaces that the current token
         can read: {{ $value }}. Jobs in the other namespaces of region {{ $labels.region }} get no alerts. If this is intended,
         set `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml. `outrider why` shows an overview of the
@@ -2950,12 +2959,12 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''OutriderExporterDenied'', cluster=%q,
         region=%q, instance=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: The token of the exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is missing permissions.
+      summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} has a token with too few permissions.
       description: 'Give the exporter a token that has the policy from generated/policy.hcl. Nomad denies access to {{ $value
-        }} of the sources that the exporter reads. {{ range query (printf "outrider_exporter_source_denied{cluster=%q, region=%q,
+        }} of the exporter''s data sources. {{ range query (printf "outrider_exporter_source_denied{cluster=%q, region=%q,
         instance=%q} == 1" $labels.cluster $labels.region $labels.instance) }}Denied: {{ .Labels.source | reReplaceAll "[`\\pC]"
-        "?" }}. {{ end }} Alerts that need these sources fire late or not at all. `outrider why` shows an overview of the
-        cluster''s problems.'
+        "?" }}. {{ end }} Alerts that depend on the denied data fire late or not at all. `outrider why` shows an overview
+        of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderExporterDenied.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2985,8 +2994,8 @@ groups:
       summary: The discovery service {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} cannot list the agents
         of region {{ $labels.region }}.
       description: Read the log of `outrider serve`, and check its Nomad token. Either the discovery service is down, or no
-        Nomad server has answered it for more than 1m. Prometheus keeps its targets, but does not scrape new clients. `outrider
-        why` shows an overview of the cluster's problems.
+        Nomad server has answered it for more than 1m. Prometheus keeps scraping the known agents, but does not discover new
+        clients. `outrider why` shows an overview of the cluster's problems.
       runbook_url: runbooks/OutriderDiscoveryStale.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=256574
@@ -3002,10 +3011,10 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''OutriderHistoryFailing'', cluster=%q,
         region=%q, instance=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} cannot keep the history of failures.
+      summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} cannot save the history of job failures.
       description: Check the disk and the log of `outrider serve`. The reason is "{{ $labels.reason | reReplaceAll "[`\\pC]"
-        "?" }}". Alerts are not affected, but `outrider why` may not find the cause of a failure after garbage collection.
-        `outrider why` shows an overview of the cluster's problems.
+        "?" }}". Alerts are not affected. However, `outrider why` may be unable to explain a failure once Nomad has garbage-collected
+        the allocation. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderHistoryFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -3077,21 +3086,22 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} keeps failing (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}An allocation failed {{ $value }} times in a row, counting
-        both restarts and reschedules. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
-        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }}Last failure of task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]"
-        "?" }}.{{ end }} {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q, region=%q, namespace=%q,
-        exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad
-        automatically reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `outrider
-        why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
-        "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
+      description: '{{ if lt $value 0.0 }}No exporter can currently read the jobs of this region, so this alert may be out
+        of date. The alert keeps firing until an exporter can read the job again.{{ else }}An allocation failed {{ $value
+        }} times in a row, counting both restarts and reschedules. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
         region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace
-        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the
-        logs.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{
-        else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        $labels.task_group) }}Last failure of task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll
+        "[`\\pC]" "?" }}.{{ end }} {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q, region=%q,
+        namespace=%q, exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
+        }}Nomad automatically reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
+        `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end
+        }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ range query (printf
+        "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster
+        $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task {{ template "word" .Labels.task
+        }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{
+        end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]"
+        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
+        end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobCrashLooping.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3141,16 +3151,17 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} ran out of memory (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}The kernel killed at least {{ $value }} of the group''s
-        tasks within the last hour, because they reached their memory limit. `outrider why -namespace {{ template "word" $labels.namespace
-        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely
-        cause. `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
-        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if
-        match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. Raise `memory`
-        in the task''s `resources`, or fix the leak.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf
-        "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ if lt $value 0.0 }}No exporter can currently read the jobs of this region, so this alert may be out
+        of date. The alert keeps firing until an exporter can read the job again.{{ else }}The kernel killed at least {{ $value
+        }} of the group''s tasks in the last hour for reaching their memory limit. `outrider why -namespace {{ template "word"
+        $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}`
+        shows the likely cause. `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
+        $labels.task_group) }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace
+        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the
+        logs. Raise `memory` in the task''s `resources`, or fix the leak.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]"
+        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
+        end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobOutOfMemory.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3197,14 +3208,14 @@ groups:
     annotations:
       summary: The last deployment of Nomad job {{ $labels.exported_job }} failed (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}The deployment failed {{ $value | humanizeDuration
-        }} ago. {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q, region=%q, namespace=%q, exported_job=%q,
-        reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad automatically
-        reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }} {{ range query (printf
-        "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region
-        $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group | reReplaceAll "[`\\pC]"
-        "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} Without `auto_revert`, old and new allocations
+      description: '{{ if lt $value 0.0 }}No exporter can currently read the jobs of this region, so this alert may be out
+        of date. The alert keeps firing until an exporter can read the job again.{{ else }}The deployment failed {{ $value
+        | humanizeDuration }} ago. {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q, region=%q,
+        namespace=%q, exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
+        }}Nomad automatically reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
+        {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster
+        $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group | reReplaceAll
+        "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} Without `auto_revert`, old and new allocations
         run side by side until the next deployment. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if
         match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause.
         `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
@@ -3267,21 +3278,22 @@ groups:
     annotations:
       summary: The deployment of Nomad job {{ $labels.exported_job }} is stuck (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}The deployment has made no progress for {{ $value |
-        humanizeDuration }}. {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q, region=%q, namespace=%q,
-        exported_job=%q, status=~''paused|promotion''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
-        }}{{ if eq .Labels.status "paused" }}The deployment is paused.{{ else }}Healthy canaries wait for a promotion.{{ end
-        }}{{ end }} {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})"
-        $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group
-        | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `outrider why -namespace
-        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the likely cause. `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
-        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace
-        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the
-        logs.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{
-        else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ if lt $value 0.0 }}No exporter can currently read the jobs of this region, so this alert may be out
+        of date. The alert keeps firing until an exporter can read the job again.{{ else }}The deployment has made no progress
+        for {{ $value | humanizeDuration }}. {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q, region=%q,
+        namespace=%q, exported_job=%q, status=~''paused|promotion''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
+        }}{{ if eq .Labels.status "paused" }}The deployment is paused.{{ else }}The canaries are healthy and are waiting to
+        be promoted.{{ end }}{{ end }} {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group
+        {{ .Labels.task_group | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
+        `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end
+        }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ range query (printf
+        "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster
+        $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task {{ template "word" .Labels.task
+        }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{
+        end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]"
+        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
+        end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadDeploymentStuck.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -3328,13 +3340,13 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} does not start (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}An allocation was placed {{ $value | humanizeDuration
-        }} ago, and a main task has not started. {{ range query (printf "topk(1, outrider_job_without_secrets{cluster=%q,
+      description: '{{ if lt $value 0.0 }}No exporter can currently read the jobs of this region, so this alert may be out
+        of date. The alert keeps firing until an exporter can read the job again.{{ else }}An allocation was placed {{ $value
+        | humanizeDuration }} ago, but at least one of its main tasks has not started. {{ range query (printf "topk(1, outrider_job_without_secrets{cluster=%q,
         region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
-        }}A task of the job gets no secret from Vault.{{ end }} `outrider why -namespace {{ template "word" $labels.namespace
-        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely
-        cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        }}One of the job''s tasks cannot get its secrets from Vault.{{ end }} `outrider why -namespace {{ template "word"
+        $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}`
+        shows the likely cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
         }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations.{{ end }}{{ define "word" }}{{ if
         match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]"
         "\\$0" . }}{{ end }}{{ end }}'
@@ -3407,21 +3419,21 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} runs too few allocations (namespace
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}Missing allocations: {{ $value }}. {{ range query (printf
-        "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region
-        $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group | reReplaceAll "[`\\pC]"
-        "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} {{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
+      description: '{{ if lt $value 0.0 }}No exporter can currently read the jobs of this region, so this alert may be out
+        of date. The alert keeps firing until an exporter can read the job again.{{ else }}Missing allocations: {{ $value
+        }}. {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q, exported_job=%q})"
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group {{ .Labels.task_group
+        | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} {{ range query (printf
+        "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster
+        $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Last failure of task {{ .Labels.task |
+        reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `outrider why -namespace
+        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` shows the likely cause. `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
         region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }}Last failure of task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll
-        "[`\\pC]" "?" }}.{{ end }} `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ range
-        query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
-        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task {{ template "word"
-        .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]"
-        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
-        end }}'
+        $labels.task_group) }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace
+        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the
+        logs.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{
+        else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAllocationsMissing.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3467,24 +3479,24 @@ groups:
         region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
         }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is missing on clients (namespace {{
-        $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}The group should run on every client, but is missing
-        on {{ $value }} of them. {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q, namespace=%q,
-        exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot place group
-        {{ .Labels.task_group | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
-        {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
-        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Last failure of task {{
-        .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} Nomad does
-        not reschedule failed system allocations. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match
-        "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad
-        alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q,
-        task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task
-        {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-"
-        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ end }}{{ define "word"
-        }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]"
-        "\\$0" . }}{{ end }}{{ end }}'
+      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is missing on some clients (namespace
+        {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
+      description: '{{ if lt $value 0.0 }}No exporter can currently read the jobs of this region, so this alert may be out
+        of date. The alert keeps firing until an exporter can read the job again.{{ else }}The group should run on every client,
+        but is missing on {{ $value }} of them. {{ range query (printf "topk(1, outrider_job_unplaced{cluster=%q, region=%q,
+        namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad cannot
+        place group {{ .Labels.task_group | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?"
+        }}.{{ end }} {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q,
+        task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }}Last
+        failure of task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{
+        end }} Nomad does not reschedule failed system allocations. `outrider why -namespace {{ template "word" $labels.namespace
+        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely
+        cause. `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
+        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
+        }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if
+        match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ end }}{{
+        define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
+        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadSystemJobMissing.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3559,8 +3571,8 @@ groups:
         $labels.task_group) }}Last failure of task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll
         "[`\\pC]" "?" }}.{{ end }}{{ end }} {{ range query (printf "absent(outrider_jobs_left_out{cluster=%q, region=%q} unless
         ignoring (reason) outrider_jobs_blind{cluster=%q, region=%q, reason=~''starting|denied|unreachable|no leader|unreadable''})"
-        $labels.cluster $labels.region $labels.cluster $labels.region) }}No exporter sees the jobs of this region now. The
-        alert keeps firing until the group is serving again.{{ end }} {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q,
+        $labels.cluster $labels.region $labels.cluster $labels.region) }}No exporter can currently read the jobs of this region.
+        The alert keeps firing until the group is serving again.{{ end }} {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q,
         region=%q, namespace=%q, exported_job=%q, reverted_to!=''''})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
         }}Nomad automatically reverted the job to version {{ .Labels.reverted_to | reReplaceAll "[`\\pC]" "?" }}.{{ end }}
         `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end
@@ -3598,8 +3610,8 @@ groups:
         $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ range query (printf "max by (task) (outrider_job_sidecars_down{cluster=%q, region=%q, namespace=%q,
         exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }}Sidecar {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }} is not running. {{ end }} The main tasks still run. Allocations
-        affected: {{ $value }}. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
+        }}Sidecar {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }} is not running. {{ end }} The main tasks are still running.
+        Allocations affected: {{ $value }}. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
         exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
         }}Last failure of task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]"
         "?" }}.{{ end }} `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
@@ -3633,8 +3645,8 @@ groups:
         region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
         }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} fails its checks (namespace {{ $labels.namespace
-        }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
+      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is failing its health checks (namespace
+        {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ range query (printf "max by (service) (outrider_job_service_failing{cluster=%q, region=%q, namespace=%q,
         exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
         }}The checks of service {{ .Labels.service | reReplaceAll "[`\\pC]" "?" }} fail on every allocation. {{ end }} The
@@ -3644,7 +3656,7 @@ groups:
         region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
         $labels.task_group) }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace
         }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the
-        logs. Compare the port and path of the check with what the task serves.{{ define "word" }}{{ if match "[`\\pC\\pZ]"
+        logs. Make sure that the health check uses the port and path that the task serves.{{ define "word" }}{{ if match "[`\\pC\\pZ]"
         . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
         end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobServiceFailing.md?cluster={{
@@ -3672,12 +3684,13 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has unknown allocations (namespace {{
         $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: 'Allocations on disconnected clients: {{ $value }}. Nomad cannot tell whether they still run, so NomadJobDown
-        does not fire for them. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad job status -namespace {{
-        template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows their clients.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
-        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: 'Allocations on disconnected clients: {{ $value }}. Nomad cannot tell whether these allocations are still
+        running, so they do not trigger NomadJobDown. `outrider why -namespace {{ template "word" $labels.namespace }} {{
+        if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause.
+        `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{
+        end }}{{ template "word" $labels.exported_job }}` shows their clients.{{ define "word" }}{{ if match "[`\\pC\\pZ]"
+        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
+        end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAllocationsUnknown.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3722,17 +3735,18 @@ groups:
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} failed (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster
         }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}Recent runs that failed: {{ $value }}. Nomad does not
-        retry them. {{ range query (printf "topk(1, outrider_job_runs_failed{cluster=%q, region=%q, namespace=%q, exported_job=%q})"
-        $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Last failure: {{ .Labels.reason | reReplaceAll
-        "[`\\pC]" "?" }} in group {{ .Labels.task_group | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `outrider why -namespace
-        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the likely cause. {{ range query (printf "topk(1, outrider_job_runs_failed{cluster=%q, region=%q, namespace=%q,
-        exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}`nomad alloc logs -stderr
-        -namespace {{ template "word" .Labels.namespace }} -job {{ if match "^-" .Labels.run }}-- {{ end }}{{ template "word"
-        .Labels.run }}` shows the logs of that run.{{ end }}{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
-        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ if lt $value 0.0 }}No exporter can currently read the jobs of this region, so this alert may be out
+        of date. The alert keeps firing until an exporter can read the job again.{{ else }}Recent runs that failed: {{ $value
+        }}. Nomad will not retry these runs. {{ range query (printf "topk(1, outrider_job_runs_failed{cluster=%q, region=%q,
+        namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Last failure:
+        {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }} in group {{ .Labels.task_group | reReplaceAll "[`\\pC]" "?" }}.{{
+        end }} `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}--
+        {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. {{ range query (printf "topk(1, outrider_job_runs_failed{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
+        }}`nomad alloc logs -stderr -namespace {{ template "word" .Labels.namespace }} -job {{ if match "^-" .Labels.run }}--
+        {{ end }}{{ template "word" .Labels.run }}` shows the logs of that run.{{ end }}{{ end }}{{ define "word" }}{{ if
+        match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]"
+        "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobFailed.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -3761,16 +3775,17 @@ groups:
     annotations:
       summary: Nomad job {{ $labels.exported_job }} did not start when it was due (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}The job should have started {{ $value | humanizeDuration
-        }} ago. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q, region=%q, namespace=%q, exported_job=%q})"
-        $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}The run {{ .Labels.run | reReplaceAll "[`\\pC]"
-        "?" }}{{ with .Labels.task_group }} (group {{ . | reReplaceAll "[`\\pC]" "?" }}){{ end }} is waiting: {{ .Labels.reason
-        | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match
-        "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad
-        job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{
-        template "word" $labels.exported_job }}` lists the runs.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
-        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ if lt $value 0.0 }}No exporter can currently read the jobs of this region, so this alert may be out
+        of date. The alert keeps firing until an exporter can read the job again.{{ else }}The job should have started {{
+        $value | humanizeDuration }} ago. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q, region=%q,
+        namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}The run
+        {{ .Labels.run | reReplaceAll "[`\\pC]" "?" }}{{ with .Labels.task_group }} (group {{ . | reReplaceAll "[`\\pC]" "?"
+        }}){{ end }} is waiting: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `outrider why -namespace {{ template
+        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` shows the likely cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-"
+        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the runs.{{ end }}{{ define "word"
+        }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]"
+        "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadPeriodicJobMissed.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -3804,9 +3819,9 @@ groups:
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} takes far longer than usual (namespace {{ $labels.namespace }},
         cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}This run has taken {{ $value | humanizeDuration }}
-        so far, more than 3 times as long as usual. The usual duration is the longest of the last ten successful runs. `outrider
+      description: '{{ if lt $value 0.0 }}No exporter can currently read the jobs of this region, so this alert may be out
+        of date. The alert keeps firing until an exporter can read the job again.{{ else }}This run has taken {{ $value |
+        humanizeDuration }} so far. That is more than 3 times as long as the slowest of the last ten successful runs. `outrider
         why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
         "word" $labels.exported_job }}` shows the likely cause. `nomad job status -namespace {{ template "word" $labels.namespace
         }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the runs.{{
@@ -3869,12 +3884,12 @@ groups:
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} blocks all later runs (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Nomad has skipped every launch for {{ $value | humanizeDuration }}, because an earlier run has not finished
-        and the job sets `prohibit_overlap`. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match
-        "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad
-        job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{
-        template "word" $labels.exported_job }}` lists the runs.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf
-        "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+      description: Nomad has skipped every launch for {{ $value | humanizeDuration }}. An earlier run has not finished, and
+        the job sets `prohibit_overlap`. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-"
+        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad job
+        status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
+        "word" $labels.exported_job }}` lists the runs.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" .
+        | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadPeriodicJobBlocked.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -4012,12 +4027,13 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: Nomad cluster {{ $labels.cluster }} has too little spare capacity to lose a client in region {{ $labels.region
-        }}.
+      summary: Nomad cluster {{ $labels.cluster }} has too little spare capacity to tolerate a client failure in region {{
+        $labels.region }}.
       description: Add a client{{ with $labels.node_pool }} to node pool {{ . | reReplaceAll "[`\\pC]" "?" }}{{ end }}, or
-        lower the `resources` of jobs. If the largest client fails, the others cannot fit its allocations, and some jobs stay
-        down. Spare capacity has been too low for longer than 15m. The largest client's memory or CPU is {{ $value | printf
-        "%.1f" }} times the free capacity of all clients. `outrider why` shows an overview of the cluster's problems.
+        lower the `resources` of jobs. If the largest client fails, the other clients will not have room for all of its allocations.
+        Some jobs would then stay down. Spare capacity has been too low for longer than 15m. The largest client has {{ $value
+        | printf "%.1f" }} times as much memory or CPU as is free on all clients together. `outrider why` shows an overview
+        of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadNoRoomForLostClient.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&node_pool={{ $labels.node_pool | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -4037,10 +4053,10 @@ groups:
         }}{{ end }}'
     annotations:
       summary: Disk {{ $labels.disk }} of {{ $labels.instance }} in Nomad cluster {{ $labels.cluster }} will be full within
-        four hours, in region {{ $labels.region }}.
-      description: 'Make room on this disk: look for logs, old allocations and images. The disk is {{ $value | printf "%.0f"
-        }} % full. The forecast is based on its growth in the last half hour. Allocations fail when the disk is full. `outrider
-        why` shows an overview of the cluster''s problems.'
+        four hours (region {{ $labels.region }}).
+      description: Free up space on this disk. Look for large logs, old allocations and unused images. The disk is {{ $value
+        | printf "%.0f" }} % full. The forecast is based on the growth of disk usage in the last 30 minutes. Allocations fail
+        when the disk is full. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDiskFilling.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -4061,8 +4077,8 @@ groups:
       summary: Client {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is running out of memory or inodes in
         region {{ $labels.region }}.
       description: 'Run `free -m` and `df -i` on this client, then stop tasks or delete files. {{ $value | printf "%.0f" }}
-        % of its memory or inodes are in use (alert threshold: 95 %). When memory runs out, the kernel kills tasks. When inodes
-        run out, tasks cannot create files. `outrider why` shows an overview of the cluster''s problems.'
+        % of the client''s memory or inodes are in use (alert threshold: 95 %). When memory runs out, the kernel kills tasks.
+        When inodes run out, tasks cannot create files. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientExhausted.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -4108,8 +4124,8 @@ groups:
     annotations:
       summary: Task {{ $labels.task }} of Nomad job {{ $labels.exported_job }} is throttled by its CPU limit (group {{ $labels.task_group
         }}, namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: The kernel has throttled the task for longer than 10m. It is throttled in {{ $value | printf "%.0f" }}
-        % of its CPU periods. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+      description: The kernel has throttled the task for longer than 10m. The task is throttled in {{ $value | printf "%.0f"
+        }} % of its CPU periods. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
         }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the state of the job. Raise the task's `cpu`, or set
         `cpu_hard_limit = false` to let it use idle CPU.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf "%x"
         . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
@@ -4152,13 +4168,13 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has reached its autoscaling maximum
         (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ if lt $value 0.0 }}No exporter sees the jobs of this region now, so this alert may be out of date.
-        It keeps firing until an exporter sees the job again.{{ else }}The group has been at its maximum count for {{ $value
-        | humanizeDuration }}, so the autoscaler cannot add allocations. `outrider why -namespace {{ template "word" $labels.namespace
-        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the state
-        of the job. Raise `max` in the group''s `scaling` block if the cluster has capacity.{{ end }}{{ define "word" }}{{
-        if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]"
-        "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ if lt $value 0.0 }}No exporter can currently read the jobs of this region, so this alert may be out
+        of date. The alert keeps firing until an exporter can read the job again.{{ else }}The group has been at its maximum
+        count for {{ $value | humanizeDuration }}, so the autoscaler cannot add allocations. `outrider why -namespace {{ template
+        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` shows the state of the job. Raise `max` in the group''s `scaling` block if the cluster has capacity.{{ end }}{{
+        define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
+        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAtMaximum.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -4176,7 +4192,7 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: CSI plugin {{ $labels.plugin }} of Nomad cluster {{ $labels.cluster }} is unhealthy, in region {{ $labels.region
+      summary: CSI plugin {{ $labels.plugin }} of Nomad cluster {{ $labels.cluster }} is unhealthy in region {{ $labels.region
         }}.
       description: 'Run `nomad plugin status {{ if match "^-" $labels.plugin }}-- {{ end }}{{ template "word" $labels.plugin
         }}`, and read the logs of the allocations that it lists. The plugin has had too few healthy controllers or nodes for
@@ -4209,8 +4225,8 @@ groups:
         }}{{ .Value }}{{ end }}'
     annotations:
       summary: Prometheus {{ $labels.instance }} is down.
-      description: Start this Prometheus. The other Prometheus of the pair cannot scrape it (`up` is {{ $value }}). Alerting
-        now depends on that other Prometheus alone.
+      description: Start this Prometheus. The second Prometheus cannot scrape it (`up` is {{ $value }}). Until this Prometheus
+        is back, all alerts depend on the second Prometheus.
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderPrometheusDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -4231,9 +4247,9 @@ groups:
         }}{{ .Value }}{{ end }}'
     annotations:
       summary: 'An Alertmanager is down, or missing from Prometheus: {{ $labels.instance }}.'
-      description: 'Start this Alertmanager, or check `alerting` in the configuration of Prometheus. Either the scrape fails,
-        or Prometheus has discovered too few Alertmanagers (value: {{ $value }}). If no Alertmanager is left, no notification
-        is sent. Only your dead-man''s switch would then warn you.'
+      description: 'Start this Alertmanager, or check `alerting` in the configuration of Prometheus. Either Prometheus cannot
+        scrape the Alertmanager, or Prometheus has discovered too few Alertmanagers (value: {{ $value }}). If no Alertmanager
+        is left, no notification is sent. Only your dead-man''s switch would then warn you.'
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderAlertmanagerDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -4254,9 +4270,9 @@ groups:
         }}{{ .Value }}{{ end }}'
     annotations:
       summary: '{{ $labels.instance }} rejected its new configuration and runs with the old one.'
-      description: Read the error in the log of this Prometheus or Alertmanager, or run `promtool check config` or `amtool
-        check-config`. The last reload failed (`config_last_reload_successful` is {{ $value }}). Recent changes have no effect,
-        and a restart would fail.
+      description: Read the error in this instance's log. You can also find the error with `promtool check config` (for Prometheus)
+        or `amtool check-config` (for Alertmanager). The last reload failed (`config_last_reload_successful` is {{ $value
+        }}). Recent changes have no effect, and a restart would fail.
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderConfigRejected.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -4284,7 +4300,7 @@ groups:
         > 1" $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Prometheus {{ $labels.instance }} does not evaluate all of its rules.
-      description: Open the page "Rules" of this Prometheus to see the rules and their errors. {{ $value | printf "%.0f" }}
+      description: Open the "Rules" page of this Prometheus to see the rules and their errors. {{ $value | printf "%.0f" }}
         rule evaluations failed or were skipped within 5m. Alerts that depend on these rules fire late or not at all.
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderRulesFailing.md?instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-instance={{ $labels.instance | urlquery }}&viewPanel=189485
@@ -4323,9 +4339,9 @@ groups:
       severity: none
     annotations:
       summary: Alerting for Nomad cluster {{ $labels.cluster }} works.
-      description: 'Do nothing: this alert always fires (value: {{ $value }}). If it stops arriving, no other alert can reach
-        you either. In that case, check Prometheus, Alertmanager and the connection to the receiver. `outrider why` shows
-        an overview of the cluster''s problems.'
+      description: 'Do nothing: this alert always fires (value: {{ $value }}). If this alert stops arriving, other alerts
+        cannot reach you either. In that case, check Prometheus, Alertmanager and the connection to the receiver. `outrider
+        why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/Watchdog.md?cluster={{ $labels.cluster | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=594582
       __dashboardUid__: outrider-telemetry
