@@ -50,6 +50,8 @@ class Checks:
     passed: set[str] = field(default_factory=set)
     passed_before: set[str] = field(default_factory=set)
     """Those that an earlier exporter saw pass."""
+    failing_before: dict[tuple[str, str], float] = field(default_factory=dict)
+    """By allocation and service: from when an earlier exporter saw it fail. It counts if the first read fails too."""
     inherited: set[str] = field(default_factory=set)
     unread: set[str] = field(default_factory=set)
     """Providers whose results have not been read once, for a group that ran before the exporter saw it."""
@@ -62,6 +64,14 @@ class Checks:
     def ever_passed(self) -> set[str]:
         """The services that a later exporter has to know to have passed."""
         return self.passed | self.passed_before if self.unread else self.passed
+
+    def failing_since(self, members: Mapping[str, Member]) -> dict[tuple[str, str], float]:
+        """Return `failing_before` for a later exporter, for the services that fail on every allocation."""
+        found = {key: since for key, since in self.failing_before.items() if key[0] in members}
+        for service in self.failing(members).keys() & self.ever_passed:
+            for (name, _), results in self._results.items():
+                found |= {(name, service): start for start, end in results.failing.get(service, ()) if end == OPEN}
+        return found
 
     def specify(self, services: tuple[Service, ...]) -> None:
         """Take in the services with checks that the job has now."""
@@ -103,12 +113,13 @@ class Checks:
         for service in {*passes, *results.passes}:
             spans = results.failing.setdefault(service, [])
             is_failing = bool(spans) and spans[-1].end == OPEN
+            since = self.failing_before.pop((key[0], service), now)
             if passes.get(service, True) and is_failing:
                 # While another allocation passed, this one was not asked.
                 spans[-1] = Span(spans[-1].start, min(now, asked_before + HOLDS_SECONDS))
             elif not passes.get(service, True) and not is_failing:
                 has_never_passed = is_young and service not in results.passes
-                spans.append(Span(member.standing.started_at if has_never_passed else now, OPEN))
+                spans.append(Span(member.standing.started_at if has_never_passed else since, OPEN))
                 del spans[:-HISTORY_MAX]
                 if results.passes.get(service):
                     self.broken_at = (*self.broken_at[-HISTORY_MAX:], now)

@@ -1,4 +1,4 @@
-"""What an exporter keeps across a restart: which groups have served, and which services have passed their checks.
+"""What an exporter keeps across a restart: which groups have served, and which checks have passed or are failing.
 
 Nomad collects the allocations that served, and keeps only the last result of a check. Unless a deployment vouches for
 them, nothing there tells an outage from something that has never worked.
@@ -29,7 +29,7 @@ def read_memory(path: Path) -> Memory:
     try:
         with path.open("rb") as file:
             found = msgspec.json.decode(file.read(BYTES_MAX) or b'{"version": 1}', type=_File)
-            return Memory(found.passed, found.served)
+            return Memory(found.passed, found.served, found.failing)
     except FileNotFoundError:
         return Memory()
     except (OSError, ValueError, RecursionError) as error:
@@ -57,7 +57,7 @@ class StateWriter:
         workload = self._reading.board.workload
         if workload is None or (memory := workload.memory()) == self._written:
             return SAVE_SECONDS
-        content = msgspec.json.encode(_File(memory.passed, memory.served, version=1))
+        content = msgspec.json.encode(_File(memory.passed, memory.served, memory.failing, version=1))
         try:
             write_files([File(self._path, content, Way.REPLACE, mode=0o600)])
         except NotWritten as error:

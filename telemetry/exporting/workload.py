@@ -34,10 +34,12 @@ class Memory(msgspec.Struct, frozen=True):
     """What one exporter passes on to the next. Each entry begins with namespace, job and group.
 
     *passed* ends with a service whose checks have passed, *served* with the Raft index of a version that has served.
+    *failing* ends with an allocation, a service that fails there, and from when.
     """
 
     passed: frozenset[tuple[str, str, str, str]] = frozenset()
     served: frozenset[tuple[str, str, str, int]] = frozenset()
+    failing: frozenset[tuple[str, str, str, str, str, float]] = frozenset()
 
 
 class Workload:
@@ -49,6 +51,9 @@ class Workload:
         self._passed_before: dict[GroupKey, set[str]] = {}
         for namespace, job, group, service in memory.passed:
             self._passed_before.setdefault((namespace, job, group), set()).add(service)
+        self._failing_before: dict[GroupKey, dict[tuple[str, str], float]] = {}
+        for each in memory.failing:
+            self._failing_before.setdefault(each[:3], {})[each[3:5]] = each[5]
         self._served_before = {each[:3]: each[3] for each in memory.served}
         self._providers = {"nomad"}
         self._lock = threading.Lock()
@@ -234,7 +239,13 @@ class Workload:
             )
             # A job that was stopped while no exporter ran may have an open page, which its next start has to end.
             absent = ((*key, index) for key, index in self._served_before.items())
-            return Memory(frozenset(passed), frozenset((*served, *absent)))
+            failing_since = self._failing_before | {
+                key: group.checks.failing_since(group.members)
+                for key, group in self._checked.items()
+                if key[:2] in self._restless or group.checks.failing_before
+            }
+            failing = ((*key, *place, since) for key, each in failing_since.items() for place, since in each.items())
+            return Memory(frozenset(passed), frozenset((*served, *absent)), frozenset(failing))
 
     # What scrapes ask.
 
@@ -368,10 +379,11 @@ class Workload:
         self._size += known.size
         for name, group in known.groups.items():
             passed_before = self._passed_before.pop((*key, name), set())
+            failing_before = self._failing_before.pop((*key, name), {})
             served_before = self._served_before.pop((*key, name), 0)
             if is_new and not is_followed and job.Namespace not in self._loaded:
                 group.inherit(self._providers)
-                group.checks.passed_before = passed_before
+                group.checks.passed_before, group.checks.failing_before = passed_before, failing_before
                 group.past.served_before = group.past.served_index = served_before
             # Also a job that is started again: its last page may have ended while no exporter ran.
             if is_new and not group.is_system:

@@ -80,11 +80,35 @@ def test_a_stop_and_start_that_no_exporter_saw_ends_the_page_with_the_file(has_f
     assert fires == watcher.fires(stage.after(5))
 
 
+@pytest.mark.parametrize(("passes_again", "fires"), [(False, True), (True, False)])
+def test_a_restart_does_not_begin_the_wait_for_a_failing_check_again(world, tmp_path, passes_again, fires):
+    """It fails for 25 s before two restarts. If it passes at the first read after them, a new failure starts from zero."""
+    stage, path = Stage(has_check=True), tmp_path / "state.json"
+    nomad, watcher = stage.nomad, stage.watcher
+    stage.after(60)
+    nomad.check_passes = False
+    assert not watcher.fires(stage.after(25))
+    for _ in range(2):
+        world.board.workload = watcher.workload
+        StateWriter(path, world.reading).step()
+        watcher.start(read_memory(path))
+        watcher.compare()
+    nomad.check_passes = passes_again
+    stage.after(1)
+    nomad.check_passes = False
+
+    assert fires == watcher.fires(stage.after(12))
+
+
 def test_an_exporter_passes_on_what_it_knows_of_jobs_that_it_has_not_seen():
     """The job may be stopped, or in a namespace that the token cannot read now."""
-    memory = Stage(has_check=True).watcher.workload.memory()
+    stage = Stage(has_check=True)
+    stage.nomad.check_passes = False
+    stage.after(10)
+    memory = stage.watcher.workload.memory()
 
     assert memory.passed
+    assert memory.failing
     assert memory.served
     assert memory == Workload(memory=memory).memory()
 
