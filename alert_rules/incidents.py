@@ -23,11 +23,14 @@ REPEAT_SECONDS = Times().repeat_interval_seconds
 _GRACE_SECONDS = 600.0
 """Prometheus' `--rules.alert.for-grace-period`: a hold as long as this continues after a restart. Prometheus 3 cannot
 continue the hold of an alert with a templated label."""
+_DISPATCH_SECONDS = 90.0
+"""A restarted Alertmanager holds its notifications for 70 s, then sends them in any order. Under a new number, the end of
+an incident could arrive after the start of the next."""
 
 WHY = (
-    "The five operands, in order: 1. A firing alert gets the 0.5. 2. An alert that is back within group_interval keeps its"
-    " number. 3. Every number stays for a minute after a gap in the evaluations. 4. The next number waits for"
-    " repeat_interval. 5. The series ends with a 1, so its last sample is always right."
+    "The six operands, in order: 1. A firing alert gets the 0.5. 2. An alert that is back within group_interval keeps its"
+    " number. 3. Every number stays for a minute after a gap in the evaluations. 4. It also stays while a restarted"
+    " Alertmanager holds its notifications. 5. The next number waits for repeat_interval. 6. The series ends with a 1, so its last sample is always right."
 )
 
 
@@ -45,6 +48,7 @@ def incident_number(settings: RuleSettings) -> str:
     (max by ({labels}) (floor({last}) or {firing}) + 0.5 and on ({labels}) {firing})
     or ({last} and on ({labels}) last_over_time(ALERTS{{{cluster}, {OUR_ALERTS}}}[{group}]))
     or ({last} unless on () present_over_time({SERVERS_EXPECTED.name}[{group}] offset 1m))
+    or ({last} and on () time() - process_start_time_seconds{{role="alertmanager"}} < {_DISPATCH_SECONDS:g})
     or ceil({number}) > min_over_time({number}[{repeat}])
     or clamp_max({number} > 1, 1)
     """

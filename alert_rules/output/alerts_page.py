@@ -39,7 +39,8 @@ again within `repeat_interval`, Alertmanager would treat it as a repeat and send
 that time gets the label `incident="2"`, the third `incident="3"`, and each is notified.
 
 - The first incident has no such label. Its `ALERTS` series in Prometheus shows the label's template instead.
-- An alert that fires again within `group_interval` belongs to the same incident.
+- An alert that fires again within `group_interval`, or in the first 90 s after a start of Alertmanager, belongs to the
+  same incident. If Alertmanager was away for over a minute, the end of one incident can arrive after the start of the next.
 - Alerts with a `for` of 10 minutes or more never get the label, because Prometheus could not restore their pending
   state after a restart.
 - To make a silence cover later incidents too, remove its `incident` matcher in Alertmanager.

@@ -10,7 +10,7 @@ from telemetry.exporting.groups import SIDECAR_SECONDS
 from telemetry.exporting.job_bodies import STEADY_SECONDS
 from telemetry.exporting.members import LOST_SECONDS, RECOVERED_SECONDS, STOPPING_SECONDS
 from telemetry.exporting.owner import DOWN_AFTER_SECONDS
-from telemetry.exporting.pages import MEMORY_SECONDS, TOGETHER_JOBS, TOGETHER_SECONDS
+from telemetry.exporting.pages import ALONE_SECONDS, MEMORY_SECONDS, TOGETHER_JOBS, TOGETHER_SECONDS
 from telemetry.exporting.service_checks import READ_SECONDS
 from telemetry.exporting.settings import CHECKS_PER_SECOND
 from telemetry.exporting.sight import SETTLE_SECONDS
@@ -61,8 +61,9 @@ open one can end meanwhile and come back. The table below gives the usual time o
    - The exporter reads Nomad's checks of {_CHECKED_GROUPS:g} groups in time. For more, raise its `-checks-per-second`.
    - If the exporter restarts before a page is due, and Nomad has neither the allocation that served nor a stable version
      of the job, only the exporter's state file shows that the group has served. Without that entry, only warnings fire.
-   - Nomad keeps no history of checks. If the exporter is blind or restarts before the page about a failing check is due,
-     the outage counts from when it sees again, and a replacement made meanwhile gets the grace period. If deployments do not wait
+   - Nomad keeps no history of checks. If a check begins to fail while the exporter is blind, the outage counts from when
+     it sees again, and a replacement made meanwhile gets the grace period. A check that fails both before and after
+     the blindness counts as failing throughout; across a restart, that needs the state file. If deployments do not wait
      for that check (`on_update = "ignore"`, `health_check = "task_states"`), a restarted exporter needs its `-state-file`
      to know that the check ever passed. Without the file only NomadJobServiceFailing warns.
 2. **No false "resolved".** The page ends only after the group has served for {RECOVERED_SECONDS:g} s, or was stopped, purged, scaled to
@@ -94,7 +95,8 @@ open one can end meanwhile and come back. The table below gives the usual time o
 5. **The notification names what broke.** The job is in the title. Namespace, group and cause are in the text, and the
    silence link covers that job alone.
    - If more than {TOGETHER_JOBS} jobs go down within {TOGETHER_SECONDS:g} s of a job, its page has the label `together="yes"` until it ends.
-     Operators get those pages in one notification, which lists the jobs that are down. Receivers with `teams` still get one for each job.
+     A job whose own page ended in the last {ALONE_SECONDS / 60:g} minutes gets its own again, unless over {TOGETHER_JOBS} such jobs are down.
+     Operators get the labelled pages in one notification, which lists the jobs that are down. Receivers with `teams` still get one for each job.
    - While the exporter is dead, a repeated notification says so and has no cause.
 """
 

@@ -20,6 +20,9 @@ TOGETHER_JOBS = 10
 TOGETHER_SECONDS = 30.0
 ENDED_SECONDS = 200.0
 """How long the end of a page is exported: longer than Prometheus may be away before Alertmanager ends its alerts."""
+ALONE_SECONDS = 300.0
+"""How long a job stays out of lists after its own page has ended. Alertmanager reports that end late after a restart, and
+it must not arrive after a list that names the job's next outage."""
 MEMORY_SECONDS = 86_400.0
 """How long an alert about a job stays open while no exporter sees. A person has been paged about that long before."""
 
@@ -45,6 +48,7 @@ class Pages:
     _open: dict[GroupKey, Page] = field(default_factory=dict)
     _inherited: dict[GroupKey, tuple[str, ...]] = field(default_factory=dict)
     _ended: dict[tuple[GroupKey, tuple[str, ...]], float] = field(default_factory=dict)
+    _alone_until: dict[tuple[str, str], float] = field(default_factory=dict)
 
     def inherit(self, key: GroupKey, owner: Owner) -> None:
         """Take in a group whose page an earlier exporter may have opened."""
@@ -54,7 +58,10 @@ class Pages:
         self, restless: Mapping[GroupKey, Owned], find: Callable[[GroupKey], Owned | None], now: float
     ) -> Iterator[Sampled]:
         """Yield the series. *restless* has the groups in trouble and *find* gives any group; both omit alerts that are off."""
+        self._alone_until = {job: until for job, until in self._alone_until.items() if until > now}
         before, self._open = self._open, self._pages(restless)
+        ended = (key[:2] for key, page in before.items() if not page.together and key not in self._open)
+        self._alone_until |= dict.fromkeys(ended, now + ALONE_SECONDS)
         self._ended = {key: until for key, until in self._ended.items() if until > now}
         # An inherited page may have to stay open for longer than this exporter's own; it ends below.
         before = {key: page for key, page in before.items() if key not in self._inherited}
@@ -96,7 +103,9 @@ class Pages:
         starts = [start for start, _ in outages]
         found = {}
         # A job is in the list or has its own notification, with all its groups.
-        of_jobs = {key[:2]: page.together for key, page in self._open.items()}
+        alone = self._alone_until.keys() & {job for _, job in outages}
+        of_jobs = dict.fromkeys(alone if len(alone) <= TOGETHER_JOBS else (), "")
+        of_jobs |= {key[:2]: page.together for key, page in self._open.items()}
         for key, (group, owner) in restless.items():
             if not group.verdict.state.is_paged:
                 continue

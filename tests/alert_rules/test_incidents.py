@@ -40,7 +40,7 @@ def rules_about(condition, alert, settings):
     return {"groups": [{"name": "all", "rules": documents}]}
 
 
-def labels_seen(promtool, spans, moments, *, alert="NomadServerDown", place=PLACE, settings=SETTINGS):
+def labels_seen(promtool, spans, moments, *, alert="NomadServerDown", place=PLACE, settings=SETTINGS, more=None):
     """
     Return state and incident of *alert* at each of *moments*, when its condition holds in *spans* of seconds.
 
@@ -50,7 +50,7 @@ def labels_seen(promtool, spans, moments, *, alert="NomadServerDown", place=PLAC
     values = " ".join(str(int(any(a <= at < b for a, b in spans))) for at in range(0, end + STEP, STEP))
     series = "broken{" + ",".join(f'{name}="{value}"' for name, value in place.items()) + "}"
     questions = [Question(f'ALERTS{{alertname="{alert}"}}', at) for at in moments]
-    answers = ask(promtool, [rules_about("broken", alert, settings)], {series: values}, STEP, questions)
+    answers = ask(promtool, [rules_about("broken", alert, settings)], {series: values, **(more or {})}, STEP, questions)
     return [
         [(sample.labels["alertstate"], re.sub("^{{.*", "first", sample.labels["incident"])) for sample in answer]
         for answer in answers
@@ -120,6 +120,16 @@ def test_an_incident_keeps_its_number_when_prometheus_restarts(alert, hold, away
 
     assert {"2"} == {sample.labels["incident"] for answer in answers for sample in answer}
     assert ["firing"] == [sample.labels["alertstate"] for sample in answers[-1]]
+
+
+@pytest.mark.parametrize(("again", "incident"), [(420, "first"), (450, "2")])
+def test_an_incident_keeps_its_number_while_a_restarted_alertmanager_holds_notifications(promtool, again, incident):
+    """It starts at 340 s. It would send the end of the first incident and the start of the second in any order."""
+    started = {'process_start_time_seconds{job="alertmanager"}': "-999x67 340x60"}
+
+    seen = labels_seen(promtool, [(200, 320), (again, 600)], [again + 60], more=started)
+
+    assert [[("firing", incident)]] == seen
 
 
 def test_a_condition_that_never_fires_is_no_incident(promtool):

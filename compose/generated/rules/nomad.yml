@@ -22,10 +22,11 @@ groups:
   interval: 5s
   rules:
 
-  # The number of an alert's current or next incident. 0.5 is added once the incident has fired. The five operands, in
+  # The number of an alert's current or next incident. 0.5 is added once the incident has fired. The six operands, in
   # order: 1. A firing alert gets the 0.5. 2. An alert that is back within group_interval keeps its number. 3. Every
-  # number stays for a minute after a gap in the evaluations. 4. The next number waits for repeat_interval. 5. The
-  # series ends with a 1, so its last sample is always right.
+  # number stays for a minute after a gap in the evaluations. 4. It also stays while a restarted Alertmanager holds its
+  # notifications. 5. The next number waits for repeat_interval. 6. The series ends with a 1, so its last sample is
+  # always right.
   - record: outrider:incident
     expr: |-
       (
@@ -42,6 +43,10 @@ groups:
       or (
         last_over_time(outrider:incident{cluster=~"demo|"}[4h])
         unless on () present_over_time(outrider:servers_expected{cluster="demo"}[1m5s] offset 1m)
+      )
+      or (
+        last_over_time(outrider:incident{cluster=~"demo|"}[4h])
+        and on () time() - process_start_time_seconds{job="alertmanager"} < 90
       )
       or ceil(outrider:incident{cluster=~"demo|"}) > min_over_time(outrider:incident{cluster=~"demo|"}[4h])
       or clamp_max(outrider:incident{cluster=~"demo|"} > 1, 1)

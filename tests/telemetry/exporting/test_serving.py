@@ -352,6 +352,29 @@ def test_a_job_with_a_page_of_its_own_does_not_join_a_list():
     assert {("web", "g"): "", ("web", "db"): ""} | {(name, "g"): "yes" for name in names} == together
 
 
+@pytest.mark.parametrize(("earlier", "quiet", "alone"), [(1, 100, 1), (1, 300, 0), (10, 100, 10), (11, 100, 0)])
+def test_a_job_whose_own_page_has_just_ended_stays_out_of_the_list(earlier, quiet, alone):
+    """The end of that page may arrive late, and would be the last word about the job. Too many such jobs are a list."""
+    life = Life()
+    names = [f"job-{number}" for number in range(22)]
+    for name in names:
+        life.job(name=name)
+        life.allocation(1.0, "running", name=name, job=name)
+    for place, name in enumerate(names[:earlier]):
+        life.allocation(100.0 + 40 * place, "failed", name=name, job=name)
+    life.workload.samples(START + 600.0)
+    for name in names[:earlier]:
+        life.allocation(601.0, "running", name=f"{name}-b", job=name)
+    life.workload.samples(START + 640.0)
+    for place, name in enumerate(names):
+        life.allocation(640.0 + quiet, "failed", name=f"{name}-b" if place < earlier else name, job=name)
+
+    samples = life.workload.samples(START + 671.0 + quiet)
+
+    together = {labels[1]: labels[3] for metric, value, labels in samples if metric is series.DOWN and value}
+    assert dict.fromkeys(names, "yes") | dict.fromkeys(names[:alone], "") == together
+
+
 def test_a_group_that_first_becomes_healthy_after_a_crash_loop_is_not_paged():
     """Nomad's word that it is healthy is about the present run."""
     stage = Stage(restart_delay=15, lifetime=1)
