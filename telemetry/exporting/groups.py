@@ -369,11 +369,19 @@ def _wanted_since(members: Sequence[Member], now: float) -> float:
 
     A sidecar that keeps failing usually ends its allocation: by Nomad's defaults, after about 35 s.
     """
-    wanted = union(span for each in members if each.desired == "run" for span in each.spans)
+    # Nomad stops a failed allocation when it replaces it, but its client had reported its times before.
+    trusted = (each for each in members if each.desired == "run" or each.client_status == "failed")
+    wanted = union(span for each in trusted for span in each.spans)
     if not wanted or wanted[-1].end <= now:
         return OPEN
-    failures = (each.failures[-1].at / NANOSECONDS if each.failures else 0.0 for each in members if each.serves)
+    failures = (_last_sidecar_failure(each) for each in members if each.serves)
     return max(wanted[-1].start, min([*failures, wanted[-1].start + SIDECAR_SECONDS]))
+
+
+def _last_sidecar_failure(member: Member) -> float:
+    """Return when a task last failed beside the present run of the main tasks; 0 if none has."""
+    failed_at = member.failures[-1].at / NANOSECONDS if member.failures else 0.0
+    return failed_at if member.dead_sidecars or failed_at >= member.standing.started_at else 0.0
 
 
 def _recovered_since(members: Sequence[Member]) -> float:

@@ -70,7 +70,8 @@ class Checks:
         found = {key: since for key, since in self.failing_before.items() if key[0] in members}
         for service in self.failing(members).keys() & self.ever_passed:
             for (name, _), results in self._results.items():
-                found |= {(name, service): start for start, end in results.failing.get(service, ()) if end == OPEN}
+                if (spans := results.failing.get(service)) and spans[-1].end == OPEN:
+                    found[name, service] = spans[-1].start
         return found
 
     def specify(self, services: tuple[Service, ...]) -> None:

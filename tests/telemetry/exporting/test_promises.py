@@ -162,9 +162,12 @@ def disturb(random, nomad, watcher, truth, kinds=KINDS):
         case "deploy" | "drain" if nomad.wanted and not nomad.is_stopped:
             nomad.start_seconds = random.choice((1, 1, 70, NEVER))
             nomad.has_room = kind == "deploy" or random.random() < 0.7
-            # A group that broke within seconds may still be taken for healthy.
-            truth.replaced = now if now - truth.served < 6 else truth.replaced
-            truth.was_healthy = truth.streak >= 36 and not nomad.is_unknown
+            # A group may still be taken for healthy if it broke within seconds, or if nobody reads its check.
+            is_unread = nomad.has_check and not watcher.sees
+            truth.replaced = now if now - truth.served < 6 or is_unread else truth.replaced
+            # A lost allocation is dated back by 15 s, which can leave a gap before the start of another.
+            is_calm = nomad.lifetime == NEVER and now - truth.lost >= 36
+            truth.was_healthy = truth.streak >= 36 and not nomad.is_unknown and is_calm
             nomad.replace(is_drain=kind == "drain")
         case "lose" if one:
             nomad.lose(one)
@@ -231,6 +234,12 @@ def test_every_page_is_true(part):
     judged = sum((live_through(seed) for seed in range(part, SEEDS, 3)), Counter())
 
     assert min(judged["pages"], judged["ends"]) >= SEEDS // 6
+
+
+@pytest.mark.parametrize("seed", [1074, 1075, 1091, 1452])
+def test_a_page_ends_when_allocations_that_keep_crashing_serve_in_turns(seed):
+    """The group serves without a break, although no allocation runs for 30 s."""
+    assert live_through(seed)["ends"]
 
 
 def verdict(said):
