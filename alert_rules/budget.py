@@ -32,6 +32,9 @@ FORMING_SECONDS = 120.0
 LINGER_SECONDS = 60.0
 """How long a real Nomad goes on exporting a series that is no longer updated."""
 
+APART_SECONDS = 15.0
+"""How far apart the samples of one scrape can arrive: remote write sends them in shards, each of which waits up to 5 s."""
+
 LEASE_SECONDS = 1.0
 """How long a leader without a quorum may go on counting, its lease of 0.5 s at raft_multiplier 1 and a margin."""
 

@@ -67,6 +67,9 @@ UNSYNCED_AGENTS, VERSIONS = "{{ unsynced agents }}", "{{ versions }}"
 GONE_SERVERS, UNHEARD_SERVERS = "{{ gone servers }}", "{{ unheard servers }}"
 """Stand for the servers that do not answer, and for those that are down or have no leader, a sentence each."""
 
+SILENT_SERVERS = "{{ silent servers }}"
+"""Stands for one sentence that lists the servers that do not answer `outrider serve`."""
+
 _UNSCRAPED_SERVERS = "{{ unscraped servers }}"
 _REGION = (CLUSTER, REGION)
 _EXPORTER = (*_REGION, INSTANCE)
@@ -138,6 +141,12 @@ _DETAILS = {
     ),
     _UNSCRAPED_SERVERS: _Detail(
         "outrider:server_up{@} == 0", _REGION, "Server {{ .Labels.instance }} does not answer. ", "servers"
+    ),
+    SILENT_SERVERS: _Detail(
+        f"topk(1, timestamp({verdicts.SERVERS_SILENT.name}{{@}}))",
+        _REGION,
+        "{{ with .Labels.servers }}Unreachable servers: {{ . }}.{{ end }}",
+        "servers that do not answer",
     ),
     UNHEARD_SERVERS: _Detail(
         "outrider:server_up{@} unless outrider:leader_heard{@}",

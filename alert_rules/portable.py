@@ -11,6 +11,7 @@ from dataclasses import replace
 
 from alert_rules import budget
 from alert_rules.alerts import SPECS, jobs
+from alert_rules.backend import Kind
 from alert_rules.owners import without_details
 from alert_rules.promql import resolve
 from alert_rules.recording.rules import own
@@ -19,7 +20,7 @@ from alert_rules.recording.slow import SLOW_SECONDS
 from alert_rules.rewriting import has_range_below, inlined, widened, without
 from alert_rules.rule_types import AlertRule, RecordingRule
 from alert_rules.settings import Choice, RuleSettings, Severity
-from alert_rules.spec import AlertSpec
+from alert_rules.spec import AlertSpec, Carried
 from telemetry.catalogue import verdicts
 from telemetry.scrape.duration import format_duration
 
@@ -40,8 +41,10 @@ _WHY = (
 _HOLD_SCRAPES = 3
 """The least hold of a warning. Targets are scraped at different moments, and a counter needs two samples to show growth."""
 
-_APART_SECONDS = 15.0
-"""How far apart the samples of one scrape can arrive: remote write sends them in shards, each of which waits up to 5 s."""
+_WHY_CARRIED = (
+    "The outer lines put `{label}` into `__name__` for the description. The ruler drops `__name__` from the alert, so a"
+    " new value does not start a new alert."
+)
 
 _VERDICT = re.compile(r"outrider_verdict_\w+")
 
@@ -60,12 +63,28 @@ def _adapted(spec: AlertSpec, settings: RuleSettings) -> AlertSpec:
     if settings.backend.remote_write and spec.alert in _EXPECT_FAILED_SCRAPES:
         causes.append("NomadQuorumLost")
     spec = replace(spec.on_verdicts(), silenced_by=tuple(causes), why=_WHY if spec.verdict else spec.why)
+    # Grafana is not known to drop `__name__`.
+    if spec.carried and settings.is_portable and settings.backend.kind is not Kind.GRAFANA:
+        spec = _carrying(spec, spec.carried)
     if not spec.hold_seconds or spec.severity is Severity.CRITICAL or _VERDICT.search(spec.expr):
         return spec
     times = settings.times
     # A window is empty until the first samples are older than the delay.
     start = times.delay_seconds if spec.onset is budget.WINDOW else 0.0
     return replace(spec, hold_seconds=max(spec.hold_seconds, _HOLD_SCRAPES * times.scrape_interval_seconds + start))
+
+
+def _carrying(spec: AlertSpec, detail: Carried) -> AlertSpec:
+    """Return *spec* with *detail* in `__name__`, the one label that a template sees and that is no part of the alert."""
+    newest = f"topk by ({detail.on}) (1, timestamp({detail.series}) or 0 * ({detail.always}))"
+    joined = f"({spec.expr}) * on ({detail.on}) group_left ({detail.label}) ({newest} >= bool 0)"
+    said = f'{{{{ with index $labels "__name__" }}}}{detail.said}{{{{ end }}}}'
+    return replace(
+        spec,
+        expr=f'max by (__name__, {detail.by}) (label_replace({joined}, "__name__", "$1", "{detail.label}", "(.+)"))',
+        description=spec.description.replace(detail.word, said),
+        why=f"{spec.why} {_WHY_CARRIED.format(label=detail.label)}",
+    )
 
 
 def recording_for(rules: Sequence[RecordingRule], settings: RuleSettings) -> list[RecordingRule]:
@@ -106,7 +125,7 @@ def portable(spec: AlertSpec, rule: AlertRule, recording: Sequence[RecordingRule
         rule = _kept(rule, max(budget.LINGER_SECONDS, 2 * settings.times.evaluation_interval_seconds))
     if spec.severity is Severity.CRITICAL:
         # On top, so that the page also outlasts the warnings that it inhibits and that are causes themselves.
-        rule = _kept(rule, rule.keep_firing_seconds + _APART_SECONDS)
+        rule = _kept(rule, rule.keep_firing_seconds + budget.APART_SECONDS)
     if spec.counts_events:
         rule = _unless_explained(rule, spec.silenced_by, settings.windows.events_seconds)
     # Inputs of different age can disagree for as long as the oldest lags.

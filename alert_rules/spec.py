@@ -102,6 +102,23 @@ class VerdictForm:
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
+class Carried:
+    """A detail of the description that the portable form gets from its expression, because it has no `query`.
+
+    *said* replaces *word*, with *label* of the newest *series* as `.`. *by* lists the alert's labels, and *on* those that
+    the series shares. *always* must have a series for every alert: an alert without one would not fire.
+    """
+
+    word: str
+    series: str
+    label: str
+    on: str
+    by: str
+    always: str
+    said: str = "{{ . }}"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
 class AlertSpec:
     """One alert as it ships.
 
@@ -152,6 +169,7 @@ class AlertSpec:
     works_with_exporter: bool = False
     is_owned: bool = False
     is_portable: bool = False
+    carried: Carried | None = None
     is_about_serve: bool = False
     needs_client_targets: bool = False
     dashboard: View = CLUSTER
@@ -261,7 +279,7 @@ def standard(settings: RuleSettings) -> dict[str, str]:
 
     `$window`: at least four scrapes. `$bridge`: across one that failed. `$scrape` and `$fine`: the interval and a fifth
     of it. `$index_age`: as old as an index can look. `$restart`: longer than a restart is seen. `$forming`: until a new
-    region has a leader. `$turn`: until what two servers do at once is seen.
+    region has a leader. `$turn`: until what two servers do at once is seen. `$seen`: until the rules have seen a sample.
     `$mean`, `$recent` and `$events`: the windows. `$scrape_seconds`, `$window_seconds` and `$alertmanagers` are plain
     numbers. `$clusters`: 1 for each cluster.
     """
@@ -282,6 +300,7 @@ def standard(settings: RuleSettings) -> dict[str, str]:
         "index_age": format_duration(_INDEX_SECONDS + 2 * times.scrape_interval_seconds),
         "restart": format_duration(budget.restart_seconds(times)),
         "forming": format_duration(budget.FORMING_SECONDS),
+        "seen": format_duration(times.evaluation_interval_seconds + budget.APART_SECONDS),
         "turn": format_duration(budget.turn_seconds(times)),
     }
 

@@ -23,6 +23,20 @@ def last_known(series: str) -> str:
     return f"({recent(series)} or {recent(series, _PAGE_MEMORY)})"
 
 
+def until_led(series: str) -> str:
+    """Return the regions whose verdict about the leader says yes, until the exporter sees a leader again.
+
+    The exporter holds a verdict for slow scrapers. Once the rules have seen the verdict, a count of the failures tolerated
+    in the same scrape ends it. An older count does not: its staleness marker may be lost.
+    """
+    return f"""(
+      {last_known(series)} == 1
+      unless on (cluster, region) (
+        timestamp(outrider_verdict_failures_tolerated) >= timestamp({series}) and {series} offset $seen == 1
+      )
+    )"""
+
+
 def warned(series: str, subject: str = "") -> str:
     """Return the verdicts that say yes, for a warning. The label *subject* becomes `instance`."""
     last = f"last_over_time({series}[{_WARNING_MEMORY}])"

@@ -113,7 +113,10 @@ def _routes(settings: RuleSettings, receiver: Receiver, prefix: str) -> Iterator
         route: dict[str, Any] = {"receiver": _target(receiver, prefix), "matchers": matchers, "continue": True}
         # group_wait gives a cause the time to inhibit its consequences, and a lost quorum has no cause among the alerts.
         at_once = {"matchers": [equal("alertname", "NomadQuorumLost")], "group_wait": "0s"}
-        children = [*_job_routes(settings, receiver), at_once]
+        no_leader = {"matchers": [equal("alertname", "NomadNoLeader")]}
+        # The rules keep these two pages open for a minute after the outage. "Resolved" should not wait another minute.
+        of_leader = (each | {"group_interval": _interval(settings)} for each in (at_once, no_leader))
+        children = [*_job_routes(settings, receiver), *of_leader]
         if mute:
             for each in (route, *children):  # A route inherits its receiver, but no mute times.
                 each["mute_time_intervals"] = [prefix + name for name in mute]
@@ -134,7 +137,7 @@ def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str
 
 
 def _interval(settings: RuleSettings) -> str:
-    """Return the group_interval of a route about jobs."""
+    """Return the group_interval of a route about jobs or the leader."""
     longest = _PAIR_INTERVAL_SECONDS if settings.alertmanagers > 1 else _JOB_INTERVAL_SECONDS
     return format_duration(min(longest, settings.times.group_interval_seconds))
 

@@ -27,7 +27,7 @@ from alert_rules.owners import (
 from alert_rules.recording.evidence import current
 from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
-from alert_rules.spec import NOT_SCHEDULING, AlertSpec, Number
+from alert_rules.spec import NOT_SCHEDULING, AlertSpec, Carried, Number
 from alert_rules.views import JOB, JOBS, Also
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.owner import DOWN_AFTER_SECONDS
@@ -122,8 +122,18 @@ DOWN = AlertSpec(
     )
     and on ({OF_A_GROUP}) $outage_in_newest_view == 1
     or on ({OF_A_GROUP})
-    max by ({OF_A_GROUP}, together) {current("outrider_job_down")} > 0
+    max by ({OF_A_GROUP}, together) (
+      {current("outrider_job_down")} unless last_over_time(outrider_job_paged_seconds[$window]) == 0
+    ) > 0
     """,
+    carried=Carried(
+        word=CAUSE,
+        series="outrider_job_state_seconds",
+        label="cause",
+        on="cluster, region, namespace, exported_job, task_group",
+        by=f"{OF_A_GROUP}, together",
+        always="last_over_time(outrider_job_paged_seconds[$memory]) or outrider_job_down",
+    ),
     parts=(
         Part(
             "outage_in_newest_view",

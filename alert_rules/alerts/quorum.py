@@ -7,12 +7,12 @@ agree. The expected number of servers comes from the settings, because any measu
 from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.groups import Group
-from alert_rules.owners import GONE_SERVERS, UNHEARD_SERVERS
+from alert_rules.owners import GONE_SERVERS, SILENT_SERVERS, UNHEARD_SERVERS
 from alert_rules.recording.evidence import SCRAPED, UNCOUNTED_LEADER, current, nested
 from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
-from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, VerdictForm
-from alert_rules.verdicts import after, last_known, paged, recent, warned
+from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Carried, Context, Number, VerdictForm
+from alert_rules.verdicts import after, paged, recent, until_led, warned
 from alert_rules.views import CLUSTER, FLEET, RAFT, TELEMETRY, Also, On
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
@@ -94,7 +94,7 @@ QUORUM_LOST = AlertSpec(
     # If every host is off, the exporter cannot tell that from its own isolation. The scrapers are the second witness.
     verdict=VerdictForm(
         expr=f"""
-          {last_known("outrider_verdict_quorum_lost")} == 1
+          {until_led("outrider_verdict_quorum_lost")}
         or
           (
             {recent("outrider_verdict_unknown")} == 1
@@ -105,10 +105,19 @@ QUORUM_LOST = AlertSpec(
         """,
         onset=_verdict_on_leader,
         description=f"""
-        Start the servers that are down, or restore the network to them. A majority of the servers is unreachable, and
-        no agent reports a leader. `outrider why` names the servers. If the servers are healthy, find out why their
-        metrics are missing. {_WITHOUT_QUORUM}
+        Start the servers that are down, or restore the network to them. {SILENT_SERVERS} A majority of the servers is
+        unreachable, and no agent reports a leader. If the servers are healthy, find out why their metrics are missing.
+        {_WITHOUT_QUORUM}
         """,
+    ),
+    carried=Carried(
+        word=SILENT_SERVERS,
+        series="outrider_verdict_servers_silent",
+        label="servers",
+        on="cluster, region",
+        by="cluster, region",
+        always="present_over_time(outrider_verdict_unknown[1d])",
+        said="Unreachable servers: {{ . }}.",
     ),
     onset=_outage,
     hold_why="The exporter and the expression have already waited.",
@@ -164,7 +173,7 @@ NO_LEADER = AlertSpec(
         ),
         _by_verdict("no_leader", "NomadNoLeader"),
     ),
-    verdict=VerdictForm(expr=f"{last_known('outrider_verdict_no_leader')} == 1", onset=_verdict_on_leader),
+    verdict=VerdictForm(expr=until_led("outrider_verdict_no_leader"), onset=_verdict_on_leader),
     onset=_leaderless,
     hold_seconds=5.0,
     hold_why="Two evaluations. Together with `patience` this is longer than a failover, which takes Nomad 2 to 4 s.",

@@ -48,6 +48,10 @@ route:
     - matchers:
       - alertname="NomadQuorumLost"
       group_wait: 0s
+      group_interval: 10s
+    - matchers:
+      - alertname="NomadNoLeader"
+      group_interval: 10s
 receivers:
 - name: nobody
 - name: screen
@@ -272,5 +276,5 @@ inhibit_rules:
   - exported_job
   - disk
 time_intervals:
-- name: outrider/demo/built-f55e0db4
+- name: outrider/demo/built-5312230f
   time_intervals: []

@@ -42,6 +42,13 @@ SERVER_DOWN = _known(
     Unit.BOOLEAN,
     labels=("server",),
 )
+SERVERS_SILENT = _known(
+    "outrider_verdict_servers_silent",
+    "Servers that do not answer the exporter now. `servers` lists their names, for the text of a page.",
+    Unit.COUNT,
+    labels=("servers",),
+    present=Presence.ALWAYS,
+)
 CLIENT_DOWN = _known(
     "outrider_verdict_client_down",
     "1 while Nomad lists this client as down or disconnected, even if its agent runs. Then 0 for a few minutes, and absent.",

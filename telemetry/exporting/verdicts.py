@@ -33,6 +33,8 @@ GAP_SECONDS = 5.0
 
 CLIENTS_MAX = 1_000
 """Clients that are named, so that no cluster can make series without bound."""
+NAMES_MAX = 9
+"""Servers that one label lists. VictoriaMetrics and Mimir limit the length of a label."""
 
 _SMALL = 2
 
@@ -123,6 +125,7 @@ class Verdicts:
         self._voters = 0
         self._answered: set[str] = set()
         self._missing: set[str] = set()
+        self._silent: list[str] = []
 
     def judge_servers(self, evidence: Evidence, now: float) -> None:
         """Take in the latest answers."""
@@ -161,6 +164,7 @@ class Verdicts:
             if (value := verdict.value(now, hold_seconds)) is not None:
                 yield Sampled(metric, value, labels)
         yield Sampled(series.UNKNOWN, self.unknown.value(now, hold_seconds) or 0.0)
+        yield Sampled(series.SERVERS_SILENT, float(len(self._silent)), (", ".join(self._silent[:NAMES_MAX]),))
         if self._tolerated is not None:
             yield Sampled(series.FAILURES_TOLERATED, float(self._tolerated))
         if self._nodes is not None:
@@ -204,7 +208,7 @@ class Verdicts:
         missing = {name for name, answer in answers.items() if answer in {Answer.REFUSED, Answer.SILENT}}
         if missing and missing.isdisjoint(self._missing):
             self._at_risk.wait_again()  # A rolling restart has reached the next server.
-        self._missing = missing or self._missing
+        self._missing, self._silent = missing or self._missing, sorted(missing)
         at_risk = None if self._tolerated is None else self._tolerated == 0 and tally.expected > _SMALL
         self._at_risk.observe(at_risk, now, RESTART_SECONDS + (REMOVAL_SECONDS if tally.expected > _SMALL + 1 else 0.0))
 

@@ -38,14 +38,15 @@ def job(name, group="web", status="firing", cause="Exit code 1.", **labels):
 
 def job_routes(settings):
     """Return the routes about jobs below that of the first receiver."""
-    return alertmanager_config(settings)["route"]["routes"][1]["routes"][:-1]
+    return alertmanager_config(settings)["route"]["routes"][1]["routes"][:-2]
 
 
 def test_a_lost_quorum_is_notified_at_once():
-    """No alert inhibits it, so group_wait would only delay the page."""
-    route = alertmanager_config(replace(NONE, receivers=(hook("ops"),)))["route"]["routes"][1]["routes"][-1]
+    """No alert inhibits it, so group_wait would only delay the page. The end of either page does not wait a minute."""
+    lost, no_leader = alertmanager_config(replace(NONE, receivers=(hook("ops"),)))["route"]["routes"][1]["routes"][-2:]
 
-    assert {"matchers": ['alertname="NomadQuorumLost"'], "group_wait": "0s"} == route
+    assert {"matchers": ['alertname="NomadQuorumLost"'], "group_wait": "0s", "group_interval": "10s"} == lost
+    assert {"matchers": ['alertname="NomadNoLeader"'], "group_interval": "10s"} == no_leader
     assert () == silenced_by("NomadQuorumLost")
 
 
@@ -86,7 +87,7 @@ def test_mute_times_hold_for_jobs_too():
     routes = alertmanager_config(SET_UPS["mute"][0])["route"]["routes"][1:]
 
     for route in routes:
-        assert 3 * [route.get("mute_time_intervals")] == [each.get("mute_time_intervals") for each in route["routes"]]
+        assert 4 * [route.get("mute_time_intervals")] == [each.get("mute_time_intervals") for each in route["routes"]]
 
 
 @pytest.mark.parametrize(

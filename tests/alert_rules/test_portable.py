@@ -150,6 +150,15 @@ def test_an_alert_that_kept_itself_open_remembers_its_event_for_a_day():
     assert "nomad_serf_member_failed[1d]" in rules(VICTORIA).alert("NomadRegionCutOff").expr
 
 
+@PORTABLE
+@pytest.mark.parametrize("alert", ["NomadJobDown", "NomadQuorumLost"])
+def test_a_page_carries_its_detail_except_on_grafana(text, alert):
+    """If a ruler keeps `__name__`, each new detail resolves the page and opens another."""
+    rule = rules(text).alert(alert)
+
+    assert [text != GRAFANA] * 2 == ["__name__" in rule.expr, "__name__" in rule.description]
+
+
 def test_a_hold_outlasts_three_scrapes():
     """With scrapes every minute, one failed scrape would fill a hold of a minute."""
     assert 180 == rules("scrape_interval: 1m").alert("OutriderExporterDown").hold_seconds

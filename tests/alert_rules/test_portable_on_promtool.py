@@ -7,7 +7,7 @@ import pytest
 
 from alert_rules.rule_set import rule_files
 from alert_rules.settings import ExpectedRegion
-from tests.alert_rules.asking import Question, ask
+from tests.alert_rules.asking import Question, ask, rules_in
 from tests.alert_rules.nomad_series import REGION, World
 from tests.alert_rules.test_portable import VICTORIA, settings
 from tests.tools import find_or_explain
@@ -17,6 +17,8 @@ STEP, FAULT, GAP, END = 5, 60, 100, 420
 EVERY = 10
 MOMENTS = range(0, END + 1, EVERY)
 LED_NO_MORE = World(seconds=END, leaders=((-600.0, "s1"), (FAULT, None)))
+PAGES = ("NomadQuorumLost", "NomadJobDown")
+CAUSES = ("Task app failed: exit code 1.", "Its client was lost.")
 GROUP = 'namespace="default",exported_job="web",task_group="g"'
 
 pytestmark = [pytest.mark.integration, pytest.mark.skipif(not PROMTOOLS, reason=ABSENT), pytest.mark.timeout(600)]
@@ -28,14 +30,15 @@ def of_serve(name, value, labels="", since=0):
     return {selector: [value(at) if at >= since else None for at in range(0, END + 1, STEP)]}
 
 
-def cluster(world=World(seconds=END), lost_at=END + 1):  # noqa: B008, it is frozen
+def cluster(world=World(seconds=END), lost_at=END + 1, led_at=END + 1, held=END):  # noqa: B008, it is frozen
     return (
         world.input_series()
         | of_serve("up", lambda _: 1)
         | of_serve("outrider_jobs_left_out", lambda _: 0)
         | of_serve("outrider_namespace_seen_seconds", float, 'namespace="default"')
         | of_serve("outrider_verdict_unknown", lambda _: 0)
-        | of_serve("outrider_verdict_quorum_lost", lambda at: at >= lost_at)
+        | of_serve("outrider_verdict_quorum_lost", lambda at: lost_at <= at < lost_at + held)
+        | silent(of_serve("outrider_verdict_failures_tolerated", lambda _: 1), lost_at - STEP, led_at)
     )
 
 
@@ -58,6 +61,13 @@ def silent(series, start, end=END + 1, only=("",)):
     }
 
 
+def causes():
+    """Return two causes of the outage, one after the other. The first one gets no staleness marker."""
+    first, second = (f'{GROUP},state="down",cause="{cause}"' for cause in CAUSES)
+    found = silent(of_serve("outrider_job_state_seconds", float, first, FAULT), GAP)
+    return found | of_serve("outrider_job_state_seconds", float, second, GAP)
+
+
 HISTORIES = {
     "healthy-gap": (silent(cluster(), GAP, GAP + 120), {}),
     "quorum-lost-gap": (
@@ -76,34 +86,81 @@ HISTORIES = {
 }
 """The samples, and every alert that fires with the time by which it does."""
 
+ENDING = {
+    "short-outage": (cluster(lost_at=FAULT, led_at=FAULT + 5, held=75), "NomadQuorumLost", FAULT + 20 + 75),
+    "outage": (cluster(lost_at=FAULT, led_at=FAULT + 40, held=75), "NomadQuorumLost", FAULT + 40 + 75),
+    "job-purged": (
+        cluster()
+        | silent(job_down(), GAP)
+        | of_serve("outrider_job_paged_seconds", lambda at: FAULT * (at < GAP), GROUP, FAULT),
+        "NomadJobDown",
+        GAP + 15,
+    ),
+}
+"""The samples, a page that begins at the fault, and when it ends."""
+
+DETAILED = {
+    "job-with-causes": cluster() | job_down() | causes(),
+    "named-servers": cluster(LED_NO_MORE, FAULT)
+    | of_serve("outrider_verdict_servers_silent", lambda _: 2, 'servers="s2, s3"', GAP),
+}
+
 
 @cache
-def firing():
-    """Return when each alert fires in each history. One Prometheus has them all, each in a region of its name."""
-    regions = tuple(ExpectedRegion(name=name, expected_servers=3) for name in HISTORIES)
+def answers():
+    """Return the firing alerts and the results of the pages' expressions. One Prometheus has each history as a region."""
+    histories = {name: each[0] for name, each in (HISTORIES | ENDING).items()} | DETAILED
+    regions = tuple(ExpectedRegion(name=name, expected_servers=3) for name in histories)
     series = {
         selector.replace(f'region="{REGION}"', f'region="{name}"'): " ".join(
             "_" if sample is None else f"{sample:.15g}" for sample in samples
         )
-        for name, (history, _) in HISTORIES.items()
+        for name, history in histories.items()
         for selector, samples in history.items()
     }
     files = list(rule_files(replace(settings(VICTORIA), regions=regions)).values())
-    asked = 'count by (alertname, region) (ALERTS{alertstate="firing", severity=~"critical|warning"})'
-    answers = ask(PROMTOOLS[0], files, series, STEP, [Question(asked, at) for at in MOMENTS], EVERY)
-    found = {name: {} for name in HISTORIES}
-    for at, samples in zip(MOMENTS, answers, strict=True):
-        for sample in samples:
-            found[sample.labels["region"]].setdefault(sample.labels["alertname"], []).append(at)
+    pages = " or ".join(f"({rule['expr']})" for rule in rules_in(files[0]) if rule.get("alert") in PAGES)
+    asked = ('ALERTS{alertstate="firing", severity=~"critical|warning"}', pages)
+    found = ask(PROMTOOLS[0], files, series, STEP, [Question(expr, at) for at in MOMENTS for expr in asked], EVERY)
+    return dict(zip(MOMENTS, found[::2], strict=True)), dict(zip(MOMENTS, found[1::2], strict=True))
+
+
+def of_region(samples, name):
+    """Return the time and the labels of each sample of a history."""
+    return [(at, each.labels) for at, found in samples.items() for each in found if each.labels["region"] == name]
+
+
+def firing(name):
+    """Return when each alert fires in a history."""
+    found = {}
+    for at, labels in of_region(answers()[0], name):
+        found.setdefault(labels["alertname"], []).append(at)
     return found
 
 
 @pytest.mark.parametrize("name", HISTORIES)
 def test_missing_samples_start_no_false_alert_and_resolve_none(name):
     """Each alert fires in time and stays to the end, and no other one fires."""
-    due, fired = HISTORIES[name][1], firing()[name]
+    due, fired = HISTORIES[name][1], firing(name)
 
     assert sorted(due) == sorted(fired)
     for alert, times in fired.items():
         assert times[0] <= due[alert]
         assert list(range(times[0], END + 1, EVERY)) == times
+
+
+@pytest.mark.parametrize("name", ENDING)
+def test_a_page_ends_when_the_exporter_reports_the_end(name):
+    """Neither a held verdict nor a sample without a staleness marker keeps it open."""
+    _, alert, end = ENDING[name]
+
+    assert {alert: list(range(FAULT, end, EVERY))} == firing(name)
+
+
+@pytest.mark.parametrize(("name", "before", "after"), [("job-with-causes", *CAUSES), ("named-servers", None, "s2, s3")])
+def test_a_page_gets_the_newest_detail_and_stays_the_same_alert(name, before, after):
+    """With other labels it would be a new alert, and the old one "resolved"."""
+    alerts, results = (of_region(each, name) for each in answers())
+
+    assert [(at, alerts[0][1]) for at in MOMENTS if at >= FAULT] == alerts
+    assert [before if at < GAP else after for at, _ in alerts] == [labels.get("__name__") for _, labels in results]

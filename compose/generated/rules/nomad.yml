@@ -3560,6 +3560,8 @@ groups:
       or on (cluster, region, namespace, exported_job, task_group, team, severity, runbook) max by (cluster, region, namespace, exported_job, task_group, team, severity, runbook, together) (
         outrider_job_down{cluster="demo"}
         and present_over_time(outrider_job_down{cluster="demo"}[22s])
+        unless last_over_time(outrider_job_paged_seconds{cluster="demo"}[22s])
+          == 0
       ) > 0
     labels:
       severity: '{{ with $labels.severity }}{{ . }}{{ else }}critical{{ end }}'

@@ -124,6 +124,14 @@ _PAGES = (
         silent=(265, 495),
     ),
     _down(
+        "the exporter reports the end, and the last sample of the outage is not marked stale",
+        _sees((0, _END)),
+        {selector: values.replace("stale", "_") for selector, values in _page(100, 200, 100).items()},
+        _ended(200, 400),
+        open_at=(195,),
+        silent=(200, 205),
+    ),
+    _down(
         "an older exporter's last sample is not marked stale",
         {
             selector: values.replace("stale", "_")

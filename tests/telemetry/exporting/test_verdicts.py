@@ -48,6 +48,14 @@ class Region:
         return tuple(self.value(metric) for metric in PAGES)
 
 
+def test_one_series_lists_the_servers_that_do_not_answer():
+    """It stays while all answer, so that its newest sample never names the servers of an earlier outage."""
+    region = Region().see("LLL")
+
+    assert {("s2, s3",): 2} == region.see("nr-").of(verdicts.SERVERS_SILENT)
+    assert {("",): 0} == region.see("LLL").of(verdicts.SERVERS_SILENT)
+
+
 def node(name, status, *, created=1, eligibility="eligible"):
     return {
         "ID": f"{name}-{created}",
