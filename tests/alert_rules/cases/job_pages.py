@@ -132,6 +132,13 @@ _PAGES = (
         silent=(200, 205),
     ),
     _down(
+        "another exporter has a newer view without the outage",
+        _sees((0, _END), instance="e2"),
+        _page(100, 400, 100, seen_until=200),
+        open_at=(205, 395),
+        silent=(405,),
+    ),
+    _down(
         "an older exporter's last sample is not marked stale",
         {
             selector: values.replace("stale", "_")
