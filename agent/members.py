@@ -13,7 +13,7 @@ from agent.gossip.bootstrap import RAFT_TAG
 from agent.gossip.members import MemberView, Status
 
 STATE_TAG = "state_vsn"
-"""Servers of release 0.1.0 lack this tag, and those with "2" cannot read compressed commands."""
+"""Servers of release 0.1.0 lack this tag. "3" also reads compressed commands, and "4" also stores job files."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +44,7 @@ def server_tags(peer: Peer, region: str, datacenter: str, version: str, expect: 
         "build": version,
         # Not in Nomad, where Raft uses the RPC port.
         RAFT_TAG: peer.raft_address,
-        STATE_TAG: "3",
+        STATE_TAG: "4",
     }
     if expect:
         tags["expect"] = str(expect)

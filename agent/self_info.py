@@ -51,6 +51,8 @@ def config_body(config: AgentConfig, version: str) -> dict[str, Any]:
             "Meta": dict(config.client.meta),
         },
         "Telemetry": _telemetry(config.telemetry),
+        # Without this, Nomad's commands print links to a web UI.
+        "UI": {"Enabled": False, "ShowCLIHints": False},
         "Version": {"Version": version, "VersionPrerelease": "", "VersionMetadata": ""},
     }
 

@@ -19,7 +19,7 @@ from agent.config.schema import AgentConfig
 from agent.consensus.codec import COMMAND_BYTES_MAX
 from agent.consensus.engine_parts import Timing
 from agent.consensus.replicator import Fsm, Observer, Peer, Replicator, ReplicatorStatus, Standing
-from agent.endpoints import scheduler, search, services
+from agent.endpoints import scaling, scheduler, search, services
 from agent.endpoints.acl import AclEndpoint
 from agent.endpoints.alloc import AllocEndpoint
 from agent.endpoints.children import ChildrenEndpoint
@@ -362,6 +362,7 @@ class ServerAgent:
             replicated=self.replicated,
             duties=self.duties,
             propose=self.propose,
+            all_store_sources=lambda: self._all_have(lambda version: version not in {None, "2", "3"}),
             status=self.replicator.status,
             server_addresses=self.servers,
             leads=self._surely_leads,
@@ -397,6 +398,7 @@ class ServerAgent:
             **scheduler.handlers(context),
             **VolumesEndpoint(context).handlers(),
             **services.handlers(context),
+            **scaling.handlers(context),
             **search.handlers(context),
             **SystemEndpoint(context).handlers(),
             **self._operator(context).handlers(),

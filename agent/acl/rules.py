@@ -117,6 +117,18 @@ def _listed_jobs(who: Principal, _: m.Request, answer: m.JobListResponse) -> m.J
     return replace(answer, jobs=[e if e.job.namespace in read else replace(e, job=_outline(e.job)) for e in seen])
 
 
+def _scaling(capability: str) -> Rule:
+    """Nomad shows a policy to whoever has the right in the request's namespace. Here the policy's namespace counts too."""
+
+    def allows(may: Callable[[str, str], bool], namespace: str) -> bool:
+        return may(namespace, capability) or (may(namespace, "list-jobs") and may(namespace, "read-job"))
+
+    return Rule(
+        lambda who, asked, _: allows(who.rights.may_list, asked.namespace),
+        _only("records", lambda who, each: allows(who.rights.may_in, each.namespace)),
+    )
+
+
 def _deployment(asked: r.Asked, state: State) -> Deployment | None:
     return state.get(Deployment, asked.key)
 
@@ -267,7 +279,7 @@ RULES: dict[m.Method[Any, Any], Rule] = {
     # jobs
     **_for(
         Rule(_here("read-job")), m.JOB_GET_JOB, m.JOB_SUMMARY, m.JOB_ALLOCATIONS, m.JOB_EVALUATIONS,
-        m.JOB_GET_JOB_VERSIONS, m.JOB_VALIDATE, r.JOB_DEPLOYMENTS, r.JOB_LATEST_DEPLOYMENT, r.JOB_SERVICES,
+        m.JOB_GET_JOB_VERSIONS, m.JOB_VALIDATE, r.JOB_DEPLOYMENTS, r.JOB_LATEST_DEPLOYMENT, r.JOB_SERVICES, r.JOB_SOURCE,
     ),
     m.JOB_LIST: Rule(lambda who, asked, _: who.rights.may_list(asked.namespace, "list-jobs"), _listed_jobs),
     m.JOB_SCALE_STATUS: Rule(_here("read-job-scaling"), lambda _, __, answer: replace(answer, job=answer.job and _outline(answer.job))),
@@ -288,6 +300,8 @@ RULES: dict[m.Method[Any, Any], Rule] = {
     m.EVAL_COUNT: _list(),
     m.EVAL_GET_EVAL: Rule(_on("read-job", lambda asked, state: state.eval(asked.eval_id))),
     m.EVAL_ALLOCATIONS: Rule(_on("read-job", lambda asked, state: state.eval(asked.eval_id)), _only("allocs", _reads)),
+    r.SCALING_LIST: _scaling("list-scaling-policies"),
+    r.SCALING_GET: _scaling("read-scaling-policy"),
     r.DEPLOYMENT_LIST: _list("records"),
     **_for(Rule(_on("read-job", _deployment)), r.DEPLOYMENT_GET, r.DEPLOYMENT_ALLOCATIONS),
     r.DEPLOYMENT_CHANGE: Rule(_changes_deployment),

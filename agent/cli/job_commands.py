@@ -1,5 +1,7 @@
 """`outrider job`: run, stop, inspect; the status is in job_status."""
 
+import json
+import shlex
 from collections.abc import Mapping
 from typing import Any
 
@@ -8,13 +10,13 @@ import click
 from agent.cli import deployment_commands, job_changes, job_children, job_file
 from agent.cli.dashes import DashedGroup
 from agent.cli.formats import NANOSECONDS, ago, unix_seconds
-from agent.cli.job_file import names_job_file, read_job
+from agent.cli.job_file import JOB_BYTES_MAX, names_job_file, read_submission
 from agent.cli.job_plan import plan
 from agent.cli.job_status import find_job, status
 from agent.cli.monitor import Monitor
-from agent.cli.session import World, job_path, show_json, told, uses_api
+from agent.cli.session import World, fail, job_path, show_json, told, uses_api
 from agent.model.base import nomad_name
-from telemetry.nomad_api import ApiFailure, NomadApi
+from telemetry.nomad_api import ApiError, ApiFailure, NomadApi
 from telemetry.terminal import printable, say, say_lines
 
 
@@ -46,8 +48,10 @@ def run(api: NomadApi, world: World, *, file: str, detach: bool, check_index: in
     The exit code is 2 if something could not be placed, and 1 after any other error.
     """
     asked = {nomad_name(name): options.pop(name) for name in ("preserve_counts", "preserve_resources", "eval_priority")}
-    spec = read_job(file, **options)
+    spec, submission = read_submission(file, **options)
     body: dict[str, Any] = {"Job": spec, **{name: value for name, value in asked.items() if value}}
+    if len(json.dumps([body, submission])) < JOB_BYTES_MAX - 1024:
+        body["Submission"] = submission
     if check_index is not None:
         body |= {"EnforceIndex": True, "JobModifyIndex": check_index}
     namespace = str(spec.get("Namespace") or api.settings.namespace or "default")
@@ -90,13 +94,44 @@ def stop(api: NomadApi, world: World, *, job_id: str, purge: bool, detach: bool,
 
 @job.command()
 @click.argument("job_id", metavar="JOB")
+@click.option("--version", type=int, metavar="N", help="Print this version instead of the newest.")
+@click.option("--json", "bare", is_flag=True, help='Print the job without {"Job": …} around it.')
+@click.option("--hcl", is_flag=True, help="Print the job file that was submitted.")
+@click.option("--with-vars", is_flag=True, help="With -hcl, also print the submitted variables to standard error.")
 @uses_api
-def inspect(api: NomadApi, _world: World, *, job_id: str) -> None:
-    """Print a job as JSON, which `job run -json` accepts."""
+def inspect(
+    api: NomadApi, _world: World, *, job_id: str, version: int | None, bare: bool, hcl: bool, with_vars: bool
+) -> None:
+    """Print a job as JSON, which `job run -json` accepts, or print its job file."""
+    if (hcl and bare) or (with_vars and not hcl):
+        fail("Use either -json, or -hcl with an optional -with-vars")
     found = find_job(api, job_id)
+    path, params = job_path(found["ID"]), {"namespace": found["Namespace"]}
     with told("Error inspecting job"):
-        value = api.get(job_path(found["ID"]), {"namespace": found["Namespace"]}).value
-    show_json({"Job": value})
+        if version is None:
+            value = api.get(path, params).value
+        else:
+            kept = {each["Version"]: each for each in api.get(f"{path}/versions", params).value["Versions"]}
+            value = kept.get(version) or fail(f"The job has no version {version}. Its versions are {sorted(kept)}.")
+        if hcl:
+            _show_source(api, f"{path}/submission", params | {"version": value["Version"]}, with_vars=with_vars)
+        else:
+            show_json(value if bare else {"Job": value})
+
+
+def _show_source(api: NomadApi, path: str, params: Mapping[str, Any], *, with_vars: bool) -> None:
+    try:
+        found = api.get(path, params).value
+    except ApiError as error:
+        if error.status != 404:
+            raise
+        fail(
+            f"No job file is stored for version {params['version']}. Without -hcl, this command prints the job as JSON."
+        )
+    click.echo(found["Source"].removesuffix("\n"))
+    if with_vars:
+        flags = (f"-var {shlex.quote(f'{name}={value}')}" for name, value in (found["VariableFlags"] or {}).items())
+        say_lines(f"Flags: {' '.join(flags) or 'none'}\nVariable files:\n{found['Variables'] or 'none'}", err=True)
 
 
 def _next_launch(api: NomadApi, world: World, spec: Mapping[str, Any], namespace: str) -> None:

@@ -18,6 +18,7 @@ JOB_BYTES_MAX = 4 * 1024 * 1024
 """As much as an agent accepts."""
 
 EXAMPLE = "example.nomad.hcl"
+_VARIABLE = "NOMAD_VAR_"
 
 
 def names_job_file(command: Callable[..., None]) -> Callable[..., None]:
@@ -71,19 +72,30 @@ def read_job(
     file: str, *, variables: tuple[str, ...], var_files: tuple[str, ...], as_json: bool, code: int = 1
 ) -> dict[str, Any]:
     """Return the job in *file*; ends with the place of what is wrong in it, and the exit code *code*."""
+    return read_submission(file, variables=variables, var_files=var_files, as_json=as_json, code=code)[0]
+
+
+def read_submission(
+    file: str, *, variables: tuple[str, ...], var_files: tuple[str, ...], as_json: bool, code: int = 1
+) -> tuple[dict[str, Any], dict[str, Any]]:
+    """As `read_job`, and also return the texts that the servers keep for `job inspect -hcl`."""
     # Late, because every other command does without the parser.
+    from agent.config.hcl_files import FILE_FUNCTIONS  # noqa: PLC0415
     from agent.config.jobspec import parse_job  # noqa: PLC0415
-    from agent.config.jobspec_variables import values_in  # noqa: PLC0415
+    from agent.config.jobspec_variables import Machine, values_in  # noqa: PLC0415
 
     name = "standard input" if file == "-" else file
     given: dict[str, str] = {}
+    inherited = {key.removeprefix(_VARIABLE): value for key, value in os.environ.items() if key.startswith(_VARIABLE)}
     try:
-        text = _text(file)
+        text, texts, flags = _text(file), {each: _text(each) for each in var_files}, _assignments(variables)
         for each in var_files:
-            given |= values_in(_text(each), each)
-        given |= _assignments(variables)
-        if not as_json or text.lstrip().startswith("{"):
-            return dict(parse_job(text, name, given))
+            given |= values_in(texts[each], each)
+        is_json = text.lstrip().startswith("{")
+        if is_json or not as_json:
+            job = parse_job(text, name, given | flags, Machine(FILE_FUNCTIONS, inherited))
+            submission = {"Source": text, "Format": "json" if is_json else "hcl2"}
+            return job, submission | {"VariableFlags": flags, "Variables": "\n".join(texts.values())}
     except ConfigError as error:
         fail(f"Error getting job struct: {error}", code)
     return fail(f"Error getting job struct: {name}: with -json the file must hold a JSON object", code)

@@ -10,8 +10,10 @@ import click
 
 from agent.cli.dashes import DashedGroup
 from agent.cli.formats import wall_time
-from agent.cli.session import World, fail, pairs, show, told, uses_api
+from agent.cli.session import World, fail, pairs, show, text_of, told, uses_api
 from agent.cli.tables import columns, key_values
+from agent.config.variable_spec import VariableSpec, parse_spec
+from agent.errors import ConfigError
 from telemetry.nomad_api import ApiError, NomadApi
 from telemetry.terminal import say
 
@@ -25,15 +27,38 @@ def var() -> None:
 
 
 @var.command()
-@click.argument("path")
-@click.argument("items", metavar="KEY=VALUE...", nargs=-1, required=True)
+@click.argument("path", metavar="[PATH] [@FILE]")
+@click.argument("items", metavar="[KEY=VALUE]...", nargs=-1)
 @click.option("--force", is_flag=True, help="Replace a variable that exists.")
+@click.option("--in", "form", type=click.Choice(["hcl", "json"]), help="The format of FILE. [hcl for *.hcl, else json]")
 @_CHECK
 @uses_api
 def put(
-    api: NomadApi, _world: World, *, path: str, items: tuple[str, ...], force: bool, check_index: int | None
+    api: NomadApi,
+    _world: World,
+    *,
+    path: str,
+    items: tuple[str, ...],
+    force: bool,
+    check_index: int | None,
+    form: str | None = None,
 ) -> None:
-    """Create a variable. A value @FILE is read from that file."""
+    """Create a variable from a specification in FILE, from KEY=VALUE items, or from both.
+
+    - in place of @FILE reads standard input. A value @FILE is read from that file. KEY= removes an item of the
+    specification.
+    """
+    spec = VariableSpec()
+    if _names_file(path):
+        spec, path = _spec(path, form), ""
+    elif items and _names_file(items[0]):
+        spec, items = _spec(items[0], form), items[1:]
+    path, namespace = (path or spec.path).strip("/"), api.settings.namespace or spec.namespace or "default"
+    if not path or not (items or spec.items):
+        fail("A variable needs a path and at least one item: write PATH KEY=VALUE, or set path and items in @FILE")
+    # The index in a file belongs to the variable from which the file was made, not to a copy.
+    is_same = (path, namespace) == (spec.path.strip("/"), spec.namespace or "default")
+    index = spec.modify_index * is_same if check_index is None else check_index
     try:
         values = {
             key: Path(value[1:]).read_bytes().decode() if value.startswith("@") else value
@@ -41,8 +66,10 @@ def put(
         }
     except (OSError, UnicodeError) as error:
         fail(f"Error reading a value: {error}")
+    removed = {key for key, value in values.items() if not value and key in spec.items}
+    body = {"Items": {key: value for key, value in (spec.items | values).items() if key not in removed}}
     with _writing("Error creating variable"):
-        found = api.put(_path(path), {"Items": values}, {} if force else {"cas": check_index or 0}).value
+        found = api.put(_path(path), body, {"namespace": namespace} | ({} if force else {"cas": str(index)})).value
     say(f'Wrote variable "{path}" with modify index {found["ModifyIndex"]}')
 
 
@@ -100,6 +127,19 @@ def _writing(doing: str) -> Iterator[None]:
             if error.status != 409 or not error.body.startswith("{"):
                 raise
             fail(f"{doing}: it is locked, or not at the expected index. `var get` shows the value for -check-index")
+
+
+def _names_file(word: str) -> bool:
+    return word == "-" or word.startswith("@")
+
+
+def _spec(word: str, form: str | None) -> VariableSpec:
+    file = word.removeprefix("@")
+    is_json = form == "json" if form else not file.lower().endswith(".hcl")
+    try:
+        return parse_spec(text_of(file), "standard input" if file == "-" else file, is_json=is_json)
+    except ConfigError as error:
+        fail(f"Error reading the variable: {error}")
 
 
 def _path(path: str) -> str:

@@ -10,7 +10,7 @@ from typing import Any
 
 from agent.client.metadata import combined_metadata
 from agent.model.alloc import Allocation
-from agent.model.blocks import Parameterized, read
+from agent.model.blocks import Parameterized, ports_seen_by, read
 from agent.model.job import Task
 from agent.model.node import Node
 from telemetry.scrape.address import join_host_port
@@ -75,7 +75,7 @@ def task_env(
     if resources is not None:
         env["NOMAD_CPU_LIMIT"] = str(resources.cpu)
         env["NOMAD_MEMORY_LIMIT"] = str(resources.memory_mb)
-    for port in alloc.ports:
+    for port in ports_seen_by(task.name, job.group(alloc.task_group) if job else None, alloc.ports):
         address = join_host_port(port.host_ip, port.value)
         values = {
             "IP": port.host_ip, "HOST_IP": port.host_ip,

@@ -13,7 +13,7 @@ import msgspec
 from agent.client.environment import Words
 from agent.consul.registrar import CheckState
 from agent.model import blocks
-from agent.model.alloc import Allocation
+from agent.model.alloc import Allocation, PortMapping
 from agent.model.job import SECOND_NS, TaskGroup
 from agent.model.records import ServiceRegistration
 from agent.tasks import Tasks
@@ -47,14 +47,15 @@ def offers(alloc: Allocation, group: TaskGroup, datacenter: str, words_of: Calla
     found = []
     for task, written in blocks.services_of(group):
         service = blocks.read(blocks.Service, words_of(task).fill_all(msgspec.to_builtins(written)))
-        address, port = _place(alloc, service.port_label)
+        ports = blocks.ports_seen_by(task, group, alloc.ports)
+        address, port = _place(ports, service.port_label)
         registration = ServiceRegistration(
             id=f"_nomad-task-{alloc.id}-{task or f'group-{group.name}'}-{service.name}-{service.port_label}",
             namespace=alloc.namespace, service_name=service.name, node_id=alloc.node_id, datacenter=datacenter,
             job_id=alloc.job_id, alloc_id=alloc.id, address=service.address or address, port=port,
             tags=(service.canary_tags if alloc.canary else None) or service.tags or [],
         )  # fmt: skip
-        places = [(check, *_place(alloc, check.port_label or service.port_label)) for check in service.checks or ()]
+        places = [(check, *_place(ports, check.port_label or service.port_label)) for check in service.checks or ()]
         found.append(
             Offer(
                 task, registration, tuple((check, host or service.address, at) for check, host, at in places), service
@@ -63,8 +64,8 @@ def offers(alloc: Allocation, group: TaskGroup, datacenter: str, words_of: Calla
     return found
 
 
-def _place(alloc: Allocation, label: str) -> tuple[str, int]:
-    named = ((port.host_ip, port.value) for port in alloc.ports if port.label == label)
+def _place(ports: list[PortMapping], label: str) -> tuple[str, int]:
+    named = ((port.host_ip, port.value) for port in ports if port.label == label)
     return next(named, ("", int(label) if label.isdecimal() else 0))
 
 

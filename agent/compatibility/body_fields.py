@@ -65,7 +65,7 @@ TYPES = JOB_TYPES | {
     ),
     "JobRevertRequest": Names("JobID JobVersion EnforcePriorVersion"),
     "JobStabilityRequest": Names("JobID JobVersion Stable"),
-    "JobSubmission": Names("Source VariableFlags Variables", "Format"),
+    "JobSubmission": Names("Source Format VariableFlags Variables"),
     "JobValidateRequest": Names(_JOB),
     "JobsParseRequest": Names("JobHCL Variables Canonicalize"),
     "KeyringRequest": Names("Key"),

@@ -17,7 +17,7 @@ _WITHOUT_MORE = {
         job/:id/summary namespaces namespace/:id node/:id node/:id/allocations node/pools node/pool/:id
         operator/autopilot/configuration operator/autopilot/health operator/keyring/keys operator/raft/configuration
         operator/scheduler/configuration operator/snapshot regions services status/leader status/peers vars var/:id
-        volume/host/:id
+        volume/host/:id scaling/policy/:id
     """,
     "PUT": "job/:id/dispatch/payload job/:id/periodic/force node/:id/purge operator/snapshot system/gc",
     "DELETE": """
@@ -92,7 +92,7 @@ ROUTES = {
     "GET /v1/job/:id/allocations": Names("all"),
     # A purge removes the deployments of a job, so there are no older ones.
     "GET /v1/job/:id/deployments": Names(inert="all"),
-    "GET /v1/job/:id/submission": Names(inert="version"),
+    "GET /v1/job/:id/submission": Names("version"),
     "GET /v1/job/:id/versions": Names("diffs diff_version", refused="diff_tag"),
     "GET /v1/metrics": Names("format"),
     "GET /v1/nodes": Names("os resources"),
@@ -105,7 +105,7 @@ ROUTES = {
     "PUT /v1/operator/raft/transfer-leadership": Names("address id"),
     "PUT /v1/operator/scheduler/configuration": Names("cas", body="SchedulerConfiguration"),
     "GET /v1/plugins": Names(inert="type"),
-    "GET /v1/scaling/policies": Names(inert="job type"),
+    "GET /v1/scaling/policies": Names("job type"),
     "GET /v1/service/:id": Names(refused="choose"),
     "PUT /v1/var/:id": Names("cas lock-acquire lock-release lock-renew", body="VariableDecrypted"),
     "DELETE /v1/var/:id": Names("cas"),
@@ -129,7 +129,6 @@ REFUSED_ROUTES = {
     "registered and sticky volumes": "PUT volume/host/register, GET volumes/claims, DELETE volumes/claim/:id",
     "the commercial edition": "GET client/allocation/:id/pause, PUT client/allocation/:id/pause, "
     "PUT deployment/unblock/:id, GET operator/license, PUT operator/utilization",
-    "other": "GET client/allocation/:id/snapshot, GET jobs/statuses, PUT node/:id/evaluate, "
-    "GET operator/upgrade-check/:id, GET scaling/policy/:id",
+    "other": "GET client/allocation/:id/snapshot, GET jobs/statuses, PUT node/:id/evaluate, GET operator/upgrade-check/:id",
 }
 """By subject; the paths are below /v1."""

@@ -10,9 +10,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from agent.config.schema import AgentConfig, Ports
+from agent.config.sockaddr import Interface, fill
 from telemetry.scrape.address import join_host_port
-
-_TEMPLATE = re.compile(r'\{\{\s*(\w+)(?:\s+"([^"]*)")?\s*\}\}')
 
 
 @dataclass(frozen=True, slots=True)
@@ -25,6 +24,8 @@ class Host:
     hostname: str
     cpu_count: int
     interface_addresses: Callable[[], tuple[tuple[str, str], ...]]
+    describe: Callable[[str, str], Interface] = Interface
+    """Returns the details of one of those pairs."""
 
     def private_ip(self) -> str:
         """Return the first address for private use (RFC 6890) that other machines can use, or an empty string."""
@@ -44,34 +45,21 @@ class Host:
 
 
 def resolve_template(text: str, host: Host) -> str:
-    """Return *text* with {{ GetPrivateIP }}, {{ GetPublicIP }} and {{ GetInterfaceIP "eth0" }} filled in.
+    """Return *text* with its templates filled in, such as {{ GetPrivateIP }}.
 
-    Raises ValueError, with the remedy, for any other template and for one that finds nothing.
+    Raises ValueError, with the remedy, for a template that is invalid or finds nothing.
     """
     if "{{" not in text:
         return text
-    resolved = _TEMPLATE.sub(lambda found: _resolve_one(found[0], found[1], found[2] or "", host), text)
-    if "{{" in resolved:
-        raise ValueError(
-            f"the template {text} is not understood: use GetPrivateIP, GetPublicIP, "
-            'GetInterfaceIP "eth0", or write the address'
-        )
-    return resolved
-
-
-def _resolve_one(whole: str, function: str, argument: str, host: Host) -> str:
-    match function:
-        case "GetPrivateIP" if not argument:
-            found = host.private_ip()
-        case "GetPublicIP" if not argument:
-            found = host.public_ip()
-        case "GetInterfaceIP" if argument:
-            found = host.interface_ip(argument)
-        case _:
-            return whole
-    if not found:
-        raise ValueError(f"the template {whole} finds no address on this machine: write the address")
-    return found
+    interfaces = [host.describe(*each) for each in host.interface_addresses()]
+    try:
+        parts = list(fill(text, interfaces, {"GetPrivateIP": host.private_ip, "GetPublicIP": host.public_ip}))
+    except ValueError as error:
+        raise ValueError(f"the template {text} is not understood: {error}") from None
+    for written, filled in parts:
+        if written and not filled:
+            raise ValueError(f"the template {written} finds no address on this machine: write the address")
+    return "".join(filled for _, filled in parts)
 
 
 def split_host_port(text: str, default_port: int) -> tuple[str, int]:
@@ -109,7 +97,9 @@ def advertised(given: str, bound: str, port: int, host: Host, *, dev: bool) -> s
     Raises ValueError when that would be loopback outside of -dev, or when there is no address to choose.
     """
     if given:
-        name, its_port = split_host_port(resolve_template(given, host), port)
+        if " " in (found := resolve_template(given, host).strip()) and "{{" in given:
+            raise ValueError(f'the template {given} finds several addresses ({found}): end it with | attr "address"')
+        name, its_port = split_host_port(found, port)
         return join_host_port(name, its_port)
     try:
         ip = ipaddress.ip_address(bound)

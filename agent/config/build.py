@@ -96,6 +96,7 @@ def build(
     *source* names problems that belong to no line.
     """
     problems = Problems(settings, source)
+    settings = {path: _filled(path, setting, host, problems) for path, setting in settings.items()}
     ports = Ports(**_fields(settings, "ports.", _block(AGENT, "ports")))
     config = AgentConfig(
         hostname=host.hostname,
@@ -132,14 +133,40 @@ def build(
             f'client.options "{name}" is set: this restriction is not there yet; remove the key, '
             "or do without the raw_exec driver",
         )
-    if "{{" in config.client.network_interface:
-        problems.add(
-            "client.network_interface", "client.network_interface takes no template here: write a name such as eth0"
+    warnings = _warnings(config)
+    if _has_only_consul(config) and "consul." not in settings:
+        config = replace(config, consul=replace(config.consul, enabled=True))
+        warnings.append(
+            f"client.servers is empty, so this client looks for its servers in Consul at {config.consul.address}. "
+            "A server registers in Consul only if it has a consul block."
         )
     config = _with_addresses(config, settings, host, problems)
     if not problems.found:
         _check_relations(config, problems)
-    return config, problems.found, _warnings(config)
+    return config, problems.found, warnings
+
+
+def _filled(path: str, setting: Setting, host: Host, problems: Problems) -> Setting:
+    """Return *setting* with its address templates filled in, if it is one of those that name no listener."""
+    value = setting.value
+    try:
+        if path.endswith(("network_interface", ".interface", "consul.address")) and isinstance(value, str):
+            return replace(setting, value=resolve_template(value, host))
+        if path.endswith(("retry_join", "start_join", "client.servers")) and isinstance(value, tuple):
+            return replace(setting, value=tuple(resolve_template(each, host) for each in value))
+    except ValueError as error:
+        problems.add(path, f"{path}: {error}")
+    return setting
+
+
+def _has_only_consul(config: AgentConfig) -> bool:
+    """Return whether the agent is a client that has no other way to find a server."""
+    client = config.client
+    return client.enabled and not (config.server.enabled or client.servers or _lists_any(client.server_join))
+
+
+def _lists_any(join: ServerJoin) -> bool:
+    return bool(join.retry_join or join.start_join or join.srv_names)
 
 
 def without_effect(later: Mapping[str, Position], settings: Settings) -> dict[str, Position]:

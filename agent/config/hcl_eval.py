@@ -10,7 +10,7 @@ import itertools
 import math
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sized
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 
 from agent.config import hcl_ast as ast
 from agent.config.hcl_ast import HclError, Position
@@ -19,6 +19,7 @@ from agent.config.hcl_functions import (
     IMPURE,
     MAX_ITEMS,
     MAX_TEXT_CHARACTERS,
+    Function,
     Value,
     equal,
     to_bool,
@@ -113,6 +114,8 @@ class Scope:
     busy: list[str] = field(default_factory=list)
     loops: tuple[tuple[str, Value], ...] = ()
     effort: Effort = field(default_factory=Effort)
+    functions: Mapping[str, Function] = field(default_factory=dict)
+    """Further functions that this file may call."""
 
     def knows(self, name: str) -> bool:
         """Say whether *name* has a meaning here, rather than only on the client."""
@@ -120,7 +123,9 @@ class Scope:
 
     def inside(self, *loops: tuple[str, Value]) -> "Scope":
         """Return the scope of a loop's body, with further names."""
-        return Scope(self.variables, self.local, self.done, self.busy, (*self.loops, *loops), self.effort)
+        return Scope(
+            self.variables, self.local, self.done, self.busy, (*self.loops, *loops), self.effort, self.functions
+        )
 
 
 def evaluate(expression: ast.Expression, scope: Scope) -> Value:
@@ -302,9 +307,8 @@ def _local(name: str, position: Position, scope: Scope) -> Value:
         raise HclError(position, f"found a circle: {' → '.join((*scope.busy, name))}")
     scope.busy.append(name)
     expression = scope.local[name]
-    outside = Scope(scope.variables, scope.local, scope.done, scope.busy, (), scope.effort)
     try:
-        value = evaluate(expression, outside)
+        value = evaluate(expression, replace(scope, loops=()))
     finally:
         scope.busy.pop()
     scope.done[name] = value
@@ -432,7 +436,8 @@ def _call(call: ast.Call, scope: Scope) -> Value:
     """Call a function; try() and can() look at their arguments' errors, all others at their values."""
     if call.function in {"try", "can"}:
         return _try(call, scope)
-    function = FUNCTIONS.get(call.function) or pattern_function(call.function, scope.effort.matcher)
+    known = FUNCTIONS if call.function in FUNCTIONS else scope.functions
+    function = known.get(call.function) or pattern_function(call.function, scope.effort.matcher)
     if function is None:
         if reason := IMPURE.get(call.function):
             raise HclError(call.position, f"found {call.function}(), which {reason} and is not supported here")

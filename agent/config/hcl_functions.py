@@ -1,7 +1,7 @@
 """The functions that expressions in job files may call: strings, numbers, collections, conversions, hashes.
 
-All are pure. What needs a clock, randomness or a file (timestamp, uuidv4, file …) is refused by name, because the
-same job file must always mean the same job. `hcl_patterns` has the functions with regular expressions.
+All are pure. What needs a clock or randomness (timestamp, uuidv4 …) is refused by name, because the same job file must
+always mean the same job. `hcl_patterns` has the functions with regular expressions, and `hcl_files` those for files.
 Source: the function reference of Nomad's HCL2.
 """
 
@@ -25,7 +25,7 @@ _MAX_WIDTH = 1000  # of a %…d
 
 IMPURE = {
     **dict.fromkeys(
-        ("file", "fileexists", "fileset", "filebase64", "templatefile", "pathexpand", "abspath"), "reads files"
+        ("abspath", "basename", "dirname", "file", "filebase64", "fileexists", "fileset", "pathexpand"), "reads files"
     ),
     **dict.fromkeys(("timestamp", "timeadd", "formatdate"), "depends on the time"),
     **dict.fromkeys(("uuidv4", "uuid", "bcrypt", "rsadecrypt"), "depends on chance or secrets"),

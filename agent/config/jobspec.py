@@ -15,7 +15,7 @@ from agent.config.hcl_functions import Value, to_bool, to_number, to_text, type_
 from agent.config.hcl_lexer import MAX_SOURCE_CHARACTERS
 from agent.config.hcl_parser import body_of_object, parse
 from agent.config.jobspec_schema import JOB, FieldKind, Inner, JobBlock, Many
-from agent.config.jobspec_variables import build_scope
+from agent.config.jobspec_variables import Machine, build_scope
 from agent.config.units import parse_duration_nanoseconds
 
 MAX_DYNAMIC_BLOCKS = 1000
@@ -28,7 +28,7 @@ _SHORT_OPERANDS = ("version", "semver", "regexp", "set_contains", "set_contains_
 _SCALING_TYPES = {"cpu": "vertical_cpu", "mem": "vertical_mem"}
 
 
-def parse_job(text: str, filename: str, variables: Mapping[str, str]) -> Job:
+def parse_job(text: str, filename: str, variables: Mapping[str, str], machine: Machine | None = None) -> Job:
     """Return the value of "Job" in a request: CamelCase keys, durations in whole nanoseconds.
 
     *variables* are the values of `variable` blocks, as -var gives them. A text that begins with { is JSON, with the
@@ -38,7 +38,7 @@ def parse_job(text: str, filename: str, variables: Mapping[str, str]) -> Job:
     if stripped.startswith("{"):
         return _parse_json(text.removeprefix("\ufeff"), filename)
     body = parse(text, filename)
-    scope = build_scope(body, variables, filename)
+    scope = build_scope(body, variables, filename, machine)
     block = _job_block(body, filename)
     if len(block.labels) != 1:
         raise HclError(block.position, f'found {len(block.labels)} labels, expected job "name" {{ … }}')

@@ -5,17 +5,29 @@ Source: Nomad's reference of input variables; type constraints as in HCL2.
 
 import json
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field, replace
 
 from agent.config import hcl_ast as ast
 from agent.config.hcl_ast import HclError, Position
-from agent.config.hcl_eval import Effort, Scope, check_size, did_you_mean, evaluate
-from agent.config.hcl_functions import Value, to_bool, to_number, to_text, type_name
+from agent.config.hcl_eval import Scope, check_size, did_you_mean, evaluate
+from agent.config.hcl_functions import Function, Value, to_bool, to_number, to_text, type_name
 from agent.config.hcl_parser import parse, parse_expression
 
 _VARIABLE_KEYS = ("default", "description", "sensitive", "type")
 
 
-def build_scope(body: ast.Body, given: Mapping[str, str], filename: str) -> Scope:
+@dataclass(frozen=True, slots=True)
+class Machine:
+    """What a job file gets from the user's machine. An agent gives it nothing.
+
+    `variables` are the values of NOMAD_VAR_NAME by name. Given values override them, and undeclared ones are ignored.
+    """
+
+    functions: Mapping[str, Function] = field(default_factory=dict)
+    variables: Mapping[str, str] = field(default_factory=dict)
+
+
+def build_scope(body: ast.Body, given: Mapping[str, str], filename: str, machine: Machine | None = None) -> Scope:
     """Return the scope that a file's `variable`, `variables` and `locals` blocks make with the values *given*.
 
     Raises HclError for a value that does not fit, a variable without a value, and a value for no variable.
@@ -27,9 +39,10 @@ def build_scope(body: ast.Body, given: Mapping[str, str], filename: str) -> Scop
             raise HclError(
                 Position(filename), f'a value is given for the variable "{name}", which is not declared{hint}'
             )
-    effort = Effort()
-    values = {name: _value(name, block, given.get(name), Scope(effort=effort)) for name, block in declared.items()}
-    scope = Scope(variables=values, local=dict(_locals(body)), effort=effort)
+    machine = machine or Machine()
+    given, bare = {**machine.variables, **given}, Scope(functions=machine.functions)
+    values = {name: _value(name, block, given.get(name), bare) for name, block in declared.items()}
+    scope = replace(bare, variables=values, local=dict(_locals(body)))
     for name, block in declared.items():
         _validate(name, block, scope)
     return scope

@@ -4,6 +4,7 @@ Later ones win: scalars replace, blocks and maps merge, and lists replace or app
 the machine for its name, its interfaces and its cores.
 """
 
+import ipaddress
 import os
 import socket
 import ssl
@@ -16,11 +17,12 @@ from agent.config.addresses import Host, ServerAddress, client_servers, server_a
 from agent.config.build import build, without_effect
 from agent.config.hcl_ast import HclError, Position
 from agent.config.hcl_parser import Dialect, parse, parse_json_object
-from agent.config.reader import Problem, Reading, Setting, Value, nearest, read_body
+from agent.config.reader import Problem, Reading, Setting, Value, convert, nearest, read_body
 from agent.config.schema import AgentConfig
 from agent.config.schema_agent import AGENT, LOG_LEVELS
-from agent.config.schema_consul import ENVIRONMENT
-from agent.config.schema_keys import Merge
+from agent.config.schema_consul import CONSUL, ENVIRONMENT, TOKEN_FILE
+from agent.config.schema_keys import Key, Merge
+from agent.config.sockaddr import Interface
 from agent.errors import ConfigError
 from agent.tls.identity import TlsRole
 from telemetry.clock import SystemClock
@@ -132,12 +134,12 @@ def load(
     for file in files:
         reading.merge(_read_file(file))
     reading.merge(flag_reading)
-    for variable in ENVIRONMENT.keys() & {name for name, value in environ.items() if value}:
-        reading.settings.setdefault(f"consul.{ENVIRONMENT[variable]}", Setting(environ[variable], Position(variable)))
+    of_consul = _read_consul_variables(environ, reading)
     if reading.problems:
         raise _error(reading.problems)
     whole = Position(", ".join(map(str, files)) or "no configuration file")
     config, problems, warnings = build(reading.settings, host or this_host(), whole, dev=asked)
+    problems += of_consul if config.consul.enabled else []
     tls = None
     if config.tls.is_on and not problems:
         tls, problems, told_of_tls = _read_tls(config, reading.settings, whole)
@@ -146,7 +148,34 @@ def load(
         raise _error(problems)
     later = without_effect(reading.later, reading.settings)
     told = [_later_warning(later)] if later else []
+    if environ.get("CONSUL_HTTP_ADDR") and not config.consul.enabled:
+        told.append(
+            "CONSUL_HTTP_ADDR is set, but the agent does not use Consul. To use Consul, add the block consul {}."
+        )
     return LoadedConfig(config, files, (*told, *reading.ignored, *warnings), tls)
+
+
+def _read_consul_variables(environ: Mapping[str, str], reading: Reading) -> list[Problem]:
+    """Give the keys that the consul block leaves out the values of Consul's own variables; return their problems."""
+    values = {variable: environ[variable] for variable in ENVIRONMENT if environ.get(variable)}
+    problems = []
+    if (
+        (file := environ.get(TOKEN_FILE))
+        and "CONSUL_HTTP_TOKEN" not in values
+        and "consul.token" not in reading.settings
+    ):
+        try:
+            values["CONSUL_HTTP_TOKEN"] = Path(file).read_text("utf-8-sig").strip()
+        except (OSError, UnicodeError) as error:
+            problems.append(Problem(Position(TOKEN_FILE), f"cannot read the token: {error}."))
+    for variable, text in values.items():
+        key, place = CONSUL.find(ENVIRONMENT[variable]), Position(variable)
+        assert isinstance(key, Key)
+        try:
+            reading.settings.setdefault(f"consul.{key.name}", Setting(convert(text, key.kind), place))
+        except ValueError as error:
+            problems.append(Problem(place, f'"{text}": {error}.'))
+    return problems
 
 
 def _read_tls(
@@ -182,7 +211,19 @@ def _read_tls(
 
 def this_host() -> Host:
     """Return this machine's properties. Its interfaces are read only if an address depends on them."""
-    return Host(socket.gethostname(), os.cpu_count() or 1, _interface_addresses)
+    return Host(socket.gethostname(), os.cpu_count() or 1, _interface_addresses, _describe)
+
+
+def _describe(name: str, address: str) -> Interface:
+    import psutil  # noqa: PLC0415
+
+    masks = {each.address.partition("%")[0]: each.netmask for each in psutil.net_if_addrs().get(name, ())}
+    prefix = int(ipaddress.ip_address(mask)).bit_count() if (mask := masks.get(address)) else None
+    # An alias such as eth0:1 has the flags and the index of its device.
+    device = name.partition(":")[0]
+    stats, numbers = psutil.net_if_stats().get(device), {each: number for number, each in socket.if_nameindex()}
+    flags = frozenset(stats.flags.replace("pointopoint", "point-to-point").split(",") if stats else ())
+    return Interface(name, address, prefix, flags, device == _default_route_interface(), numbers.get(device, 0))
 
 
 def _interface_addresses() -> tuple[tuple[str, str], ...]:

@@ -19,7 +19,7 @@ _KEYS_WITHOUT_EFFECT = (
 
 CONSUL = BlockSpec(
     "consul",
-    "the Consul agent of this machine; without the block, Consul is not used",
+    "the Consul agent of this machine; without the block, only a client that lists no servers uses Consul",
     keys=(
         working("address", Kind.STRING, "host:port, a URL, or unix://PATH"),
         working("token", Kind.STRING, "Consul's ACL token"),
@@ -42,8 +42,11 @@ ENVIRONMENT = {
     "CONSUL_HTTP_ADDR": "address",
     "CONSUL_HTTP_TOKEN": "token",
     "CONSUL_HTTP_AUTH": "auth",
+    "CONSUL_HTTP_SSL": "ssl",
+    "CONSUL_HTTP_SSL_VERIFY": "verify_ssl",
     "CONSUL_CACERT": "ca_file",
     "CONSUL_CLIENT_CERT": "cert_file",
     "CONSUL_CLIENT_KEY": "key_file",
 }
 """Consul's own variables give the keys that the block leaves out."""
+TOKEN_FILE = "CONSUL_HTTP_TOKEN_FILE"  # noqa: S105 - a variable's name

@@ -62,6 +62,8 @@ class Context:
     datacenter: str
     config: AgentConfig = field(default_factory=AgentConfig)
     principals: Principals = field(default_factory=Principals)
+    all_store_sources: Callable[[], bool] = lambda: True
+    """Whether every server is new enough to store job files."""
 
     def who(self, request: Request) -> Principal:
         """Return the sender of *request*, who without ACLs may do everything; raises as `Principals.of`."""

@@ -17,13 +17,18 @@ from agent.model.command import DeregisterJob, RegisterJob
 from agent.model.evaluation import Evaluation, Trigger
 from agent.model.ids import derived_id
 from agent.model.job import Job
+from agent.model.records import JobSource
 from agent.rpc import methods as m
+from agent.rpc import records as r
 from agent.scheduler.versions import is_constraint
 from agent.state.fsm import NOT_UPGRADED
 from agent.state.store import State, Table
 
 CHECKED_IN_LOOP_BYTES_MAX = 32 * 1024
 """A larger job is checked in a thread: it takes milliseconds, in which no heartbeat is answered."""
+
+WITH_SOURCE_BYTES_MAX = 500_000
+"""A job and its file are one write, which has at most 512 KiB."""
 
 
 class JobEndpoint:
@@ -46,6 +51,7 @@ class JobEndpoint:
             m.JOB_GET_JOB_VERSIONS: self.versions,
             m.JOB_VALIDATE: self.validate,
             m.JOB_SCALE_STATUS: self.scale_status,
+            r.JOB_SOURCE: self.source,
         }
 
     async def register(self, request: m.JobRegisterRequest) -> m.JobRegisterResponse:
@@ -68,6 +74,7 @@ class JobEndpoint:
             if job.is_template
             else self._evaluation_of(request_id, job, Trigger.JOB_REGISTER, now_ns, request.eval_priority)
         )
+        not_kept = self._why_not_kept(request, job)
         result = await context.propose(
             RegisterJob(
                 request_id=request_id,
@@ -76,17 +83,30 @@ class JobEndpoint:
                 eval=evaluation,
                 enforce_index=index is not None,
                 job_modify_index=index or 0,
+                source=request.source if request.source and not not_kept and context.all_store_sources() else None,
             )
         )
         stored = context.state.job(job.namespace, job.id)
         job_index = stored.job_modify_index if stored else result.index
-        source_max = context.config.server.job_max_source_size
-        source = (
-            f"the job's source has {request.source_bytes} bytes, more than job_max_source_size ({source_max}), "
-            "and is not kept"
-        )
-        warnings = limits.warnings(job, *[source] * (request.source_bytes > source_max))
-        return self.answer(evaluation, result.index, job_index, warnings)
+        return self.answer(evaluation, result.index, job_index, limits.warnings(job, *not_kept))
+
+    def _why_not_kept(self, request: m.JobRegisterRequest, job: Job) -> list[str]:
+        """Return the warning for a job file that is too large to store."""
+        size, most = request.source_bytes, self._context.config.server.job_max_source_size
+        if size > most:
+            return [f"the job's source has {size} bytes, more than job_max_source_size ({most}), and is not kept"]
+        if request.source and len(msgspec.msgpack.encode((job, request.source))) > WITH_SOURCE_BYTES_MAX:
+            return [f"the job and its source have more than {WITH_SOURCE_BYTES_MAX} bytes, so the source is not kept"]
+        return []
+
+    async def source(self, request: r.SourceRequest) -> r.Found[JobSource]:
+        """Return the job file of one version."""
+
+        def find(state: State) -> r.Found[JobSource]:
+            found = state.source_of(request.namespace, request.key, request.version)
+            return r.Found(records=[found] if found else [])
+
+        return await self._context.read(request, (Table.JOB_SOURCES,), find)
 
     async def checked(self, job: Job) -> Job:
         """Return *job* with its defaults; raises as the function `checked`, and Overloaded."""

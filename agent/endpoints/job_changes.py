@@ -165,6 +165,7 @@ class JobChangesEndpoint:
                 job=msgspec.structs.replace(job, version_tag=None),
                 enforce_index=True,
                 job_modify_index=current.job_modify_index,
+                source=self._context.state.source_of(*job.key, job.version),
             )
         )
 

@@ -7,7 +7,7 @@ Source: bodies recorded from Nomad 2.0.5.
 from aiohttp import web
 
 from agent.errors import RequestRefused
-from agent.http.access import in_namespace, in_region
+from agent.http.access import in_region
 from agent.http.api import AgentApi
 from agent.http.query import ask, read_query
 from agent.http.reply import Handler, Reply, Route, get, one_reply, read_reply, text_reply
@@ -58,9 +58,7 @@ async def _freshness(api: AgentApi, request: web.Request) -> Response:
 _JOB = "/v1/job/{job_id:.+}"
 
 ROUTES = (
-    get("/v1/scaling/policies", no_items, in_namespace("list-scaling-policies")),
     get("/v1/plugins", no_items, in_region(lambda rights, _: rights.may("plugin", "list"))),
-    get(f"{_JOB}/submission", unknown("job source not found"), in_namespace("read-job")),
     not_built(f"{_JOB}/{{word:actions?}}", "actions"),
     not_built(f"{_JOB}/versions/{{name}}/tag", "tags of job versions"),
     not_built("/v1/acl/token/onetime", "one-time tokens"),

@@ -41,7 +41,9 @@ from agent.model.base import JobID, Model
 from agent.model.canonical import canonicalize
 from agent.model.inherited import with_shared_blocks
 from agent.model.job import Job
+from agent.model.records import JobSource
 from agent.rpc import methods as m
+from agent.rpc import records as r
 from agent.scheduler.job_diff import job_diff
 
 NO_JOB = "job not found"
@@ -53,6 +55,7 @@ class Submission(Model, frozen=True):
     """The job file that Nomad's commands post beside the job."""
 
     source: str = ""
+    format: str = ""
     variables: str = ""
     variable_flags: dict[str, str] = msgspec.field(default_factory=dict)
 
@@ -140,6 +143,7 @@ async def register(api: AgentApi, request: web.Request) -> Reply:
         preserve_counts=posted.preserve_counts,
         preserve_resources=posted.preserve_resources,
         eval_priority=posted.eval_priority,
+        source=JobSource(**msgspec.structs.asdict(posted.submission)) if posted.submission.source else None,
     )
     response = await api.caller.call(m.JOB_REGISTER, asked, CALL_TIMEOUT_SECONDS)
     return write_reply(response, register_body(response))
@@ -230,6 +234,14 @@ async def versions(api: AgentApi, request: web.Request) -> Reply:
     return read_reply(response, {"Versions": response.versions, "Diffs": diffs, **meta(response)})
 
 
+async def submission(api: AgentApi, request: web.Request) -> Reply:
+    """Answer with the job file of the version `?version`."""
+    if (version := number(request.query, "version")) is None:
+        raise RequestRefused("the query parameter version is missing; add ?version=N", 400)
+    response = await ask(api, r.JOB_SOURCE, read_query(api, request), key=request.match_info["job_id"], version=version)
+    return one_reply(response, next(iter(response.records), None), "job source not found")
+
+
 async def scale_status(api: AgentApi, request: web.Request) -> Reply:
     """Answer with the wanted and the running allocations of a job's task groups."""
     response = await _ask(api, request, m.JOB_SCALE_STATUS)
@@ -296,6 +308,7 @@ ROUTES = (
     compute("/v1/jobs/parse", parse, in_namespace("parse-job")),
     get(f"/v1/job/{_ID}/allocations", allocations),
     get(f"/v1/job/{_ID}/evaluations", evaluations),
+    get(f"/v1/job/{_ID}/submission", submission),
     get(f"/v1/job/{_ID}/summary", summary),
     get(f"/v1/job/{_ID}/versions", versions),
     compute("/v1/validate/job", validate),

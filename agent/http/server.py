@@ -33,6 +33,7 @@ from agent.http import (
     nodes,
     operator,
     pages,
+    scaling,
     services,
     snapshots,
     status,
@@ -52,6 +53,7 @@ from telemetry.recorder import Recorder
 
 ROUTES: tuple[Route, ...] = (
     *agent.ROUTES, *status.ROUTES, *names.ROUTES, *nodes.ROUTES, *absent.ROUTES, *deployments.ROUTES, *services.ROUTES,
+    *scaling.ROUTES,
     *variables.ROUTES, *volumes.ROUTES, *monitor.ROUTES, *client_exec.ROUTES, *job_changes.ROUTES, *jobs.ROUTES,
     *allocations.ROUTES, *evaluations.ROUTES, *events.ROUTES, *operator.ROUTES, *autopilot.ROUTES, *snapshots.ROUTES,
     *metrics.ROUTES, *client_files.ROUTES, *client_tasks.ROUTES, *pages.ROUTES, *acl.ROUTES,

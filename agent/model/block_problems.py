@@ -5,6 +5,7 @@ import re
 import signal
 from collections import Counter
 from collections.abc import Iterable, Iterator
+from functools import cache
 from typing import Any
 
 from agent.model import blocks
@@ -89,11 +90,11 @@ def of_group(group: TaskGroup) -> Iterator[str]:
     yield from _preferences(group.affinities, group.spreads)
     ports = blocks.network_of(group).ports
     yield from _ports(ports)
-    labels = {port.label for port in ports}
     for provider in sorted({service.provider for _, service in blocks.services_of(group)}):
         yield from _one_of("service.provider", provider, blocks.NOMAD_PROVIDER, "consul")
-    for _, service in blocks.registered_services(group):
-        yield from (f'Service "{service.name}": {text}' for text in _service(service, labels, group))
+    labels = cache(lambda task: {port.label for port in blocks.ports_seen_by(task, group, ports)})
+    for task, service in blocks.registered_services(group):
+        yield from (f'Service "{service.name}": {text}' for text in _service(service, labels(task), group))
     for name, volume in blocks.volumes_of(group).items():
         if not volume.source:
             yield f'Volume "{name}" has no source'

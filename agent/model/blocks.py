@@ -4,14 +4,19 @@ A job keeps them as plain data, because release 0.1.0 stored whatever was posted
 them; `read` and `read_all` give them types. Source: Nomad, job specification.
 """
 
+from collections import Counter
+from collections.abc import Iterable
 from typing import Any, TypeVar
 
 import msgspec
+from msgspec.structs import replace
 
+from agent.model.alloc import PortMapping
 from agent.model.base import Model
 from agent.model.job import SECOND_NS, Constraint, Task, TaskGroup
 
 B = TypeVar("B", bound=Model)
+P = TypeVar("P", "Port", PortMapping)
 
 NOMAD_PROVIDER = "nomad"
 CONSUL_ATTRIBUTE = "consul.enabled"
@@ -314,16 +319,52 @@ def rolling(group: TaskGroup) -> Update | None:
 
 
 def network_of(group: TaskGroup) -> Network:
-    """Return the network of *group*, with the ports that its tasks ask for in their `resources`."""
-    of_tasks = [each for task in group.tasks if task.resources for each in read_all(Network, task.resources.networks)]
-    first, *others = [*read_all(Network, group.networks), *of_tasks] or [Network()]
+    """Return the network of *group*, with the ports that its tasks ask for in their `resources`.
+
+    A label that several tasks use becomes TASK_LABEL, so that each port has its own.
+    """
+    owned = [(task.name, each) for task in group.tasks for each in _networks_of(task)]
+    own = read_all(Network, group.networks)
+    if len(owned) > 1:
+        counts = Counter(port.label for _, each in owned for port in each.ports)
+        shared = {label for label in counts if counts[label] > 1} - {port.label for each in own for port in each.ports}
+        owned = [(name, _qualified(each, name, shared)) for name, each in owned]
+    first, *others = [*own, *(each for _, each in owned)] or [Network()]
     if not others:
         return first
-    return msgspec.structs.replace(
+    return replace(
         first,
         reserved_ports=[port for each in (first, *others) for port in each.reserved_ports or ()],
         dynamic_ports=[port for each in (first, *others) for port in each.dynamic_ports or ()],
     )
+
+
+def _networks_of(task: Task) -> list[Network]:
+    return read_all(Network, task.resources.networks) if task.resources else []
+
+
+def _qualified(network: Network, task: str, labels: set[str]) -> Network:
+    def renamed(ports: list[Port] | None) -> list[Port]:
+        return [replace(each, label=f"{task}_{each.label}") if each.label in labels else each for each in ports or ()]
+
+    return replace(
+        network, reserved_ports=renamed(network.reserved_ports), dynamic_ports=renamed(network.dynamic_ports)
+    )
+
+
+def ports_seen_by(name: str, group: TaskGroup | None, ports: Iterable[P]) -> list[P]:
+    """Return *ports*, and again under the labels that the task *name* may use for ports in `resources`.
+
+    As in Nomad, those are LABEL for its own ports, and TASK_LABEL for the ports of other tasks.
+    """
+    known = {port.label: port for port in ports}
+    seen = dict(known)
+    for task in group.tasks if group else ():
+        for label in (port.label for network in _networks_of(task) for port in network.ports):
+            alias = label if task.name == name else f"{task.name}_{label}"
+            if port := known.get(label) or known.get(f"{task.name}_{label}"):
+                seen.setdefault(alias, replace(port, label=alias))
+    return list(seen.values())
 
 
 def services_of(group: TaskGroup) -> list[tuple[str, Service]]:

@@ -18,7 +18,7 @@ from agent.model.evaluation import Evaluation
 from agent.model.job import Job
 from agent.model.kinds import Packed
 from agent.model.node import DrainSpec, DrainStrategy, Eligibility, Node, NodeEvent
-from agent.model.records import Deployment
+from agent.model.records import Deployment, JobSource
 
 VERSION, COMPRESSED = 1, 2
 """The first byte of a command."""
@@ -110,6 +110,8 @@ class RegisterJob(Command, tag="register_job", frozen=True):
     eval: Evaluation | None = None
     enforce_index: bool = False
     job_modify_index: int = 0
+    source: JobSource | None = None
+    """Only once every server stores job files: an older one could not read the snapshots of the others."""
 
 
 class DeregisterJob(Command, tag="deregister_job", frozen=True):

@@ -9,7 +9,7 @@ KINDS: dict[str, type[Record]] = {
     kind.table: kind
     for kind in (
         records.Deployment, records.ServiceRegistration, records.HostVolume, records.Launch, records.Namespace,
-        records.NodePool, records.Variable, records.RootKey, records.SchedulerConfig,
+        records.NodePool, records.Variable, records.RootKey, records.SchedulerConfig, records.JobSource,
         acl.Policy, acl.Role, acl.Token, acl.AuthMethod, acl.BindingRule, acl.Bootstrapped, acl.ServerSecret,
     )
 }  # fmt: skip

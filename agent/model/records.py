@@ -175,6 +175,41 @@ class Launch(Identified, frozen=True):
         return scoped(self.namespace, self.id)
 
 
+class JobSource(Record, frozen=True):
+    """The job file and the variables from which one version of a job was made."""
+
+    table: ClassVar[str] = "job_submission"
+    namespace: str = DEFAULT_NAMESPACE
+    job_id: str = ""
+    version: int = 0
+    source: str = ""
+    format: str = ""
+    variables: str = ""
+    variable_flags: dict[str, str] = {}
+
+    @property
+    def key(self) -> str:
+        """Its job and version."""
+        return scoped(self.owner, str(self.version))
+
+    @property
+    def owner(self) -> str:
+        """Its job."""
+        return scoped(self.namespace, self.job_id)
+
+
+class ScalingPolicy(Identified, frozen=True):
+    """The `scaling` block of a group. It is made from the job for each request, and is never stored."""
+
+    table: ClassVar[str] = "jobs"
+    type: str = ""
+    target: dict[str, str] = {}
+    enabled: bool = True
+    min: Any = None
+    max: Any = None
+    policy: Any = None
+
+
 class Named(Record, frozen=True, kw_only=True):
     """A record that operators name and describe."""
 

@@ -13,7 +13,7 @@ from agent.model.evaluation import Evaluation
 from agent.model.job import Job, JobSummary
 from agent.model.node import DrainSpec, Node, NodeEvent, NodeStub
 from agent.model.plan import Plan, PlanResult
-from agent.model.records import HostVolume
+from agent.model.records import HostVolume, JobSource
 from agent.rpc.base import Access as Access  # noqa: PLC0414 - exported
 from agent.rpc.base import Method as Method  # noqa: PLC0414 - exported
 from agent.rpc.base import Request as Request  # noqa: PLC0414 - exported
@@ -182,6 +182,7 @@ class JobRegisterRequest(Request, frozen=True, kw_only=True):
     preserve_resources: bool = False
     eval_priority: int = 0
     """0 for the job's priority."""
+    source: JobSource | None = None
 
 
 class JobRegisterResponse(Response, frozen=True, kw_only=True):

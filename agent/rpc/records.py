@@ -5,10 +5,12 @@ from typing import Any, Generic, TypeVar
 from agent.model.records import (
     Deployment,
     HostVolume,
+    JobSource,
     Namespace,
     NodePool,
     Record,
     RootKey,
+    ScalingPolicy,
     SchedulerConfig,
     ServiceRegistration,
     Variable,
@@ -56,6 +58,12 @@ class DeploymentResponse(Response, frozen=True, kw_only=True):
     reverted_job_version: int | None = None
 
 
+class SourceRequest(Asked, frozen=True, kw_only=True):
+    """A request for the job file of one version of the job `key`."""
+
+    version: int = 0
+
+
 class KeyDeleteRequest(Asked, frozen=True, kw_only=True):
     """With `force`, a key is removed although running tasks may have identities from it."""
 
@@ -82,6 +90,9 @@ DEPLOYMENT_ALLOCATIONS = Method("Deployment.Allocations", Asked, AllocListRespon
 DEPLOYMENT_CHANGE = Method("Deployment.Change", DeploymentRequest, DeploymentResponse, Access.WRITE)
 JOB_DEPLOYMENTS = Method("Job.Deployments", Asked, Found[Deployment], Access.READ)
 JOB_LATEST_DEPLOYMENT = Method("Job.LatestDeployment", Asked, Found[Deployment], Access.READ)
+JOB_SOURCE = Method("Job.GetJobSubmission", SourceRequest, Found[JobSource], Access.READ)
+SCALING_LIST = Method("Scaling.ListPolicies", Asked, Found[ScalingPolicy], Access.READ)
+SCALING_GET = Method("Scaling.GetPolicy", Asked, Found[ScalingPolicy], Access.READ)
 
 SERVICE_LIST = Method("ServiceRegistration.List", Asked, Found[ServiceRegistration], Access.READ)
 SERVICE_GET = Method("ServiceRegistration.GetService", Asked, Found[ServiceRegistration], Access.READ)

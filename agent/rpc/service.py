@@ -50,7 +50,7 @@ _LISTS = frozenset({
     "Namespace.ListNamespaces", "Node.GetAllocs", "Node.GetClientAllocs", "Node.List", "NodePool.List",
     "Search.PrefixSearch", "Status.Absent", "Status.Members", "Status.Peers", "Search.FuzzySearch", "Deployment.List",
     "Deployment.Allocations", "HostVolume.List", "Job.Deployments", "Keyring.List", "ServiceRegistration.List",
-    "Variables.List", "Keyring.ListPublic", *(each.listing.name for each in acl.RECORDS),
+    "Variables.List", "Keyring.ListPublic", "Scaling.ListPolicies", *(each.listing.name for each in acl.RECORDS),
 })  # fmt: skip
 """Calls that Nomad counts as lists. Source: Nomad, nomad/*_endpoint.go, MeasureRPCRate."""
 

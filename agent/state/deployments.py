@@ -109,7 +109,8 @@ def _set_status(draft: Draft, deployment: Deployment, command: UpdateDeployment)
         replace(deployment, status=status, status_description=description, task_groups=groups, modify_time=draft.at)
     )
     if stable is not None:
-        jobs.register(draft, RegisterJob(request_id="", at=draft.at, job=replace(stable, submit_time=draft.at)))
+        source = draft.state.source_of(*key, stable.version)
+        jobs.register(draft, RegisterJob("", draft.at, replace(stable, submit_time=draft.at), source=source))
 
 
 def _revert_to(versions: tuple[Job, ...]) -> tuple[Job | None, str]:

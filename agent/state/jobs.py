@@ -2,10 +2,11 @@
 
 import msgspec
 
+from agent.model.base import JobKey
 from agent.model.command import DeregisterJob, MarkJobStable, RegisterJob, Result
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job, JobStatus
-from agent.model.records import Deployment, DeploymentStatus, Launch, scoped
+from agent.model.records import Deployment, DeploymentStatus, JobSource, Launch, scoped
 from agent.state.draft import Draft
 
 
@@ -17,6 +18,7 @@ def register(draft: Draft, command: RegisterJob) -> Result:
         return Result(index=draft.index, error=conflict, status=500)
     job = command.job
     if old is not None and not spec_changed(old, job):
+        _keep_source(draft, old.key, command.source)
         _put_eval(draft, command.eval, old.job_modify_index)
         return Result(index=draft.index)
     _cancel_deployment(draft, old, "Cancelled due to newer version of job")
@@ -36,6 +38,7 @@ def register(draft: Draft, command: RegisterJob) -> Result:
         ),
         new_version=True,
     )
+    _keep_source(draft, job.key, command.source)
     _put_eval(draft, command.eval, draft.index)
     return Result(index=draft.index)
 
@@ -52,6 +55,7 @@ def deregister(draft: Draft, command: DeregisterJob) -> Result:
         for record in (*draft.state.owned(Deployment, scoped(*key)), Launch(namespace=old.namespace, id=old.id)):
             draft.remove(record)
         draft.remove_job(key)
+        _keep_source(draft, key, None)
     elif old is not None and not old.stop:
         stopped = msgspec.structs.replace(
             old,
@@ -62,6 +66,7 @@ def deregister(draft: Draft, command: DeregisterJob) -> Result:
             job_modify_index=draft.index,
         )
         draft.put_job(stopped, new_version=True)
+        _keep_source(draft, key, draft.state.source_of(*key, old.version))
     _put_eval(draft, command.eval, draft.index)
     return Result(index=draft.index)
 
@@ -72,6 +77,16 @@ def mark_stable(draft: Draft, command: MarkJobStable) -> Result:
         return Result(index=draft.index, error=f'job "{command.job_id}" has no version {command.version}', status=404)
     draft.set_stable((command.namespace, command.job_id), command.version, stable=command.stable)
     return Result(index=draft.index)
+
+
+def _keep_source(draft: Draft, key: JobKey, source: JobSource | None) -> None:
+    """Give the newest version of a job *source* if it has none, and remove the sources of versions that are gone."""
+    versions = [job.version for job in draft.versions.get(key, ())]
+    for each in draft.state.owned(JobSource, scoped(*key)):
+        if each.version not in versions:
+            draft.remove(each)
+    if source is not None and draft.state.source_of(*key, versions[0]) is None:
+        draft.put(msgspec.structs.replace(source, namespace=key[0], job_id=key[1], version=versions[0]))
 
 
 def _cancel_deployment(draft: Draft, job: Job | None, description: str) -> None:

@@ -18,7 +18,7 @@ from agent.model.base import AllocID, EvalID, JobKey, NodeID
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job, JobSummary
 from agent.model.node import Node
-from agent.model.records import Deployment, HostVolume, Record, SchedulerConfig, scoped
+from agent.model.records import Deployment, HostVolume, JobSource, Record, SchedulerConfig, scoped
 from agent.state.usage import NOTHING, Usage
 
 JOB_VERSIONS_MAX = 6
@@ -56,6 +56,7 @@ class Table(StrEnum):
     SERVICES = "service_registrations"
     HOST_VOLUMES = "host_volumes"
     LAUNCHES = "periodic_launch"
+    JOB_SOURCES = "job_submission"
     NAMESPACES = "namespaces"
     NODE_POOLS = "node_pools"
     VARIABLES = "variables"
@@ -175,6 +176,10 @@ class State(msgspec.Struct, frozen=True, gc=False):
         """Return the deployments of *job*, newest first, without those of a purged job of its name."""
         found = [each for each in self.owned(Deployment, scoped(*job.key)) if each.job_create_index == job.create_index]
         return sorted(found, key=lambda each: -each.create_index)
+
+    def source_of(self, namespace: str, job_id: str, version: int) -> JobSource | None:
+        """Return the job file of one version of a job, if it is kept."""
+        return self.get(JobSource, JobSource(namespace=namespace, job_id=job_id, version=version).key)
 
     def deployment_of(self, job: Job) -> Deployment | None:
         """Return the deployment of this version of *job*, or None."""

@@ -102,7 +102,7 @@ KEYRING_GET = _latency("nomad_nomad_keyring_get", "Keyring.Get", Absent.OUTSIDE)
 KEYRING_LIST = _latency("nomad_nomad_keyring_list", "Keyring.List")
 NAMESPACE_LIST_NAMESPACE = _latency("nomad_nomad_namespace_list_namespace", "Namespace.ListNamespaces")
 NODE_POOL_LIST = _latency("nomad_nomad_node_pool_list", "NodePool.List", key="nomad.nomad.node_pool.list")
-SCALING_LIST_POLICIES = _latency("nomad_nomad_scaling_list_policies", "Scaling.ListPolicies", Absent.CALL)
+SCALING_LIST_POLICIES = _latency("nomad_nomad_scaling_list_policies", "Scaling.ListPolicies")
 SEARCH_PREFIX_SEARCH = _latency("nomad_nomad_search_prefix_search", "Search.PrefixSearch")
 SERVICE_REGISTRATION_LIST = _latency(
     "nomad_nomad_service_registration_list",
@@ -153,7 +153,8 @@ RPC_OPERATOR_WRITE = _asked(
 )
 RPC_PLAN_WRITE = _asked("nomad_nomad_rpc_plan_write")
 RPC_REGION_LIST = _asked("nomad_nomad_rpc_region_list", Absent.CALL)
-RPC_SCALING_LIST = _asked("nomad_nomad_rpc_scaling_list", Absent.CALL)
+RPC_SCALING_LIST = _asked("nomad_nomad_rpc_scaling_list")
+RPC_SCALING_READ = _asked("nomad_nomad_rpc_scaling_read")
 RPC_SEARCH_LIST = _asked("nomad_nomad_rpc_search_list")
 RPC_SERVICE_REGISTRATION_LIST = _asked("nomad_nomad_rpc_service_registration_list")
 RPC_STATUS_LIST = _asked("nomad_nomad_rpc_status_list")

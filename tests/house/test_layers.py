@@ -75,6 +75,7 @@ def test_nomads_commands_print_raw_only_json_and_bytes():
     assert {
         "agent_log.py": 1,
         "alloc_exec.py": 1,
+        "job_commands.py": 1,
         "operator_commands.py": 1,
         "session.py": 1,
         "var_commands.py": 1,

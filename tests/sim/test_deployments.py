@@ -194,6 +194,7 @@ def test_calls_about_records_are_counted(world):
         rpc.JOB_DEPLOYMENTS: r.JOB_DEPLOYMENTS, rpc.JOB_LATEST_DEPLOYMENT: r.JOB_LATEST_DEPLOYMENT,
         rpc.DEPLOYMENT_GET_DEPLOYMENT: r.DEPLOYMENT_GET, rpc.DEPLOYMENT_LIST: r.DEPLOYMENT_LIST,
         rpc.KEYRING_LIST: r.KEYRING_LIST, rpc.SERVICE_REGISTRATION_LIST: r.SERVICE_LIST, rpc.VARIABLES_LIST: r.VARIABLE_LIST,
+        rpc.SCALING_LIST_POLICIES: r.SCALING_LIST,
     }  # fmt: skip
     rates = {
         rpc.RPC_DEPLOYMENT_LIST: r.DEPLOYMENT_LIST, rpc.RPC_DEPLOYMENT_READ: r.DEPLOYMENT_GET,
@@ -203,7 +204,7 @@ def test_calls_about_records_are_counted(world):
         rpc.RPC_NODE_POOL_WRITE: r.NODE_POOL_PUT, rpc.RPC_SERVICE_REGISTRATION_LIST: r.SERVICE_LIST,
         rpc.RPC_SERVICE_REGISTRATION_READ: r.SERVICE_GET, rpc.RPC_SERVICE_REGISTRATION_WRITE: r.SERVICE_DELETE,
         rpc.RPC_VARIABLES_LIST: r.VARIABLE_LIST, rpc.RPC_VARIABLES_READ: r.VARIABLE_READ,
-        rpc.RPC_VARIABLES_WRITE: r.VARIABLE_APPLY,
+        rpc.RPC_VARIABLES_WRITE: r.VARIABLE_APPLY, rpc.RPC_SCALING_LIST: r.SCALING_LIST, rpc.RPC_SCALING_READ: r.SCALING_GET,
     }  # fmt: skip
     world.register(0)
     world.until_status("successful")
@@ -212,7 +213,7 @@ def test_calls_about_records_are_counted(world):
             world.call(method, r.Asked())
     lines = world.scrape(world.leads().name).decode().splitlines()
 
-    assert [str(times) for times in range(1, 9)] == [
+    assert [str(times) for times in range(1, 10)] == [
         line.split()[-1]
         for metric in (fsm.APPLY_DEPLOYMENT_STATUS_UPDATE, *timers)
         for line in lines

@@ -390,7 +390,7 @@ def test_the_environment_stands_between_files_and_flags(tmp_path):
             "0.hcl:7: server.retry_max and the server_join block are both set: move retry_max into server_join.",
         ),
         (
-            'data_dir = "/d"\nclient { enabled = true }',
+            'data_dir = "/d"\nclient { enabled = true }\nconsul { client_auto_join = false }',
             "0.hcl: client.enabled = true, but client.servers and client.server_join.retry_join are empty: ",
         ),
         (

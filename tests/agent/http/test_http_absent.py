@@ -1,24 +1,15 @@
 """What this agent has none of is answered as a Nomad without any answers it, so that its programs go on."""
 
-import pytest
-
 from agent.rpc import methods as rpc
 
 
-@pytest.mark.parametrize(
-    ("path", "recording"),
-    [
-        ("/v1/plugins?type=csi", "vars"),
-        ("/v1/scaling/policies", "scaling-policies"),
-    ],
-)
-def test_none(agent, ask, body, path, recording):
+def test_none(agent, ask, body):
     """Lists without members have the bodies of a Nomad that has none, and say how fresh that is."""
     agent.answer(rpc.STATUS_ABSENT, rpc.Response(index=1))
 
-    answer = ask("GET", path)
+    answer = ask("GET", "/v1/plugins?type=csi")
 
-    assert (200, body(recording)) == (answer.status, answer.json)
+    assert (200, body("vars")) == (answer.status, answer.json)
     assert ("1", "true") == (answer.headers["X-Nomad-Index"], answer.headers["X-Nomad-Knownleader"])
 
 

@@ -47,7 +47,7 @@ _CSI = Proven(f"{_READERS}::test_a_csi_plugin_that_fails_is_told_with_its_volume
 OF_RECORDS = (
     fsm.APPLY_DEPLOYMENT_STATUS_UPDATE, rpc.JOB_DEPLOYMENTS, rpc.JOB_LATEST_DEPLOYMENT, rpc.DEPLOYMENT_GET_DEPLOYMENT,
     rpc.DEPLOYMENT_LIST, rpc.KEYRING_LIST, rpc.SERVICE_REGISTRATION_LIST, rpc.VARIABLES_LIST, rpc.RPC_NAMESPACE_WRITE,
-    rpc.RPC_NODE_POOL_WRITE,
+    rpc.RPC_NODE_POOL_WRITE, rpc.SCALING_LIST_POLICIES, rpc.RPC_SCALING_LIST, rpc.RPC_SCALING_READ,
     *(
         metric
         for (endpoint, _), metric in rpc.RATES.items()
