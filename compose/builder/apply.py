@@ -74,9 +74,9 @@ def apply(merged: Merged, urls: Sequence[str], on_wait: Callable[[str], object] 
         status = "/api/v1/status/config" if merged.program == PROMETHEUS else "/api/v2/status"
         if merged.sign not in _ask(merged, "GET", url, status).text:
             raise NotApplied(
-                f"{merged.program} at {url} does not read {merged.theirs}; copy that file and "
-                f"{', '.join(merged.beside)} to the folder of {merged.program}'s --config.file, then reload "
-                f"{merged.program}"
+                f"{merged.program} at {url} is not using {merged.theirs}. Copy that file and"
+                f" {', '.join(merged.beside)} to the folder that contains {merged.program}'s --config.file. Then"
+                f" reload {merged.program}"
             )
         yield f"reloaded {merged.program} at {url}"
 
@@ -98,7 +98,7 @@ def wait_for_scrapes(url: str, prefix: str, merged: Merged) -> None:
 def _announcing_wait(merged: Merged, url: str, on_wait: Callable[[str], object]) -> Iterator[None]:
     line = f"waiting up to {RELOAD_SECONDS:g} s for {merged.program} at {url} to reload"
     if merged.program != PROMETHEUS:
-        line += f"; if Alertmanager has just started with {START_DELAY}, the reload happens when that delay ends"
+        line += f". If Alertmanager has just started, it does not reload until its {START_DELAY} has passed"
     timer = threading.Timer(SLOW_SECONDS, on_wait, [line])
     timer.start()
     try:
@@ -169,8 +169,8 @@ def _ask(merged: Merged, method: str, url: str, path: str, seconds: float = ANSW
 
 def _by_hand(merged: Merged) -> str:
     return (
-        f"{merged.theirs} is in place: reload {merged.program} yourself, for example with `systemctl reload "
-        f"{merged.program.lower()}`"
+        f"{merged.theirs} has been updated. Reload {merged.program} yourself, for example with `systemctl reload"
+        f" {merged.program.lower()}`"
     )
 
 

@@ -22,8 +22,9 @@ def refusal(settings: Settings) -> str:
         return ""
     if rules.times.evaluation_interval_seconds > SLOWEST_SECONDS:
         return (
-            f"{_interval(rules)}, so the rules would miss outages. Set it to {format_duration(SLOWEST_SECONDS)} or less. "
-            "Your other rules keep their interval, because each of Outrider's groups sets its own."
+            f"{_interval(rules)}, so the rules would miss outages. Set `evaluation_interval` to"
+            f" {format_duration(SLOWEST_SECONDS)} or less. This setting applies only to Outrider's rule groups, so"
+            " your other rules are not affected."
         )
     unserved = [region for region in settings.description.regions if not _has_exporter(region)]
     if not unserved:
@@ -31,9 +32,9 @@ def refusal(settings: Settings) -> str:
     region = unserved[0]
     reason, otherwise = _reason(rules)
     return (
-        f"{reason}, so Nomad's own metrics cannot show an outage reliably. The rules need the metrics of `outrider "
-        f"serve`, which is not configured for region {region.name} of cluster {region.cluster or rules.cluster}. To fix "
-        f"this, {_ADD_SERVE}.{otherwise}"
+        f"{reason}, so Nomad's own metrics cannot show an outage reliably. The rules therefore need the metrics of"
+        f" `outrider serve`. However, `outrider serve` is not configured for region {region.name} of cluster"
+        f" {region.cluster or rules.cluster}. To fix this, {_ADD_SERVE}.{otherwise}"
     )
 
 
@@ -47,8 +48,8 @@ def form_warnings(rules: RuleSettings) -> Iterator[str]:
     for alert, instead in LEFT_OUT.items():
         if rules.needs_verdicts and alert in rules.choices and rules.choices[alert].enabled:
             yield (
-                f"`rules.{alert}` has no effect, because the `{rules.form.value}` form of the rules does not have that "
-                f"alert. {instead}"
+                f"`rules.{alert}` has no effect, because that alert is not available in the `{rules.form.value}` form"
+                f" of the rules. {instead}"
             )
 
 
@@ -63,8 +64,8 @@ def form_notes(rules: RuleSettings) -> Iterator[str]:
     ]
     promise = f" Pages arrive: {', '.join(times)}." if times else ""
     yield (
-        f"the rules have the form `{rules.form.value}`, for {rules.backend.kind.title}.{promise} compose/BACKENDS.md "
-        "lists the limits of this form."
+        f"the rules were built in the `{rules.form.value}` form for {rules.backend.kind.title}.{promise}"
+        " compose/BACKENDS.md lists the limits of this form."
     )
 
 
@@ -78,13 +79,13 @@ def _interval(rules: RuleSettings) -> str:
 
 def _reason(rules: RuleSettings) -> tuple[str, str]:
     """Return the setting that calls for verdicts, and the remedy without `serve` if there is one."""
-    backend, faster = rules.backend, f" Or set that interval to {FAST_SECONDS:g}s or less."
+    backend, faster = rules.backend, f" Alternatively, set that interval to {FAST_SECONDS:g}s or less."
     if backend.remote_write:
         return f"the series reach {backend.kind.title} by remote write", ""
     if not backend.is_plain_prometheus:
-        return f"{backend.kind.title} can evaluate a rule before its inputs", ""
+        return f"{backend.kind.title} does not guarantee the order in which rules are evaluated", ""
     if backend.form is not None:
-        return f"`backend.form` is {backend.form.value}", " Or remove `backend.form`."
+        return f"`backend.form` is {backend.form.value}", " Alternatively, remove `backend.form`."
     if rules.times.scrape_interval_seconds > FAST_SECONDS:
         return f"`scrape_interval` is {format_duration(rules.times.scrape_interval_seconds)}", faster
     return _interval(rules), faster

@@ -54,9 +54,10 @@ MERGED_PROMETHEUS_FILE = "merged/prometheus.yml"
 
 _CHECK_TIMEOUT_SECONDS = 60.0
 _JOBS_COMMENT = (
-    "# Scrape jobs for your existing Prometheus. `outrider build --merge-prometheus YOURS.yml` adds the missing "
-    "jobs.\n# If you copy the jobs by hand, leave out the last two if your Prometheus already scrapes itself and "
-    "Alertmanager.\n"
+    "# Scrape jobs for your existing Prometheus. `outrider build --merge-prometheus YOURS.yml` adds the missing"
+    " jobs.\n"
+    "# You can also copy the jobs by hand. The last two jobs scrape Prometheus and Alertmanager.\n"
+    "# Leave out those two jobs if you already scrape both programs.\n"
 )
 
 
@@ -159,9 +160,9 @@ def replaced_receivers(settings: Settings, existing: Path, merged: Mapping[str, 
     prefix = prefix_of(rules)
     if names := replaced(read_text(existing), merged[MERGED_FILE], prefix=prefix):
         yield (
-            f"{existing}: these earlier Outrider receivers for cluster {rules.cluster} were replaced: "
-            f"{', '.join(names)}; if those receivers came from another outrider.yaml, give each outrider.yaml its "
-            "own `cluster`, or list both regions in one file"
+            f"{existing}: the merge replaced Outrider's earlier receivers for cluster {rules.cluster}:"
+            f" {', '.join(names)}. If those receivers came from another outrider.yaml, the two files use the same"
+            " cluster name. In that case, give each file its own `cluster`, or list both regions in one file"
         )
 
 
@@ -180,10 +181,10 @@ def foreign_inhibitions(settings: Settings, existing: Path) -> Iterator[str]:
         first, *others = found.alerts
         more = f" and {len(others)} more Outrider alerts" if others else ""
         if found.label:
-            why = f"the rule treats `{found.label}` as equal when neither alert has that label"
+            why = f"the rule's `equal` condition is also met when both alerts lack the label `{found.label}`"
             remedy = f"""add '{found.label}!=""' to the rule's target_matchers"""
         else:
-            why = "the rule applies whenever an alert in the same cluster matches the rule's source matchers"
+            why = "any alert in the same cluster can trigger the rule by matching its source_matchers"
             remedy = """add 'alertname!~"Nomad.+|Outrider.+"' to the rule's target_matchers"""
         yield f"{existing}:{found.line}: this inhibition rule can inhibit {first}{more}: {why}; {remedy}"
 
@@ -252,7 +253,8 @@ def check_merged_prometheus(out: Path, theirs: Path) -> Check:
     return Check(
         said.name,
         None,
-        f"{said.name} was not checked, because promtool already rejects your own file {theirs}: {reason}",
+        f"{said.name} was not checked, because promtool rejects your original file {theirs} even without Outrider's"
+        f" changes: {reason}",
     )
 
 
@@ -261,11 +263,13 @@ def _explained(said: Check) -> Check:
     missing = re.search(r"field (\w+_sd_configs) not found", said.output)
     if missing is None:
         return said
-    reason = f"\nthis promtool was built without {missing[1]}, as in Debian's packages. The Prometheus from the same package "
-    return replace(
-        said,
-        output=f"{said.output}{reason}also rejects the file. Install the upstream Prometheus, or set `discovery` to http or file",
+    reason = (
+        "\n"
+        f"this promtool does not support {missing[1]}. Debian's packages are built without that feature. The"
+        " Prometheus from the same package also rejects the file. Install the upstream Prometheus, or set `discovery`"
+        " to http or file"
     )
+    return replace(said, output=f"{said.output}{reason}")
 
 
 def _too_old(settings: Settings) -> Check | None:
@@ -281,7 +285,10 @@ def _too_old(settings: Settings) -> Check | None:
         return None
     if version >= wanted:
         return None
-    reason = f"{program} is version {version}, which is older than alertmanager_version {wanted}, so alertmanager.yml was not checked"
+    reason = (
+        f"alertmanager.yml was not checked, because {program} (version {version}) is older than alertmanager_version"
+        f" {wanted}"
+    )
     return Check("alertmanager.yml", None, reason)
 
 
@@ -292,8 +299,8 @@ def _pair_comment(settings: Settings) -> str:
         return ""
     hosts = [watcher(address).address.rpartition(":")[0] for address in addresses]
     lines = [
-        "All Alertmanagers read this same file. They gossip, so that each notification is sent once and each silence",
-        "applies everywhere. Start each Alertmanager with the addresses of the others:",
+        "All Alertmanagers read this same file. The Alertmanagers gossip to deduplicate notifications and share silences.",
+        "Start each Alertmanager with the addresses of the others:",
         *(
             f"  {address}: --cluster.listen-address=0.0.0.0:9094 --cluster.peer-timeout=5s "
             + " ".join(f"--cluster.peer={peer}:9094" for place, peer in enumerate(hosts) if place != number)

@@ -40,8 +40,9 @@ def merged_prometheus(settings: Settings, theirs: Path, built: Mapping[str, str]
     backend = settings.rules.backend
     if backend.kind is not Kind.PROMETHEUS:
         raise SettingsError(
-            f"{theirs}: `backend` is {backend.kind.value}, so the rules do not belong in this file. Leave out "
-            "--merge-prometheus, and copy the jobs of fragments/scrape_configs.yml to your scraper."
+            f"{theirs}: `backend` is {backend.kind.value}, so the rules cannot be merged into a Prometheus"
+            " configuration. Run the command without --merge-prometheus. Then copy the scrape jobs from"
+            " fragments/scrape_configs.yml into your scraper's configuration."
         )
     text = read_text(theirs)
     top = _configuration(text, theirs)
@@ -139,8 +140,8 @@ def _refuse_same_rules(files: Mapping[Path, yaml.Node | None], settings: Setting
                 not clusters or clusters & set(settings.rules.clusters)
             ):
                 raise SettingsError(
-                    f"{theirs}: rule_files already loads Outrider's rules from {path}; "
-                    "remove that file or its entry in rule_files. The merge then adds the rules again"
+                    f"{theirs}: rule_files already loads Outrider's rules from {path}. Remove that file, or remove its"
+                    " entry from rule_files. Then run the command again to add the current rules"
                 )
 
 
@@ -184,16 +185,22 @@ def _notes(
     jobs: Sequence[TheirJob], agents: Sequence[TheirJob], prefixes: Sequence[str], settings: Settings, file: Path
 ) -> Iterator[str]:
     for former in prefixes[1:]:
-        yield f"{file}: replaced the entries named {former}…, because the new entries watch the same servers"
+        yield (
+            f"{file}: replaced the old entries whose names start with {former}, because the new entries monitor the"
+            " same servers"
+        )
     if settings.rules.backend.remote_write:
-        yield f"{file}: no job for Nomad's agents was added, because their series arrive by remote write"
+        yield f"{file}: no scrape job was added for the Nomad agents, because their metrics arrive by remote write"
     elif agents:
-        yield f"{file}: the rules use your job {', '.join(job.name for job in agents)} for Nomad's agents"
+        yield (
+            f"{file}: the rules get the Nomad agents' metrics from your scrape job"
+            f" {', '.join(job.name for job in agents)}"
+        )
     elif others := [job.name for job in jobs if job.scrapes_nomad and not job.name.startswith(PREFIX)]:
         yield (
-            f"{file}: the rules do not select the targets of your job {', '.join(others)}, so Outrider's jobs "
-            "were added; if your job scrapes this cluster, run `outrider configure --prometheus URL` to use your "
-            "job instead"
+            f"{file}: Outrider added its own scrape jobs, because the rules do not select the targets of your job"
+            f" {', '.join(others)}. If your job already scrapes this cluster, run `outrider configure --prometheus"
+            " URL`. The rules will then use your job instead"
         )
     if settings.description.discovery is Discovery.FILE and not agents:
         yield f"run `outrider discovery write -o {file.parent / _folder(prefixes[0])}` to discover the other agents"
@@ -202,8 +209,8 @@ def _notes(
 def _warnings(unseen: Sequence[str], settings: Settings, file: Path) -> Iterator[str]:
     for reason in unseen:
         yield (
-            f"{file}: scrape_config_files: {reason}; if a job in that file scrapes this cluster, run the merge on a "
-            "machine that can read the file"
+            f"{file}: scrape_config_files: {reason}. If a job in that file scrapes this cluster, run this command on a"
+            " machine that can read the file"
         )
     if comment := unmet(settings.description, settings.rules.dialect):
         yield " ".join(line.removeprefix("# ").strip() for line in comment.splitlines())
@@ -226,7 +233,7 @@ def _too_slow(agents: Sequence[TheirJob], top: yaml.Node, settings: Settings, fi
             serve = "" if seconds <= FAST_SECONDS or settings.serve else " and add `serve`"
             accept = f", or set `scrape_interval: {interval}` in outrider.yaml{serve}" * (seconds <= SLOWEST_SECONDS)
             yield (
-                f"{file}: your job {job.name} scrapes Nomad every {interval}, but the rules need "
-                f"{format_duration(expected)} and would send false pages; set `scrape_interval: "
-                f"{format_duration(expected)}` in that job{accept}"
+                f"{file}: your job {job.name} scrapes Nomad every {interval}, but the rules need an interval of"
+                f" {format_duration(expected)}. The longer interval would cause false pages. Set `scrape_interval:"
+                f" {format_duration(expected)}` in that job{accept}"
             )

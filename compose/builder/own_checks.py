@@ -74,10 +74,10 @@ def _of_alertmanager(document: dict[str, Any]) -> Iterator[str]:
         route = waiting.pop()
         waiting += route.get("routes") or []
         if "receiver" in route and route["receiver"] not in receivers:
-            yield f"a route names the receiver {route['receiver']!r}, which is not defined"
+            yield f"a route refers to the receiver {route['receiver']!r}, which is not defined"
         for name in route.get("mute_time_intervals") or []:
             if name not in spans:
-                yield f"a route names the time interval {name!r}, which is not defined"
+                yield f"a route refers to the time interval {name!r}, which is not defined"
 
 
 def _twice(what: str, names: list[str]) -> Iterator[str]:

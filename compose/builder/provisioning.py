@@ -20,8 +20,9 @@ _DASHBOARDS_COMMENT = f"""\
 # For /etc/grafana/provisioning/dashboards. Copy the folder `{FOLDER}` to the path below, or change the path.
 """
 _SOURCE_COMMENT = """\
-# For /etc/grafana/provisioning/datasources. If you already have a data source, set its scrape interval to this
-# timeInterval. Rates cover at least four intervals. If Prometheus scrapes less often, the rates are empty.
+# For /etc/grafana/provisioning/datasources. If you already have a data source, set its scrape interval to the
+# value of timeInterval below. Grafana computes rates over at least four scrape intervals. If the interval in Grafana
+# is too short, panels with rates are empty.
 """
 
 

@@ -75,8 +75,8 @@ def unmet(description: ClusterDescription, dialect: Dialect) -> str:
     if not missing:
         return _contradiction(description, dialect)
     lines = [
-        "These selectors use regular expressions, so Outrider cannot tell which labels to set. Add a matching label to the",
-        "targets. Otherwise, the rules ignore the targets:",
+        "These selectors use regular expressions, so Outrider cannot tell which labels to set.",
+        "The rules ignore your targets until you give them labels that match these selectors:",
         *(f"  {role}: {matcher}" for role, matcher in missing.items()),
     ]
     return "".join(f"# {line}\n" for line in lines) + _contradiction(description, dialect)

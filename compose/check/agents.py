@@ -20,9 +20,9 @@ _METRICS_OFF = "415"
 _SIGNS_OF_TLS = ("tls: ", "client certificate", "HTTPS server", ": EOF", "connection reset")
 """Parts of errors about an untrusted certificate, or about plain HTTP sent to a TLS port."""
 _REACH_BY_TLS = (
-    "If the agent uses TLS, set `scheme`, `ca_file`, `cert_file`, `key_file` and `server_name` under `scrape` in "
-    "outrider.yaml. If you pass `--address`, use an https URL and add `--ca-cert`, `--client-cert`, "
-    "`--client-key` and `--tls-server-name`."
+    "If the agent uses TLS, set `scheme`, `ca_file`, `cert_file`, `key_file` and `server_name` under `scrape` in"
+    " outrider.yaml. If you pass `--address`, use an https URL. Also add `--ca-cert`, `--client-cert`, `--client-key`"
+    " and `--tls-server-name`."
 )
 
 
@@ -205,7 +205,7 @@ def _versions(region: str, facts: Facts) -> Iterator[Seen]:
             yield Seen(
                 Weight.WARNING,
                 agent.place,
-                f"the client runs {agent.version}, which is newer than the version of the oldest server",
+                f"the client runs version {agent.version}, but at least one server runs an older version",
                 why="Nomad does not support clients that are newer than their servers.",
                 remedy="Upgrade the servers first.",
             )
@@ -247,7 +247,7 @@ AGENT_CHECKS = (
     Check(
         name="hostname",
         what="Each agent has `disable_hostname` enabled.",
-        why="Without `disable_hostname`, every series has the label `host`, so renaming a host starts new series.",
+        why="Without `disable_hostname`, every series has the label `host`. Renaming a host then creates new series.",
         remedy="Set `telemetry { disable_hostname = true }`.",
         subjects=_configured,
         look=_hostname,
@@ -256,14 +256,15 @@ AGENT_CHECKS = (
         name="filters",
         what="`prefix_filter` and `filter_default` allow every metric that is needed by rules and panels.",
         why="An alert cannot fire if its metrics are filtered out.",
-        remedy="In `prefix_filter`, remove the prefix that blocks these metrics, or allow the metrics with a longer prefix.",
+        remedy="Remove the `prefix_filter` entry that blocks these metrics. Alternatively, add a more specific entry that"
+        " allows them.",
         subjects=_configured,
         look=_filters,
     ),
     Check(
         name="needed-metrics",
-        what="Each agent exports the metrics that rules and panels need. Which metrics are needed depends on the "
-        "agent's role and state.",
+        what="Each agent exports the metrics that rules and panels need. The required metrics depend on the agent's"
+        " role and state.",
         why="Without this metric, some alerts can never fire or some panels stay empty.",
         remedy="Check the agent's `telemetry` block. `outrider check catalogue` lists every missing metric.",
         subjects=_scraped,
@@ -272,7 +273,7 @@ AGENT_CHECKS = (
     Check(
         name="jobs-with-series",
         what="The agent exports series for every job.",
-        why="An agent keeps at most 100,000 series. At that limit, the agent drops the series about jobs first.",
+        why="An agent keeps at most 100,000 series. When the agent reaches that limit, it drops job metrics first.",
         remedy="Set `disable_dispatched_job_summary_metrics`, or use the exporter. The exporter covers up to 10,000 task groups.",
         subjects=_scraped,
         look=_room,

@@ -145,9 +145,15 @@ def unmeasured(facts: Facts) -> Iterator[str]:
                 "server with --address"
             )
         if not any(typical(each.scrape, raft.REPLICATION_HEARTBEAT) for each in servers if each.is_leader):
-            yield f"region {region.name}: latency was not measured; the measurement needs metrics from a leader that has followers"
+            yield (
+                f"region {region.name}: latency was not measured, because no leader reported metrics about its"
+                " followers"
+            )
         if idle := [each.name for each in servers if not any(typical(each.scrape, timer) for timer in DISK_TIMERS)]:
-            yield f"{some(idle)}: disk speed was not measured; make a write, such as `job run`, and check again within a minute"
+            yield (
+                f"{some(idle)}: disk speed was not measured, because there was no recent write. Change something in"
+                " the cluster, for example with `job run`. Then check again within a minute"
+            )
         for what, least in SMALL_SERVER.items():
             if silent := [each.name for each in servers if not _size_of(each)[what]]:
                 yield (
@@ -161,7 +167,7 @@ ARCHITECTURE_CHECKS = (
     _SHARED["leader"],
     Check(
         name="ports",
-        what="Every running server can be reached by gossip and by the leader. Every running client can reach a server.",
+        what="The leader and gossip can reach every running server. Every running client can reach a server.",
         why="Nomad treats an unreachable agent as failed.",
         remedy="Open that port between the agents, in both directions, and check the `advertise` block.",
         subjects=_regions,
@@ -215,7 +221,7 @@ ARCHITECTURE_CHECKS = (
     Check(
         name="server-size",
         what=f"Each server has at least {', '.join(f'{least} {what}' for what, least in SMALL_SERVER.items())}.",
-        why="A server keeps the whole state in memory, and its snapshots on disk.",
+        why="A server keeps the whole cluster state in memory. It stores snapshots of the state on disk.",
         remedy="Move the servers to larger machines, one at a time.",
         subjects=_regions,
         look=_of_agents(Weight.WARNING, _too_small),

@@ -65,7 +65,7 @@ _READ_FROM: dict[Source, tuple[Metric, ...]] = {
 
 _LOG = "read the exporter's log"
 _CONSUL = "correct the address and token under `consul_checks` in outrider.yaml, then send the exporter SIGHUP"
-_TOKEN = "give the exporter a valid token that has the policy in generated/policy.hcl, then send the exporter SIGHUP"  # noqa: S105
+_TOKEN = "give the exporter a valid token with the policy from generated/policy.hcl, then send the exporter SIGHUP"  # noqa: S105
 _BLIND_REMEDIES = {
     "starting": f"check again in a minute; if nothing changes, {_LOG}",
     "denied": _TOKEN,
@@ -73,7 +73,7 @@ _BLIND_REMEDIES = {
     "no leader": "read the runbook: `outrider runbook NomadNoLeader`",
     "unreadable": f"{_LOG} to see which response cannot be parsed",
     "too many jobs": "purge the jobs that you do not need",
-    "checks": f"make sure that the servers reach the clients, and {_LOG}",
+    "checks": f"make sure that the servers can reach the clients, and {_LOG}",
     "consul": _CONSUL,
 }
 _BLIND_TO_CHECKS = {"checks": "Nomad's checks", "consul": "Consul's checks"}
@@ -200,10 +200,10 @@ def _round(watched: Watched) -> Iterator[Gap]:
             yield Gap(
                 Weight.WARNING,
                 f"reads the service checks of each task group only every {round(each.last, 1):g} s",
-                f"raise the exporter's option `-checks-per-second` by a factor of {each.last / ROUND_SECONDS_MAX + 0.05:.1f}",
+                f"multiply the exporter's `-checks-per-second` option by {each.last / ROUND_SECONDS_MAX + 0.05:.1f}",
                 _OF_CHECKS,
-                why=f"If this interval is longer than {ROUND_SECONDS_MAX:g} s, a failing check can take more than 60 "
-                "s to page you.",
+                why=f"If this interval is longer than {ROUND_SECONDS_MAX:g} s, you may be paged more than 60 s after a"
+                " check starts failing.",
             )
 
 
@@ -212,11 +212,11 @@ def _state(watched: Watched) -> Iterator[Gap]:
         yield Gap(
             Weight.WARNING,
             "cannot save its state",
-            "make the state directory writable, or choose another directory with `-state-dir`; the file's path "
-            "is in the exporter's log",
+            "make the state directory writable, or choose another directory with `-state-dir`. The exporter's log"
+            " shows the path of the state file",
             (),
-            why="After the exporter restarts, a failing check may cause only a warning instead of a page. The "
-            "exporter may also miss dead clients.",
+            why="After the exporter restarts, a failing check may cause only a warning instead of a page. The exporter"
+            " may also fail to report clients that are down.",
         )
 
 
@@ -227,7 +227,8 @@ def _history(watched: Watched) -> Iterator[Gap]:
             f"cannot keep a complete history of failures ({reason})",
             "read the runbook: `outrider runbook OutriderHistoryFailing`",
             (),
-            why="`outrider why` may not know why a job failed after Nomad has collected the job's allocations.",
+            why="Once Nomad has garbage-collected a job's allocations, `outrider why` may be unable to explain the"
+            " failure.",
         )
 
 
@@ -268,7 +269,7 @@ EXPORTER_CHECKS = (
         name="exporter-sees",
         what="Each exporter has full read access, and watches all namespaces and service checks. Each exporter reads "
         f"the checks of every task group at least every {ROUND_SECONDS_MAX:g} s.",
-        why="If the exporter cannot read a job, a check or a node, no alert about it can fire.",
+        why="Alerts cannot fire for jobs, checks or nodes that the exporter cannot read.",
         remedy="The finding says what to change: the token, `consul_checks` or `-checks-per-second`.",
         subjects=answering,
         look=_sees,

@@ -50,7 +50,9 @@ def _sends(url: str, facts: Facts) -> Iterator[Seen]:
 def _expiry(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
     seconds = alertmanager.validity_seconds
     if facts.backend.kind is Kind.VICTORIAMETRICS and seconds is not None and seconds < _VALIDITY_SECONDS_MIN:
-        yield Seen(Weight.WARNING, alertmanager.url, f"alerts expire {seconds:.0f} s after vmalert has last sent them")
+        yield Seen(
+            Weight.WARNING, alertmanager.url, f"an alert expires if vmalert does not resend it within {seconds:.0f} s"
+        )
 
 
 NOTIFICATION_CHECKS = (
@@ -73,7 +75,8 @@ NOTIFICATION_CHECKS = (
     Check(
         name="alert-expiry",
         what="Alertmanager keeps the alerts of vmalert for two minutes or longer.",
-        why='If vmalert or VictoriaMetrics is down until the alerts expire, Alertmanager sends "resolved" for every open alert.',
+        why="The alerts can expire during a short outage of vmalert or VictoriaMetrics. Alertmanager then wrongly"
+        " reports every firing alert as resolved.",
         remedy="Start vmalert with `-rule.resendDelay=1m`.",
         subjects=_answering,
         look=_expiry,

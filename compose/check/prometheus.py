@@ -27,8 +27,9 @@ _RULERS: dict[Kind | None, tuple[str, str]] = {
     Kind.VICTORIAMETRICS: (
         "vmalert",
         (
-            "Start vmalert with `-rule=generated/rules/nomad.yml`. If vmalert has these rules already, set `backend.ruler` "
-            "in outrider.yaml to the address of vmalert, or start VictoriaMetrics with `-vmalert.proxyURL`."
+            "Start vmalert with `-rule=generated/rules/nomad.yml`. If vmalert already has these rules, this command"
+            " needs a way to query vmalert. Set `backend.ruler` in outrider.yaml to the address of vmalert, or start"
+            " VictoriaMetrics with `-vmalert.proxyURL`."
         ),
     ),
     Kind.MIMIR: ("Mimir's ruler", "Run `mimirtool rules load generated/rules/nomad.yml` for this tenant."),
@@ -57,9 +58,9 @@ def _backend(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             yield Seen(
                 Weight.WARNING,
                 prometheus.url,
-                "another program scrapes the agents, but the rules were built for a Prometheus that scrapes the agents "
-                "directly",
-                why="If a host dies together with its scraper, the alert comes late or not at all.",
+                "the agents' metrics arrive from another scraper, but the rules assume that this Prometheus scrapes"
+                " the agents itself",
+                why="If a host and its scraper fail at the same time, the alert fires late or not at all.",
                 remedy=f"Set `backend: {{remote_write: true}}` in outrider.yaml. {_LOAD}",
             )
 
@@ -82,8 +83,8 @@ def _interval(seconds: float, place: str, facts: Facts) -> Iterator[Seen]:
     has_verdicts = facts.settings is not None and facts.settings.needs_verdicts
     if seconds >= PROMETHEUS_EXPIRY_SECONDS / SCRAPES_OF_AN_EVENT and not has_verdicts:
         seen = (
-            f"the interval is {said}, but Nomad exports a counter for only {PROMETHEUS_EXPIRY_SECONDS:g} s after the "
-            "event that it counts"
+            f"the interval is {said}, but Nomad stops exporting a counter {PROMETHEUS_EXPIRY_SECONDS:g} s after its"
+            " last increase"
         )
         yield Seen(
             Weight.ERROR, place, seen, why="Prometheus can miss an event. The alert for that event then never fires."
@@ -93,8 +94,8 @@ def _interval(seconds: float, place: str, facts: Facts) -> Iterator[Seen]:
         yield Seen(
             Weight.ERROR,
             place,
-            f"the interval is {said}, but the rules were built for {format_duration(expected)}. The shortest "
-            f"range in the rules is {window}, and that range must contain {WINDOW_SCRAPES:g} scrapes",
+            f"the interval is {said}, but the rules were built for {format_duration(expected)}. The rules need at"
+            f" least {WINDOW_SCRAPES:g} scrapes within {window}",
         )
     elif 0 < seconds < expected and facts.settings is not None:
         yield Seen(
@@ -205,14 +206,15 @@ PROMETHEUS_CHECKS = (
     Check(
         name="backend",
         what="The rules were built for the back end that runs them.",
-        why="Rules for another back end can page when nothing is wrong, and can miss an outage.",
+        why="Rules that were built for another back end can send false pages or miss an outage.",
         remedy=f"Correct `backend` in outrider.yaml. {_LOAD}",
         subjects=with_settings,
         look=_backend,
     ),
     Check(
         name="token-files",
-        what="Each token file for Prometheus contains only the token. A file is skipped if it cannot be read on this machine.",
+        what="Each token file for Prometheus contains only the token. The check skips files that cannot be read on this"
+        " machine.",
         why="Prometheus sends the whole file as the token. Any extra content makes scrapes or service discovery fail.",
         remedy="Save only the token in the file, as UTF-8 without a byte order mark.",
         subjects=lambda facts: tuple(facts.token_files),
@@ -237,7 +239,7 @@ PROMETHEUS_CHECKS = (
     Check(
         name="prometheus-clock",
         what="The clock of each Prometheus is within 1 s of this machine's clock.",
-        why="The rules compare certificate expiry and heartbeat times with the clock of Prometheus.",
+        why="The rules use Prometheus's clock to tell when certificates expire and when heartbeats are late.",
         remedy="Sync the host's clock with NTP or chrony.",
         subjects=answering,
         look=_clock,
@@ -246,8 +248,9 @@ PROMETHEUS_CHECKS = (
         name="samples",
         what="A scrape of an agent has 25,000 samples or fewer.",
         why="Large scrapes are slow and can time out. A leader exports 37 samples for each job.",
-        remedy="Purge dead jobs with `nomad system gc`, set `disable_dispatched_job_summary_metrics`, or block "
-        "`nomad.nomad.broker` with `prefix_filter`. With ACLs and many clients, also set `disable_rpc_rate_metrics_labels`.",
+        remedy="Purge dead jobs with `nomad system gc`. You can also set `disable_dispatched_job_summary_metrics`, or"
+        " block `nomad.nomad.broker` with `prefix_filter`. If the cluster has ACLs and many clients, also set"
+        " `disable_rpc_rate_metrics_labels`.",
         subjects=_scraped,
         look=_samples,
     ),

@@ -98,8 +98,8 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     if strays:
         yield _seen(
             f"{prometheus.url}, job {_pools(missing[name] for name in strays)}",
-            f"the rules do not receive {some(strays)}, because the series are labelled "
-            f"{_labels(prometheus.strays[strays[0]], prometheus, facts)} and no target is labelled that way",
+            f"the rules do not receive {some(strays)}. These series have the labels"
+            f" {_labels(prometheus.strays[strays[0]], prometheus, facts)}, but no target has those labels",
             strays,
             facts,
             "Remove `honor_labels: true` from the scrape job. Also remove any `metric_relabel_configs` that "
@@ -111,7 +111,7 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
         has, should = received.get(gone[0], 0), len(missing[gone[0]])
         yield _seen(
             f"{prometheus.url}, job {_pools(missing[name] for name in gone)}",
-            f"the rules receive {gone[0]} from {has} of {should} agents that export it"
+            f"the rules receive {gone[0]} from {has} of the {should} agents that export this metric"
             + (f"; these metrics are also incomplete: {some(gone[1:])}" if gone[1:] else ""),
             [name for name in gone if not received.get(name)],
             facts,
@@ -161,7 +161,8 @@ RECEIVED_CHECKS = (
         name="series",
         what="Prometheus stores all required series from every agent, and each series has the labels of its target.",
         why="The rules join series with `up` on the labels `cluster`, `region` and `instance`.",
-        remedy="Remove `honor_labels`. Also remove any `metric_relabel_configs` that drop, rename or relabel these series.",
+        remedy="Remove `honor_labels`. Also remove any `metric_relabel_configs` that drop, rename or relabel these"
+        " series.",
         subjects=with_settings,
         look=_received,
     ),

@@ -55,16 +55,16 @@ SIZES = (
     Size(3, "The minimum for production.", is_sound=True),
     Size(
         4,
-        "Four servers tolerate only one failure, the same as three servers. Writes are slower with four.",
+        "Four servers tolerate only one failure, the same as three servers. Writes are slower with four servers.",
         is_sound=False,
     ),
     Size(5, "Five servers tolerate a failure even while one server is down for maintenance.", is_sound=True),
     Size(
         6,
-        "Six servers tolerate only two failures, the same as five servers. Writes are slower with six.",
+        "Six servers tolerate only two failures, the same as five servers. Writes are slower with six servers.",
         is_sound=False,
     ),
-    Size(7, "The recommended maximum: each write waits for four servers.", is_sound=True),
+    Size(7, "Seven servers are the recommended maximum. Each write waits for four of them.", is_sound=True),
 )
 """How many servers a region may have, and what that means."""
 
@@ -231,8 +231,8 @@ def _log(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
             Weight.ERROR,
             agent.place,
             f"the server's Raft log covers only the last {age / 1000:.0f} s",
-            why="If a follower is down for longer than the log covers, the follower must load a whole snapshot and "
-            "may never catch up.",
+            why="A follower that is down for longer than this must load a full snapshot. Such a follower may never"
+            " catch up.",
             remedy="Find the source of the writes, such as jobs in a crash loop. On Nomad, you can also raise "
             "`server.raft_trailing_logs`.",
             metric=raft.LEADER_OLDEST_LOG_AGE.name,
@@ -247,8 +247,8 @@ def _snapshot(agent: AgentFacts, entries: int) -> Iterator[Seen]:
         yield Seen(
             Weight.WARNING,
             agent.place,
-            f"the last snapshot is {age / 3600:.1f} h old, and {entries} entries were written after it; a "
-            f"snapshot is due every {due} entries",
+            f"the last snapshot is {age / 3600:.1f} h old. Since then, {entries} entries have been written. The server"
+            f" should take a snapshot every {due} entries",
             metric=outrider.RAFT_SNAPSHOT_AGE_SECONDS.name,
         )
 
@@ -272,7 +272,8 @@ REGION_CHECKS = (
     ),
     Check(
         name="autopilot",
-        what="Autopilot reports every server as healthy. The failure tolerance is as expected for the number of voters.",
+        what="Autopilot reports every server as healthy. The region tolerates as many failures as its number of voters"
+        " should allow.",
         why="The region tolerates fewer failures than expected for its number of servers.",
         remedy="Run `operator autopilot health`, and read the log of the unhealthy server.",
         subjects=_regions,
@@ -289,8 +290,9 @@ REGION_CHECKS = (
     Check(
         name="round-trip",
         what="The heartbeat round trip from the leader to each follower takes 10 ms or less.",
-        why="Every write waits for this round trip, and a slow network causes elections.",
-        remedy="Check the servers' load and the network between them, or move the servers closer together.",
+        why="Every write waits for this round trip. A slow network also causes leader elections.",
+        remedy="Check the load on the servers and the network between them. If the servers are far apart, move them"
+        " closer together.",
         subjects=_leading,
         look=_round_trip,
     ),
@@ -313,7 +315,7 @@ REGION_CHECKS = (
     Check(
         name="raft-log",
         what="Snapshots are taken on time, so the Raft log stays short. The Raft log covers at least the last minute.",
-        why="A long log fills the disk and makes a restart slow.",
+        why="A long Raft log fills the disk and slows down restarts of the server.",
         remedy="Check the free space in `data_dir`, and look for snapshot errors in the server's log.",
         subjects=_raft_servers,
         look=_log,

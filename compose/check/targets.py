@@ -190,8 +190,8 @@ def _remedy(role: str, of_agents: Sequence[ScrapeTarget], facts: Facts) -> str:
         return f"Add the scrape jobs {from_build(facts)}."
     if role == CLIENT_ROLE and facts.has_http_discovery:
         return (
-            "Start the service that Prometheus uses to discover the clients. This is `outrider serve`, or the "
-            "service at `http.url` in outrider.yaml."
+            "Start the service that Prometheus uses to discover the clients. That service is `outrider serve`, unless"
+            " `http.url` in outrider.yaml points to another service."
         )
     jobs = sorted({target.labels.get("job", "") for target in of_agents} - {""})
     if role not in _ROLES or len(jobs) != 1:
@@ -199,8 +199,8 @@ def _remedy(role: str, of_agents: Sequence[ScrapeTarget], facts: Facts) -> str:
     job = f"""'job="{jobs[0]}"'"""
     both = [agent.place for agent in facts.agents if agent.roles == Role.AGENT]
     return (
-        f"If this job scrapes all agents, set `selectors: {{servers: {job}, clients: {job}}}` in outrider.yaml. "
-        "List every server in outrider.yaml, using the name or address from the server's `instance` label. "
+        f"If this job scrapes all agents, set `selectors: {{servers: {job}, clients: {job}}}` in outrider.yaml. Then"
+        " list every server in outrider.yaml. Each server's name or address must match its `instance` label. "
         + (f"These agents are both server and client, so list them under `clients` too: {some(both)}. " if both else "")
         + _RELOAD
     )
@@ -220,8 +220,8 @@ def _same_targets(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             Weight.ERROR,
             f"outrider.yaml, selectors.servers ({selector_of(SERVER_ROLE, facts.dialect)}) and selectors.clients "
             f"({selector_of(CLIENT_ROLE, facts.dialect)})",
-            f"both selectors match these targets of {prometheus.url}, so the rules count each target as both "
-            f"server and client: {some([agent.name for agent in halves])}",
+            f"both selectors match the same targets of {prometheus.url}. The rules therefore count these targets as"
+            f" servers and as clients: {some([agent.name for agent in halves])}",
             why="Clients are counted as servers, so a lost quorum is not detected.",
             remedy=f"List all servers in outrider.yaml, or use selectors that separate servers from clients. {_RELOAD}",
         )
@@ -249,9 +249,9 @@ def _labels(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             Weight.ERROR,
             f"{prometheus.url}, job {pool}",
             f'the targets {some(agents)} {has}, but the rules select {label}="{value}"',
-            remedy=f"Give these targets the label `{label}: {value}`. If the targets have the {name} in a different "
-            f"label, set `labels.{name}` in outrider.yaml to the name of that label. If you have only one {name} "
-            f'and no label for it, set `labels.{name}` to "". {_RELOAD}',
+            remedy=f"Give these targets the label `{label}: {value}`. If your targets use a different label for the"
+            f" {name}, set `labels.{name}` in outrider.yaml to the name of that label. If you have only one {name}"
+            f' and do not label it, set `labels.{name}` to "". {_RELOAD}',
         )
 
 
@@ -339,7 +339,7 @@ def _role(target: ScrapeTarget, agent: AgentFacts, place: str, facts: Facts, sai
             Weight.WARNING,
             place,
             f"the agent is both server and client, but the rules treat it only as a {word}",
-            why="The rules either monitor only one of the agent's two roles, or count the agent twice.",
+            why="As a result, the rules either ignore the agent's other role or count the agent twice.",
             remedy=f"List the agent under both `servers` and `clients` in outrider.yaml. {_RELOAD}",
         )
     else:

@@ -26,7 +26,7 @@ ZONE_CHECKS = (
     Check(
         name="zone-labels",
         what="Targets in different Nomad datacenters have different `datacenter` labels.",
-        why="If two zones have the same label, NomadZoneDown cannot fire for either zone alone.",
+        why="If two zones have the same label, NomadZoneDown does not fire when only one of them fails.",
         remedy=(
             'With Consul discovery, add `tags = ["datacenter=ZONE"]` to the `consul` block of each Nomad agent. '
             "For agents that are listed in outrider.yaml, correct `datacenter` in that file."

@@ -110,7 +110,7 @@ def send_test(
             "severity": severity,
         },
         annotations={
-            "summary": f"Test of the notifications of Nomad cluster {rules.cluster}: nothing is wrong.",
+            "summary": f"This is a test notification for Nomad cluster {rules.cluster}. Nothing is wrong.",
             "description": "Sent by `outrider alert test`. This test alert resolves after a minute.",
         },
         start=start,

@@ -57,16 +57,16 @@ _THEIRS = click.Path(path_type=Path, exists=True, dir_okay=False)
     "prometheus",
     metavar="YOURS.yml",
     type=_THEIRS,
-    help=f"Your Prometheus configuration file. The command writes a copy to OUT/{generate.MERGED_PROMETHEUS_FILE}, and "
-    "adds Outrider's rules and any missing scrape jobs to the copy.",
+    help=f"Your Prometheus configuration file. The command copies the file to OUT/{generate.MERGED_PROMETHEUS_FILE}. It"
+    " adds Outrider's rules and any missing scrape jobs to the copy.",
 )
 @click.option(
     "--merge-alertmanager",
     "existing",
     metavar="YOURS.yml",
     type=_THEIRS,
-    help=f"Your Alertmanager configuration file. The command writes a copy to OUT/{generate.MERGED_FILE}, and adds "
-    "Outrider's routes, receivers and inhibition rules to the copy.",
+    help=f"Your Alertmanager configuration file. The command copies the file to OUT/{generate.MERGED_FILE}. It adds"
+    " Outrider's routes, receivers and inhibition rules to the copy.",
 )
 @click.option(
     "--no-team-routes", is_flag=True, help="Do not send alerts about jobs through your Alertmanager's team routes."
@@ -75,8 +75,8 @@ _THEIRS = click.Path(path_type=Path, exists=True, dir_okay=False)
     "--apply",
     "applies",
     is_flag=True,
-    help="Replace your files with the merged files, and reload Prometheus and Alertmanager. Without this option, your "
-    "files are only read.",
+    help="Replace your files with the merged files, and reload Prometheus and Alertmanager. Without this option, your"
+    " files are not changed.",
 )
 @click.option("-v", "--verbose", is_flag=True, help="List every file.")
 def build_command(
@@ -154,19 +154,22 @@ def _advice(settings: Settings, out: Path, merges: Sequence[Merged], *, applies:
         path = out / merged.name
         if not applies and not (mode := path.stat().st_mode) & stat.S_IROTH:
             yield (
-                f"note: {path} has mode {stat.S_IMODE(mode):04o}, because it contains the secrets from "
-                f"{merged.theirs}; make sure that {merged.program}'s user can read the new file"
+                f"note: {path} has mode {stat.S_IMODE(mode):04o}, because it contains the secrets from"
+                f" {merged.theirs}. Make sure that {merged.program}'s user can read the new file"
             )
         if lost_comments(read_text(merged.theirs), merged.text):
             yield (
-                f"note: some comments from {merged.theirs} are missing in {path}, because a one-line list or mapping "
-                "had to be expanded to several lines"
+                f"note: some comments from {merged.theirs} are missing in {path}. The comments were lost when the"
+                " merge expanded a one-line list or mapping to several lines"
             )
         yield from (f"note: {note}" for note in merged.notes)
     for severity in generate.unheard(settings):
         yield f"note: nobody is notified of {severity} alerts of cluster {settings.cluster}; add a receiver under `receivers`"
     if settings.rules.has_existing_receivers and not any(merged.program == ALERTMANAGER for merged in merges):
-        yield "note: alertmanager.yml was not written, because the settings use receivers of your own Alertmanager: add --merge-alertmanager YOURS.yml"
+        yield (
+            "note: alertmanager.yml was not written, because the settings refer to receivers in your existing"
+            " Alertmanager. Run the command again with --merge-alertmanager YOURS.yml"
+        )
     yield from (f"note: {note}" for note in (*form_notes(settings.rules), *notes(settings)))
 
 
@@ -195,7 +198,7 @@ def _progress(merged: Merged, *, is_loaded: bool) -> str:
         return "merged and reloaded"
     with suppress(OSError):
         if merged.theirs.read_bytes() == merged.text.encode():
-            return f"merged, but {merged.program} may not have loaded it"
+            return f"merged, but {merged.program} may not have loaded the new file"
     return "not changed"
 
 
@@ -207,12 +210,12 @@ def _next_step(file: Path, out: Path, merges: Sequence[Merged], kind: Kind, *, a
         return check
     if merges:
         return (
-            f"add --apply to load the files in {out / FOLDER}, or copy those files next to your own configuration and "
-            f"reload; then run {check}"
+            f"add --apply to load the files in {out / FOLDER}. Alternatively, copy those files next to your own"
+            f" configuration and reload it yourself. Then run {check}"
         )
     return (
-        "add --merge-prometheus YOURS.yml --merge-alertmanager YOURS.yml --apply, or start Prometheus and Alertmanager "
-        f"with the files in {out}; then run {check}"
+        "add --merge-prometheus YOURS.yml --merge-alertmanager YOURS.yml --apply. If you have no Prometheus and"
+        f" Alertmanager yet, start them with the files in {out} instead. Then run {check}"
     )
 
 
@@ -222,8 +225,8 @@ def notes(settings: Settings) -> Iterator[str]:
         _leaves(receiver.channel) for receiver in settings.rules.receivers
     ):
         yield (
-            "each notification links to the alerts page of Prometheus and mentions the command `outrider "
-            "runbook`; to link to your Grafana and your published runbooks instead, add `links` to the settings"
+            "each notification links to the alerts page of Prometheus and mentions the command `outrider runbook`. To"
+            " link to your Grafana and your published runbooks instead, add `links` to the settings"
         )
     instance = settings.rules.label_names.get(INSTANCE, INSTANCE)
     if are_known_by_instance(settings.rules.selectors, instance, settings.description.regions):
@@ -243,8 +246,8 @@ def notes(settings: Settings) -> Iterator[str]:
             )
         elif expected % 2 == 0 or expected > _MOST:
             yield (
-                f"{where} expects {expected} servers; use three or five. An even number of servers tolerates no "
-                f"more failures than the odd number below it. More than {_MOST} servers slow down every write"
+                f"{where} expects {expected} servers; use three or five. An even number of servers does not improve"
+                f" fault tolerance. With more than {_MOST} servers, writes are slower"
             )
 
 

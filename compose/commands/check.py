@@ -161,7 +161,10 @@ def _notes(facts: Facts, silent: Sequence[Silent], file: Path) -> Iterator[str]:
     if not facts.prometheus:
         yield "Prometheus was not checked; pass its URL with --prometheus"
     if not facts.agents:
-        yield f"{file} lists no agent, and Prometheus has no target in the clusters of that file; pass an agent with --address"
+        yield (
+            f"{file} lists no agent, and Prometheus has no target in the configured clusters. Pass the address of an"
+            " agent with --address"
+        )
 
 
 def _settings(file: Path | None, api: ApiSettings) -> tuple[Settings | None, ApiSettings]:

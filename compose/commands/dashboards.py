@@ -90,8 +90,9 @@ def import_command(file: Path, url: str, token_file: Path, folder: str, *, dry_r
         for uid, found in there.items():
             if found is not None and TAG not in (found["dashboard"].get("tags") or []):
                 raise GrafanaError(
-                    f"nothing was imported: the dashboard {uid!r} in Grafana at {url} lacks the tag {TAG!r}, so "
-                    "it may not be Outrider's. To keep that dashboard, change its uid. To replace it, add the tag"
+                    f"nothing was imported: Grafana at {url} already has a dashboard {uid!r}. That dashboard lacks the"
+                    f" tag {TAG!r}, so it may not belong to Outrider. To keep that dashboard, change its uid. To let"
+                    " Outrider replace the dashboard, add the tag to it"
                 )
         _place(grafana, folder, dry_run=dry_run)
         counts = {"new": 0, "changed": 0, "unchanged": 0}
@@ -131,7 +132,7 @@ def _told(found: dict[str, Any] | None, document: dict[str, Any]) -> list[str]:
     if found is None:
         return ["is missing in Grafana"]
     if "newer_form" in found:
-        return [f"was saved in Grafana's newer format, {found['newer_form']}; `import` replaces it"]
+        return [f"was saved in Grafana's newer format, {found['newer_form']}; `import` replaces the dashboard"]
     return list(differences(_comparable(found["dashboard"]), document))
 
 

@@ -221,14 +221,14 @@ def _destroy(cluster: Cluster, settings: Settings, *, deletes_data: bool, asks: 
     deployed = cluster.deployed()
     volume = volume_of(deployed.job) if deployed.job else settings.deploy.volume or VOLUME
     steps = Planner(cluster, deployed, rollout.Waiting()).destroying(volume, deletes_data=deletes_data)
-    _carry_out(steps, ["After this, the cluster is not monitored."] if deployed.job else [], asks=asks)
+    _carry_out(steps, ["Once the job is removed, the cluster is not monitored."] if deployed.job else [], asks=asks)
     if any(each["Name"] == volume for each in deployed.volumes):
         if not deletes_data:
             say(f"The data stays on the host volume {volume}. To delete the data, use --destroy --delete-data.")
     elif volume and deployed.job:
         say(
-            f"The data stays on the host volume {volume}. That volume is defined in the client's configuration, so "
-            "delete the data on the client."
+            f"The data stays on the host volume {volume}. Outrider cannot delete that volume, because it is defined in"
+            " the client's configuration. To delete the data, remove the files on the client."
         )
     if deployed.operators.index:
         say(f"Your variable {OPERATORS_VARIABLE} is kept.")

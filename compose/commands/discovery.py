@@ -148,7 +148,9 @@ def _settings(file: Path) -> Settings:
         settings = load_settings(file)
     for region in settings.description.regions:
         if not region.servers:
-            fail(f"Error: {file}: region {region.name} lists no server to ask; list one or more under `servers`")
+            fail(
+                f"Error: {file}: region {region.name} has no servers to query; add at least one server under `servers`"
+            )
     return settings
 
 

@@ -68,7 +68,7 @@ _INTERRUPTED = 130
 
 @click.command("drill")
 @click.argument("names", metavar="[FAULT]...", nargs=-1)
-@click.option("--list", "lists", is_flag=True, help="List the faults and the alerts that each fault must cause.")
+@click.option("--list", "lists", is_flag=True, help="List each fault with the alerts that it must trigger.")
 @click.option(
     "--servers",
     type=click.Choice([str(size) for size in SIZES]),
@@ -80,8 +80,8 @@ _INTERRUPTED = 130
 @click.option(
     "--fast/--shipped",
     default=False,
-    help="Which intervals to use for scrapes, rule evaluation and notifications: a few seconds, or the defaults. The "
-    "alert thresholds are the same in both cases.",
+    help="Choose between short intervals (a few seconds) and the default intervals. The choice applies to scrapes, rule"
+    " evaluation and notifications. The alert thresholds are the same in both cases.",
     show_default="shipped",
 )
 @click.option("--repeat", type=click.IntRange(1), default=1, help="How many times to run each fault.")
@@ -134,15 +134,16 @@ _INTERRUPTED = 130
     "--into",
     "earlier",
     type=click.Path(path_type=Path, dir_okay=False, exists=True),
-    help="An earlier scoreboard.json. Its results are kept for the faults that this drill does not run.",
+    help="An earlier scoreboard.json to update. If this drill does not run a fault, the earlier results of that fault"
+    " are kept.",
 )
 @click.option(
     "--add",
     "adds",
     is_flag=True,
-    help="With --into, also keep the earlier results for the faults that this drill runs again.",
+    help="With --into, add the new results to the earlier results instead of replacing them.",
 )
-@click.option("--json", "as_json", is_flag=True, help="Print the results as JSON, and the progress to stderr.")
+@click.option("--json", "as_json", is_flag=True, help="Print the results as JSON. Progress messages go to stderr.")
 @click.option(
     "--markdown", "page", type=click.Path(path_type=Path, dir_okay=False), help="Also write the results as Markdown."
 )
@@ -170,7 +171,7 @@ _INTERRUPTED = 130
     type=click.Choice(list(STACKS)),
     multiple=True,
     callback=lambda _context, _option, names: tuple(STACKS[name] for name in dict.fromkeys(names)),
-    help="Watch the clusters with this monitoring stack. Repeat it: each stack gets its own results.",
+    help="Monitor the clusters with this monitoring stack. Can be repeated. Each stack gets its own results.",
 )
 @click.option("--keep", is_flag=True, help="Keep each cluster's directory, which contains the logs and notifications.")
 @click.option("--port-base", default=PORT_BASE, show_default=True, help="First port to use.")
@@ -207,7 +208,7 @@ def drill_command(
         options["seed"] if options["seed"] is not None else random.SystemRandom().randrange(1_000_000)
     )
     if adds and earlier is None:
-        raise click.UsageError("--add needs --into FILE; give the scoreboard.json to add the new runs to")
+        raise click.UsageError("--add needs --into FILE, where FILE is the scoreboard.json to update")
     kept = None if earlier is None else _read(earlier)
     if lists:
         for line in listing(faults):
@@ -281,7 +282,9 @@ def _faults(names: Sequence[str], *, via: str) -> tuple[Fault, ...]:
     unknown = [fault.name for fault in chosen if fault not in known]
     if unknown:
         core = ", ".join(fault.name for fault in known)
-        raise click.UsageError(f"{unknown[0]} cannot run in containers; these faults can: {core}")
+        raise click.UsageError(
+            f"{unknown[0]} cannot run in containers; the faults that can run in containers are: {core}"
+        )
     return chosen or known
 
 
@@ -290,7 +293,7 @@ def _on_stacks(faults: Sequence[Fault], options: dict[str, Any], *, churn: float
     others = {"--churn": churn is not None, "--fast": options["fast"], "--via compose": options["via"] == COMPOSE}
     for option, is_given in others.items():
         if is_given:
-            raise click.UsageError(f"{option} does not go with --stack: leave one of them out")
+            raise click.UsageError(f"{option} cannot be combined with --stack: leave one of them out")
     return tuple(replace(fault, setup=Setup.EXPORTER) if fault.setup is Setup.PLAIN else fault for fault in faults)
 
 
@@ -429,7 +432,7 @@ def _read_record(file: Path) -> Record:
     try:
         return msgspec.json.decode(file.read_bytes(), type=Record)
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:
-        raise click.UsageError(f"{file}: {error}; give a record.json that `drill --random` has written") from error
+        raise click.UsageError(f"{file}: {error}; give the record.json from an earlier `drill --random`") from error
 
 
 @contextmanager
@@ -514,7 +517,7 @@ def _read(file: Path) -> Scoreboard:
     try:
         return from_json(file.read_bytes())
     except (msgspec.MsgspecError, UnicodeDecodeError) as error:
-        raise click.UsageError(f"{file}: {error}; give a scoreboard.json that a drill has written") from error
+        raise click.UsageError(f"{file}: {error}; give the scoreboard.json from an earlier drill") from error
 
 
 def _joined(kept: Scoreboard, board: Scoreboard, file: Path | None, *, adds: bool) -> Scoreboard:

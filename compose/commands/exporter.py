@@ -64,8 +64,8 @@ class _Choice:
             raise click.ClickException(str(error)) from None
         if not region.servers:
             raise click.ClickException(
-                f"{self.file}: region {region.name} lists no server; list each under `servers`, or give -server "
-                "NAME=HOST:PORT for each"
+                f"{self.file}: region {region.name} lists no server; list the servers under `servers`, or pass each"
+                " server as -server NAME=HOST:PORT"
             )
         return region.servers, api, access.is_https
 
@@ -89,8 +89,8 @@ class _Choice:
         }
         if len(found) > 1:
             log.warning(
-                "Consul's checks are not watched: the regions have different Consul settings; choose one region with "
-                "-cluster and -region"
+                "Consul's checks are not watched, because the regions have different Consul settings. Choose one"
+                " region with -cluster and -region"
             )
         return found.pop() if len(found) == 1 else None
 
@@ -103,9 +103,9 @@ class _Choice:
         names = ", ".join(f"{region.cluster}/{region.name}" for region in regions)
         which = "none" if not found else "more than one"
         raise click.ClickException(
-            f"{self.file}: {which} of the regions {names} matches cluster {self.cluster or 'any'!r} and region "
-            f"{self.region or 'any'!r}. An exporter watches exactly one region: choose the region with -cluster "
-            "and -region"
+            f"{self.file}: {which} of the regions {names} matches cluster {self.cluster or 'any'!r} and region"
+            f" {self.region or 'any'!r}. An exporter watches exactly one region. Choose the region with -cluster and"
+            " -region"
         )
 
 
@@ -123,8 +123,8 @@ def with_credentials(command: Callable[..., None]) -> Callable[..., None]:
     type=click.Path(path_type=Path),
     help="Take the servers, TLS files, token and Consul settings from this outrider.yaml.",
 )
-@click.option("--cluster", default="", help="The cluster to watch, if the file has several.")
-@click.option("--region", default="", help="The region to watch, if the file has several.")
+@click.option("--cluster", default="", help="The cluster to watch, if the file has several clusters.")
+@click.option("--region", default="", help="The region to watch, if the file has several regions.")
 @click.option(
     "--server",
     "servers",
@@ -153,8 +153,8 @@ def with_credentials(command: Callable[..., None]) -> Callable[..., None]:
 @click.option(
     "--state-file",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="Directory for the exporter's state. The state records which task groups and checks have been healthy, so "
-    "that no page is missed after a restart.",
+    help="Directory for the exporter's state. The exporter remembers there which task groups and checks have been"
+    " healthy. This prevents missed pages after a restart.",
 )
 @click.option(
     "--tls",

@@ -59,12 +59,10 @@ def _interval(name: str, seconds: float, text: str) -> Callable[[_F], _F]:
 @click.option(
     "--exporter-port",
     type=int,
-    help="Port of `outrider serve`, which watches the jobs. With 0, `outrider serve` is not started.  [default: 4 "
-    "above --port-base]",
+    help="Port of `outrider serve`, which watches the jobs. If the port is 0, `outrider serve` is not started. "
+    " [default: 4 above --port-base]",
 )
-@click.option(
-    "--tls", is_flag=True, help="Use mutual TLS between agents. The certificates are created for this cluster."
-)
+@click.option("--tls", is_flag=True, help="Use mutual TLS between agents. The command creates the certificates.")
 @_interval("--scrape-interval", _SHIPPED.scrape_interval_seconds, "How often Prometheus scrapes each agent.")
 @_interval("--evaluation-interval", _SHIPPED.evaluation_interval_seconds, "How often Prometheus evaluates the rules.")
 @_interval("--group-wait", _SHIPPED.group_wait_seconds, "How long Alertmanager waits before a first notification.")
@@ -210,7 +208,7 @@ def _asking(settings: LocalSettings, outrider: str) -> list[str]:
         "NOMAD_CLIENT_KEY": shlex.quote(_relative(files.key(files.command_line))),
     }
     return [
-        "  agents          need TLS with a client certificate; use this one:",
+        "  the agents require a TLS client certificate; use this certificate:",
         *(f"                  export {name}={value}" for name, value in named.items()),
         '  metrics         curl --cacert "$NOMAD_CACERT" --cert "$NOMAD_CLIENT_CERT" --key "$NOMAD_CLIENT_KEY" \\',
         '                       "$NOMAD_ADDR/v1/metrics?format=prometheus"',

@@ -94,7 +94,8 @@ def preview_command(
         prometheus.query("1", server.preview.clock.wall())
     except PrometheusFailure as error:
         click.echo(
-            f"note: {error} Panels show this error until Prometheus answers; choose another Prometheus with --prometheus",
+            f"note: {error} Panels show this error until Prometheus answers. To use another Prometheus, pass"
+            " --prometheus",
             err=True,
         )
     if opens:

@@ -37,7 +37,7 @@ OTHERS_MAX = 10
     "labels",
     multiple=True,
     metavar="NAME=VALUE",
-    help="If the alert fires several times, choose one by this label. Can be repeated.",
+    help="If several alerts with this name are firing, show the alert that has this label. Can be repeated.",
 )
 def runbook_command(
     alert: str, file: Path = DEFAULT_FILE, prometheus: str | None = None, labels: tuple[str, ...] = ()
@@ -138,8 +138,8 @@ def _others(found: list[dict[str, str]]) -> Iterator[str]:
         return
     differing = _differing(found)
     yield (
-        f"The alert fires {len(found)} times. This page is for the first one. To choose another, add the options from "
-        "one of these lines:"
+        f"{len(found)} alerts with this name are firing. This page is for the first alert. To see another alert, add"
+        " the options from one of these lines:"
     )
     for each in found[:OTHERS_MAX]:
         yield "  " + " ".join(f"--label {shell_word(f'{name}={each[name]}')}" for name in differing if name in each)

@@ -46,9 +46,9 @@ log = logging.getLogger("outrider.serve")
 @click.option(
     "--state-dir",
     type=click.Path(path_type=Path, file_okay=False),
-    help="Directory for the state. The state records the known agents and which services have passed their checks, so "
-    "that no alert is lost after a restart. The history for `outrider why` is kept there, too.  [default: the folder "
-    "that systemd or Nomad provides, else ~/.local/state/outrider/PORT]",
+    help="Directory for the state. The state lists the known agents and the services that have passed their checks."
+    " This prevents lost alerts after a restart. The directory also holds the history for `outrider why`. "
+    " [default: the folder that systemd or Nomad provides, else ~/.local/state/outrider/PORT]",
 )
 @click.option(
     "--token-file",
@@ -103,7 +103,8 @@ def serve_command(
             signal.signal(number, lambda received, _: signals.put(received))
         if serve is None:
             log.warning(
-                "%s has no section `serve`; add that section and run `outrider build`, so that Prometheus uses `outrider serve`",
+                "%s has no section `serve`, so Prometheus does not use `outrider serve`; add that section and run"
+                " `outrider build`",
                 file,
             )
         host, port = server.server_address[:2]

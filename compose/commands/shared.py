@@ -28,7 +28,7 @@ tools_folder = click.option(
     type=click.Path(path_type=Path, file_okay=False),
     default=TOOLS_FOLDER,
     show_default=True,
-    help="Directory of Prometheus and Alertmanager, if they are not on PATH.",
+    help="Directory that contains the Prometheus and Alertmanager binaries, if they are not on PATH.",
 )
 
 

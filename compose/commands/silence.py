@@ -79,7 +79,7 @@ def silence_group() -> None:
 @click.argument("name", required=False)
 @click.option("--for", "duration", required=True, help="How long the silence lasts, such as 30m or 2h.")
 @click.option("--region", help="The region of NAME. Without NAME, silence the whole region.")
-@click.option("--cluster", help="The cluster, if the settings have several.")
+@click.option("--cluster", help="The cluster, if the settings have several clusters.")
 @click.option("--with-risk", is_flag=True, help="Also silence NomadQuorumAtRisk in the server's region.")
 @click.option("--comment", help="The reason, shown in Alertmanager.")
 @click.option("--yes", is_flag=True, help="Allow a silence longer than 24 hours.")
@@ -171,7 +171,8 @@ def _plan(settings: Settings, name: str | None, where: Where, clock: Clock, *, w
                 raise
             if with_risk:
                 raise MaintenanceError(
-                    f"{name} is not in the settings, so --with-risk cannot tell which quorum is at risk: leave --with-risk out"
+                    f"{name} is not in the settings, so --with-risk cannot determine its region; run the command"
+                    " without --with-risk"
                 ) from None
             return plan
     if where.region is None:
@@ -192,8 +193,8 @@ def _fit(settings: Settings, plan: Plan, clock: Clock) -> Iterator[str]:
     match _targets(settings, plan, clock):
         case None:
             yield (
-                f"Prometheus at {url} does not answer, so it is unknown whether this silence matches a target. To "
-                f"check, run the query {selector}."
+                f"Prometheus at {url} does not answer, so Outrider cannot check whether this silence matches a target."
+                f" To check, run the query {selector}."
             )
         case 0:
             yield (
@@ -225,8 +226,8 @@ def _seconds(duration: str, *, is_confirmed: bool) -> float:
         raise MaintenanceError(f"--for is {duration!r}; it must be longer than 0s")
     if seconds > LONGEST_SECONDS and not is_confirmed:
         raise MaintenanceError(
-            f"--for is {duration}, longer than {format_duration(LONGEST_SECONDS)}: a long silence is easily "
-            "forgotten and can hide the next fault; shorten the silence, or add --yes"
+            f"--for is {duration}, longer than {format_duration(LONGEST_SECONDS)}. A long silence is easily forgotten"
+            " and can hide the next fault. Shorten the silence, or add --yes"
         )
     return seconds
 

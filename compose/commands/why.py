@@ -55,18 +55,25 @@ def _with_credentials(command: Any) -> Any:
     metavar="URL",
     envvar="OUTRIDER_HISTORY",
     callback=_url,
-    help="Address of `outrider serve`, which keeps failures for seven days. Your token is sent there. "
-    "[env: OUTRIDER_HISTORY]",
+    help="Address of `outrider serve`, which stores the job failures of the last seven days. Your Nomad token is sent"
+    " to this address. [env: OUTRIDER_HISTORY]",
 )
 @click.option(
     "--history-over-http",
     is_flag=True,
     envvar="OUTRIDER_HISTORY_OVER_HTTP",
-    help="Send your token unencrypted to the history, although Nomad uses TLS. [env: OUTRIDER_HISTORY_OVER_HTTP]",
+    help="Allow sending your token to `outrider serve` over plain HTTP, even if Nomad uses TLS. [env:"
+    " OUTRIDER_HISTORY_OVER_HTTP]",
 )
-@click.option("--alertmanager", metavar="URL", callback=_url, help="Without JOB: read the firing alerts here.")
-@click.option("--prometheus", metavar="URL", callback=_url, help="Without JOB: read the firing alerts here.")
-@click.option("--cluster", default="", metavar="NAME", help="The cluster, if the history or the alerts cover several.")
+@click.option(
+    "--alertmanager", metavar="URL", callback=_url, help="If you give no JOB, read the firing alerts from this URL."
+)
+@click.option(
+    "--prometheus", metavar="URL", callback=_url, help="If you give no JOB, read the firing alerts from this URL."
+)
+@click.option(
+    "--cluster", default="", metavar="NAME", help="The cluster to explain. Needed only if you monitor several clusters."
+)
 @click.option(
     "-f",
     "--file",
@@ -131,7 +138,8 @@ def _settings(file: Path | None, address: str, notes: list[str]) -> "Settings | 
     listed = {agent.address for each in settings.description.regions for agent in (*each.servers, *each.clients)}
     if file is None and urlsplit(address).netloc not in listed:
         notes.append(
-            f"{_DEFAULT_FILE} is not used, because it does not list {address}. To use it, add `-f {_DEFAULT_FILE}`."
+            f"{_DEFAULT_FILE} is not used, because it does not list {address}. To use the file anyway, add `-f"
+            f" {_DEFAULT_FILE}`."
         )
         return None
     return settings

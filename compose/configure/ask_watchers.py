@@ -132,8 +132,8 @@ def ask_alertmanager(url: str, cluster: str, regions: Sequence[str], receiver: s
     theirs = tuple(name for name in routing.notifying if not name.startswith(PREFIX))
     if receiver and receiver not in theirs:
         raise ConfigureError(
-            f"--receiver is {receiver!r}, but at {url} that receiver does not exist or notifies nobody; the "
-            f"usable receivers are: {', '.join(theirs) or 'none'}"
+            f"--receiver is {receiver!r}, but that receiver does not exist or notifies nobody. The usable receivers at"
+            f" {url} are: {', '.join(theirs) or 'none'}"
         )
     routes = [each for each in routing.route.get("routes") or () if not str(each.get("receiver")).startswith(PREFIX)]
     unmerged = replace(routing, route={**routing.route, "routes": routes})

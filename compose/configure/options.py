@@ -30,9 +30,9 @@ _CHOICES = ("receiver", "create_token")
 _OF_LOGIN = {
     "tenant": "The tenant in Mimir. It is sent as X-Scope-OrgID.",
     "username": "The user for basic authentication.",
-    "password_file": "The file with that user's password.",
+    "password_file": "The file with the password for basic authentication.",
     "token_file": "The file with a bearer token.",
-    "ca_file": "The certificate of the CA that signed the certificate of --prometheus.",
+    "ca_file": "The CA certificate for verifying the server given in --prometheus.",
 }
 """Fields of `Login`. Each has an option that begins with `--prometheus-`."""
 
@@ -152,7 +152,9 @@ def _login(given: Mapping[str, str], prometheus: str) -> Login:
     if bool(login.username) != bool(login.password_file):
         raise click.UsageError("give both --prometheus-username and --prometheus-password-file, or neither")
     if login.username and login.token_file:
-        raise click.UsageError("--prometheus-username and --prometheus-token-file are two ways to log in; give one")
+        raise click.UsageError(
+            "--prometheus-username and --prometheus-token-file cannot be combined; give only one of them"
+        )
     if not can_be_sent(login.tenant):
         raise click.UsageError(f"--prometheus-tenant is {login.tenant!r}; write it in ASCII, without spaces")
     return login

@@ -26,8 +26,10 @@ _OF_UNREACHABLE = (
 """What stands in the reason, and the remedy; the first that is there counts."""
 _OF_STATUS = {
     HTTPStatus.UNAUTHORIZED: "a proxy in front of Nomad asks for a login; set NOMAD_HTTP_AUTH=USER:PASSWORD, or give the agent's own address",
-    HTTPStatus.NOT_FOUND: "Nomad's API is not at this URL; give the HTTP address of an agent; if the agent is behind a proxy, include "
-    "the proxy's path",
+    HTTPStatus.NOT_FOUND: (
+        "Nomad's API is not at this URL. Give the HTTP address of an agent. If the agent is behind a proxy, include"
+        " the path prefix in the URL"
+    ),
 }
 _DENIALS = ("ACL token not found", "Permission denied")
 _NOMAD_SPEAKS_TLS = "HTTP request to an HTTPS server"
@@ -37,8 +39,8 @@ def explained(place: str, error: ApiFailure, api: ApiSettings | None = None, nee
     """Return what *error*, of a request with *api* to the URL *place*, means and what to do. The command needs the token *needed*."""
     if isinstance(error, ApiMalformed):
         return (
-            f"{place} returned a response that is not from Nomad's API; give the HTTP address of an agent, not the "
-            "address of a proxy's web page"
+            f"{place} returned a response that is not from Nomad's API. The response may be a proxy's web page. Give"
+            " the HTTP address of a Nomad agent"
         )
     if isinstance(error, ApiError):
         remedy = (

@@ -14,8 +14,9 @@ import yaml
 from compose.settings.yaml_loader import YamlError, load_nodes
 
 _HEAD = (
-    "# Written by `{command}`.\n# You may edit this file. Run `outrider configure` to update it. The command "
-    "keeps your edits and refreshes\n# the other settings. It prints what it kept and what it changed."
+    "# Written by `{command}`.\n"
+    "# You may edit this file. Run `outrider configure` to update it. The command keeps your edits and refreshes\n"
+    "# the other settings. It prints what it kept and what it changed."
 )
 _COMMAND = re.compile(r"(?<=^# Written by `)outrider configure.*(?=`\.$)", re.MULTILINE)
 _LINE = re.compile(r"^# Fingerprints, .*?: *(?P<pairs>.*)\n?", re.MULTILINE)

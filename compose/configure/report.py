@@ -37,8 +37,8 @@ def notes(found: Found, *, has_receivers: bool = False) -> Iterator[str]:
         yield f"note: this is Nomad {version}, but the alerts were tested only on {oldest} and later; upgrade Nomad"
     for region in found.cluster.denied:
         yield (
-            f"note: the region {region} refused the token and is not monitored; to add the region, run this "
-            "command again with a token that was created with -global"
+            f"note: the region {region} is not monitored, because it refused the token. To add the region, run this"
+            " command again with a token that was created with -global"
         )
     for server in found.cluster.servers:
         if server.problem:
@@ -81,7 +81,10 @@ def _about_prometheus(found: Found) -> Iterator[str]:
             f"`scrape_interval: {most}` or less in the scrape job {jobs}"
         )
     if not scraping.interval_seconds:
-        yield f"note: the scrape job {jobs} has too few samples to show its interval; run this command again in two minutes"
+        yield (
+            f"note: the scrape job {jobs} has too few samples for Outrider to detect the scrape interval; run this"
+            " command again in two minutes"
+        )
     adds = (
         "`outrider build --merge-prometheus` adds"
         if prometheus.takes_merged_file
@@ -99,8 +102,8 @@ def next_steps(found: Found, file: Path) -> Iterator[str]:
     named = shlex.quote(str(file))
     if found.cluster.has_acl and not found.token_file:
         yield (
-            "note: `outrider serve` needs a token; to create the token, run this command again with a management "
-            "token and --create-token FILE"
+            "note: `outrider serve` needs a token. To create the token, run this command again with --create-token"
+            " FILE. That option needs a management token"
         )
     yield "next:"
     yield f"  outrider serve -f {named}     # keep this running next to Prometheus"

@@ -96,9 +96,9 @@ def _cluster_label(agents: Sequence[_Agent], others: Sequence[ScrapeTarget]) -> 
     same_job = [other for other in others if other.labels.get("job") in _jobs(agents)]
     if same_job:
         raise ConfigureError(
-            f"the Prometheus job {same_job[0].labels.get('job')!r} scrapes {same_job[0].shown}, which is not an "
-            "agent of this cluster. No label separates that target from this cluster's agents; give the targets "
-            "of each cluster a `cluster` label"
+            f"the Prometheus job {same_job[0].labels.get('job')!r} scrapes {same_job[0].shown}, which is not an agent"
+            " of this cluster. Outrider cannot tell that target from this cluster's agents by their labels. Add a"
+            " `cluster` label to the targets of each cluster"
         )
     return ""
 
@@ -111,8 +111,8 @@ def _region_label(agents: Sequence[_Agent]) -> str:
     regions = sorted({agent.region for agent in agents})
     if len(regions) > 1:
         raise ConfigureError(
-            f"the Prometheus job {_jobs(agents)[0]!r} scrapes the regions {', '.join(regions)}, but no label "
-            "shows the region of a target; give each region's targets a `region` label with the region's name"
+            f"the Prometheus job {_jobs(agents)[0]!r} scrapes the regions {', '.join(regions)}, but its targets have"
+            " no label for the region. Add a `region` label to each target"
         )
     return ""
 

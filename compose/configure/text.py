@@ -65,7 +65,7 @@ def blocks(found: Found) -> Iterator[Block]:
         yield Block(
             "selectors",
             selectors,
-            "These labels tell Outrider which of your Prometheus targets are servers, clients and so on.",
+            "These labels tell Outrider the role of each Prometheus target, such as server or client.",
         )
     yield from _watchers(found)
     yield _receivers(found.alertmanager)
@@ -88,18 +88,21 @@ def _about_cluster(scraping: Scraping | None) -> str:
         return (
             f"The name of this cluster. It must equal the `{label}` label of the cluster's targets in your Prometheus."
         )
-    return "The name of this cluster in alerts and dashboards. Nomad has no cluster name, so you can choose any name."
+    return (
+        "The name of this cluster in alerts and dashboards. Nomad itself does not name clusters, so you can choose any"
+        " name."
+    )
 
 
 def _topology(cluster: FoundCluster, scraping: Scraping | None) -> Iterator[Block]:
     token = (
-        " ACLs are on, so `outrider check` and `outrider serve` need a token that has the policy in "
-        "generated/policy.hcl. Prometheus needs no token."
+        " ACLs are on, so `outrider check` and `outrider serve` need a token. The token must have the policy from"
+        " generated/policy.hcl. Prometheus needs no token."
         if cluster.has_acl
         else ""
     )
     program = "Outrider's agent" if cluster.is_outrider else "Nomad"
-    about = f"{program} {cluster.version}. Alerts expect every server listed here to be running.{token}"
+    about = f"{program} {cluster.version}. The alerts assume that all of these servers should be running.{token}"
     if len(cluster.regions) > 1:
         regions = [{"name": region.name, **_agents(region, scraping)} for region in cluster.regions]
         yield Block("regions", regions, about)
@@ -135,8 +138,8 @@ def _serve(found: Found) -> Block:
     return Block(
         "serve",
         {"address": address, **token},
-        "`outrider serve` watches the jobs and serves the runbooks. Prometheus connects to it at `address`. Add "
-        "`url` if people need a different address to open the runbooks.",
+        "`outrider serve` watches the jobs and serves the runbooks. Prometheus connects to it at `address`. If people"
+        " open the runbooks at a different address, set `url` to that address.",
     )
 
 
@@ -152,9 +155,9 @@ def _discovery(scraping: Scraping | None) -> Block:
     return Block(
         "discovery",
         "http",
-        "Clients are not listed here, because they change often. Prometheus gets the list of clients from "
-        "`outrider serve`. This works with every Prometheus and does not need Consul. For other discovery "
-        "methods, see telemetry/scrape/SCRAPING.md.",
+        "Clients are not listed here, because they change often. Prometheus gets the list of clients from `outrider"
+        " serve`. This method works with every Prometheus and does not need Consul. For other discovery methods, see"
+        " telemetry/scrape/SCRAPING.md.",
     )
 
 
@@ -173,8 +176,8 @@ def _words_of(scraping: Scraping) -> Iterator[Block]:
         yield Block(
             "labels",
             dict(scraping.labels),
-            "Maps each Outrider label to the label name on your targets. An empty value means that your targets "
-            "do not have the label.",
+            "For each label that Outrider uses, this is the name of that label on your targets. An empty value means"
+            " that your targets do not have the label.",
         )
     if not scraping.interval_seconds:
         return
@@ -239,8 +242,8 @@ def _receivers(alertmanager: FoundAlertmanager | None) -> Block:
         about = "Nobody is notified yet. Your Alertmanager's receivers are listed below. Replace the [] with one or more of them."
         return Block("receivers", [], about, others)
     about = (
-        "The receivers to notify in your Alertmanager. An alert about a job also follows your Alertmanager's routes "
-        "for the job's team."
+        "The receivers to notify in your Alertmanager. Alerts about a job are also sent through your Alertmanager's"
+        " routes for the team that owns the job."
     ) + (" Alertmanager's other receivers are listed below. Uncomment a receiver to notify it too." if others else "")
     return Block("receivers", chosen, about, others)
 

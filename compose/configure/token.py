@@ -33,8 +33,8 @@ def create_token(api: ApiSettings, file: Path, serve: ServeSettings | None = Non
     except ApiFailure as error:
         if is_denied(error):
             raise ConfigureError(
-                f"{api.address} does not allow this token to create tokens; --create-token needs a management token in "
-                "NOMAD_TOKEN (with federated regions, use a token from the authoritative region)"
+                f"{api.address} refused to create a token. --create-token needs a management token in NOMAD_TOKEN. If"
+                " your regions are federated, use a token from the authoritative region"
             ) from None
         raise ConfigureError(explained(api.address, error, api)) from None
     kind = "" if serve and serve.test_job else "read-only "

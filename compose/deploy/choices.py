@@ -55,7 +55,8 @@ RECEIVER_OPTIONS = (
         "webhook",
         "url_file",
         "URL",
-        "URL of a dead man's switch service. The URL is called once a minute, and the service alerts you if the calls stop.",
+        "URL of a dead man's switch service. Alertmanager calls the URL once a minute. The service alerts you if the"
+        " calls stop.",
         {"severities": [], "watchdog": True, "send_resolved": False},
     ),
 )
@@ -93,7 +94,9 @@ def candidates(nodes: Sequence[Body], servers: Collection[str], driver: str, cli
     named = [node for node in nodes if client in {"", node["Name"]}]
     if client and not named:
         known = ", ".join(sorted({node["Name"] for node in nodes})[:10]) or "none"
-        raise DeployError(f"there is no client {client!r}; choose one with --client (clients: {known})")
+        raise DeployError(
+            f"there is no client {client!r}; pass the name of an existing client to --client (clients: {known})"
+        )
     found = [
         (node, each)
         for each in drivers
@@ -104,8 +107,8 @@ def candidates(nodes: Sequence[Body], servers: Collection[str], driver: str, cli
     if not found:
         who = f"client {client} is not" if client else "no client is"
         raise DeployError(
-            f"{who} ready and eligible with a healthy {' or '.join(each.value for each in drivers)} driver; see "
-            "`nomad node status -verbose`, or choose a client and a driver with --client and --driver"
+            f"{who} ready and eligible with a healthy {' or '.join(each.value for each in drivers)} driver. Check the"
+            " clients with `nomad node status -verbose`. To choose another client or driver, use --client or --driver"
         )
     return found
 
@@ -141,7 +144,7 @@ def needs_volume(deploy: DeploySettings, node: Body, volumes: Sequence[Body]) ->
         return False
     if not can_make_volumes(node):
         raise DeployError(
-            f"client {node['Name']} has no host volume {deploy.volume!r}; add a `host_volume` block to the "
-            "client's configuration, or use a sticky disk with --volume ''"
+            f"client {node['Name']} has no host volume {deploy.volume!r}. Add a `host_volume` block to the client's"
+            " configuration. To use a sticky ephemeral disk instead, pass --volume ''"
         )
     return True

@@ -34,8 +34,8 @@ def plan(cluster: Cluster, settings: Settings, file: str, secrets: Mapping[str, 
     """Return the plan for the first client on which the job fits. Changes nothing. Raises DeployError, SettingsError."""
     if settings.rules.has_existing_receivers:
         raise DeployError(
-            f"{file} uses receivers of your own Alertmanager, but the job runs a new Alertmanager; give another "
-            "settings file with -f"
+            f"{file} refers to receivers in your existing Alertmanager. The deployed job runs its own Alertmanager,"
+            " which does not have those receivers. Pass another settings file with -f"
         )
     deployed, servers = cluster.deployed(), cluster.servers()
     planner = Planner(cluster, deployed, waiting)
@@ -53,8 +53,8 @@ def plan(cluster: Cluster, settings: Settings, file: str, secrets: Mapping[str, 
             return Plan(settings=chosen, steps=planner.deploying(wish, trial, items), warnings=warnings)
         refusals.append(f"on {node['Name']}, {reason}")
     raise DeployError(
-        f"the job does not fit: {'; '.join(dict.fromkeys(refusals))}; choose a client with --client, or change "
-        f"the ports or lower the resources under `deploy` in {file}"
+        f"the job does not fit: {'; '.join(dict.fromkeys(refusals))}. Choose another client with --client, or adjust"
+        f" the job's ports or resources under `deploy` in {file}"
     )
 
 

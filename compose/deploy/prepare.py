@@ -111,7 +111,8 @@ def _values(task: Task, items: Sequence[str]) -> dict[str, str]:
     values = {name: found.get(name, "").removeprefix("\ufeff").strip() for name in items}
     if missing := [name for name, text in values.items() if not text]:
         raise DeployError(
-            f"the variable {paths[1]} lacks {', '.join(missing)}; add each missing item with `nomad var put`"
+            f"the variable {paths[1]} is missing these items: {', '.join(missing)}; add each missing item with `nomad"
+            " var put`"
         )
     return values
 
@@ -140,16 +141,17 @@ def _read(folder: Path, path: str, namespace: str) -> Mapping[str, str]:
         body = answer.read()
     except FileNotFoundError:
         raise DeployError(
-            "the task has no api.sock; the path of the client's `data_dir` must be shorter than 40 characters"
+            "the Task API socket (api.sock) is missing. Nomad can create the socket only if the path of the client's"
+            " `data_dir` is shorter than 40 characters"
         ) from None
     except (OSError, http.client.HTTPException) as error:
-        raise DeployError(f"the variable {path} cannot be read: {error}; the task tries again") from None
+        raise DeployError(f"the variable {path} cannot be read: {error}; the task will retry") from None
     finally:
         connection.close()
     if answer.status == HTTPStatus.NOT_FOUND:
         return {}
     if answer.status != HTTPStatus.OK:
         said = body.decode(errors="replace").strip()
-        raise DeployError(f"the variable {path} cannot be read: {answer.status} ({said}); the task tries again")
+        raise DeployError(f"the variable {path} cannot be read: {answer.status} ({said}); the task will retry")
     items: Mapping[str, str] = json.loads(body)["Items"]
     return items

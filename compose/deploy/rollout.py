@@ -110,8 +110,8 @@ def ready(addresses: Mapping[str, str], client: str, waiting: Waiting) -> Iterat
             waiting.until(lambda: "no answer" if _answer(session, healthy) is None else "", _LISTEN_SECONDS)
         except DeployError:
             yield (
-                "cannot connect to the job's Prometheus from this machine; run `outrider check` on a machine that "
-                "can reach that Prometheus"
+                "cannot connect to the deployed Prometheus from this machine; run `outrider check` on a machine that"
+                " can reach it"
             )
             return
         targets: list[Body] = []

@@ -53,13 +53,13 @@ def uploads(inside: Carried, given: Mapping[str, str], deployed: Deployed) -> di
         option = f"--{name.replace('_', '-')}"
         if name in deployed.operators.items:
             raise DeployError(
-                f"{option} would have no effect: {OPERATORS_VARIABLE} already has the item {name}; change the "
-                "item in that variable"
+                f"{option} would have no effect, because the item {name} in the Nomad variable {OPERATORS_VARIABLE}"
+                " overrides it. Change that item instead"
             )
         if name not in inside.items:
             raise DeployError(
-                f"{option} would have no effect: the settings already have a different receiver with this name; "
-                "rename that receiver"
+                f"{option} would have no effect, because the settings already have a different receiver with the same"
+                " name as the option. Rename that receiver"
             )
     found = {}
     for name, path in inside.items.items():
@@ -71,8 +71,8 @@ def uploads(inside: Carried, given: Mapping[str, str], deployed: Deployed) -> di
             found[name] = (text, path)
         elif name not in deployed.own.items:
             raise DeployError(
-                f"the settings refer to {path}, which does not exist on this machine; create that file, or add "
-                f"the item {name} to the variable {OPERATORS_VARIABLE} with `nomad var put`"
+                f"the settings refer to {path}, which does not exist on this machine. Create that file, or add the"
+                f" item {name} to the Nomad variable {OPERATORS_VARIABLE} with `nomad var put`"
             )
     items = {**deployed.own.items, **{name: text for name, (text, _) in found.items()}}
     if sum(len(f"{name}{text}".encode()) for name, text in items.items()) > _VARIABLE_BYTES_MAX:
@@ -130,7 +130,8 @@ class Planner:
         if deployed.job is not None:
             if not volume and not deletes_data:
                 raise DeployError(
-                    "the data is on a sticky disk, which is deleted with the job; add --delete-data to confirm"
+                    "removing the job also deletes its data, because the data is on a sticky ephemeral disk; add"
+                    " --delete-data to confirm"
                 )
             steps.append(Step(f"- job {JOB} in namespace {cluster.namespace}", self._stop))
         if deployed.own.index:
@@ -156,7 +157,7 @@ class Planner:
             body = {"Name": name, "Description": "Written by outrider deploy", **new}
             line = f"{'~' if old else '+'} ACL policy {name}: read-only access to the cluster for the task `serve`"
             if "submit-job" in wish.policy:
-                line += ", and permission to run the test job in its namespace"
+                line += ". The policy also allows the task to run the test job"
             yield Step(line, partial(self._cluster.put, f"/v1/acl/policy/{name}", body))
 
     def _token(self, wish: Wish) -> Iterator[Step]:
@@ -166,7 +167,7 @@ class Planner:
             return
         if not deployed.has_acl:
             raise DeployError(
-                "`deploy.identity` is false, but a cluster without ACLs has no tokens; remove the setting"
+                "`deploy.identity: false` needs an ACL token, but ACLs are disabled in this cluster; remove the setting"
             )
 
         def create() -> None:

@@ -64,7 +64,9 @@ WantedBy=multi-user.target
 """
 _NAMESPACES = 'namespace "*" {\n  policy = "read"\n'
 _LOGS = '\n  # For serve.history.logs in outrider.yaml.\n  capabilities = ["read-logs"]\n'
-_CREDENTIALS = "# systemd reads these files as root, at the start. Restart the service after one has changed.\n"
+_CREDENTIALS = (
+    "# systemd reads these files as root when the service starts. If you change a file, restart the service.\n"
+)
 _READS_ONLY = " None of them can change anything."
 _TEST_JOB = """
 # The test job: `outrider serve` may run and stop any job in this namespace, and in no other. Create the namespace first:
@@ -125,16 +127,17 @@ def build_warnings(settings: Settings) -> Iterator[str]:
             )
         elif closed := _closed_to_prometheus(Path(path)):
             yield (
-                f"Prometheus probably cannot read {path}: {closed}; give Prometheus's user or group access. Nomad serves "
-                "its metrics without a token, and the token of `outrider serve` belongs in serve.token_file"
+                f"Prometheus probably cannot read {path}: {closed}. Make the file readable by Prometheus's user or"
+                " group. Prometheus does not need a token to scrape Nomad. If the token is meant for `outrider serve`,"
+                " set serve.token_file instead"
             )
     links = settings.rules.links
     if links.runbook_takes_labels and is_loopback(urlsplit(links.runbook_base_url).hostname or ""):
         channels = (receiver.channel for receiver in settings.rules.receivers)
         if not all(isinstance(each, Webhook) for each in channels):
             yield (
-                f"links to runbooks lead to {links.runbook_base_url}, which opens only on this machine; set serve.address "
-                "or serve.url to an address that people can reach"
+                f"the runbook links point to {links.runbook_base_url}, which opens only on this machine. Set"
+                " serve.address or serve.url to an address that people can reach"
             )
 
 

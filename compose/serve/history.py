@@ -53,7 +53,7 @@ class HistoryEndpoint:
         except ApiFailure as error:
             if is_refusal(error):
                 return HTTPStatus.FORBIDDEN, b"Nomad does not let your token read this job\n", PLAIN
-            return HTTPStatus.BAD_GATEWAY, f"Nomad cannot be asked about your token: {error}\n".encode(), PLAIN
+            return HTTPStatus.BAD_GATEWAY, f"Your token cannot be verified with Nomad: {error}\n".encode(), PLAIN
         finally:
             self._slots.release()
 
@@ -73,8 +73,8 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
     if (own.api.client_cert or own.api.http_auth) and not chosen.anonymous and not ask(theirs, _token_type):
         raise _Refused(
             HTTPStatus.FORBIDDEN,
-            "Nomad asks for a client certificate or a login, which `outrider serve` cannot check; "
-            "use an ACL token, or set serve.history.anonymous in outrider.yaml",
+            "Nomad requires a client certificate or a login, but `outrider serve` cannot verify those credentials. Use"
+            " an ACL token, or set serve.history.anonymous in outrider.yaml",
         )
     history = keeper.read(namespace, job)
     if history.logs and (note := _why_no_logs(theirs, namespace)):
@@ -115,8 +115,8 @@ def _why_no_logs(theirs: ExporterSettings, namespace: str) -> str:
         if is_refusal(error):
             return f'The history has log lines, but your token does not have `read-logs` in namespace "{namespace}".'
     return (
-        f'The history has log lines, but your token cannot be checked, because no task in namespace "{namespace}" has a '
-        "log. Use a management token."
+        "The history has log lines, but they are hidden. To verify your token's `read-logs` permission, Outrider needs"
+        f' an existing task log, and no task in namespace "{namespace}" has a log. Use a management token.'
     )
 
 

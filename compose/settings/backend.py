@@ -68,7 +68,7 @@ class Login:
         try:
             return headers | {"Authorization": self._authorization(Path(path))}
         except OSError as error:
-            problem = f"{shown_path(path)} cannot be read: {error.strerror}; correct the path or the file's mode"
+            problem = f"{shown_path(path)} cannot be read: {error.strerror}; correct the path or the file's permissions"
         except NoText as error:
             problem = f"{path}: {error}; save only the password in the file"
         except TokenError as error:
@@ -100,11 +100,13 @@ def read_backend(top: Section) -> tuple[Backend, Times, Login]:
     if backend.form in {Form.STANDARD, Form.VERDICTS} and not backend.is_plain_prometheus:
         raise section.error(
             "form",
-            f"is {backend.form.value}, which needs a Prometheus that scrapes the agents directly; remove the line",
+            f"is {backend.form.value}, but that form works only if Prometheus scrapes the agents directly; remove this"
+            " setting",
         )
     if backend.form is Form.STANDARD and times.scrape_interval_seconds > FAST_SECONDS:
         raise section.error(
-            "form", f"is standard, which needs a `scrape_interval` of {FAST_SECONDS:g}s or less; remove the line"
+            "form",
+            f"is standard, but that form needs a `scrape_interval` of {FAST_SECONDS:g}s or less; remove this setting",
         )
     login = _login(section)
     section.finish()
@@ -127,8 +129,9 @@ def _times(top: Section, backend: Backend, delay_seconds: float) -> Times:
     if times.scrape_interval_seconds > SLOWEST_SECONDS:
         raise top.error(
             "scrape_interval",
-            f"is {format_duration(times.scrape_interval_seconds)}; the rules need {format_duration(SLOWEST_SECONDS)} or "
-            "less. Your Prometheus can keep its global interval, because each generated scrape job sets its own",
+            f"is {format_duration(times.scrape_interval_seconds)}; the rules need {format_duration(SLOWEST_SECONDS)}"
+            " or less. This setting applies only to the generated scrape jobs, so your Prometheus can keep its global"
+            " interval",
         )
     if is_grafana and times.evaluation_interval_seconds % GRAFANA_STEP_SECONDS:
         raise top.error(
@@ -155,13 +158,17 @@ def _login(section: Section) -> Login:
             raise section.error(one, f"is set without `{other}`; add `{other}`, or remove this line")
     login = Login(**given)
     if login.token_file and login.username:
-        raise section.error("token_file", "and `username` are two ways to log in; keep one")
+        raise section.error("token_file", "and `username` cannot be combined; remove one of them")
     if not can_be_sent(login.tenant):
-        raise section.error("tenant", f"is {login.tenant!r}; write it in ASCII, without spaces")
+        raise section.error("tenant", f"is {login.tenant!r}; use only ASCII characters and no spaces")
     if not _HEADER_NAME.fullmatch(login.tenant_header):
-        raise section.error("tenant_header", f"is {login.tenant_header!r}; write a header's name, like X-Scope-OrgID")
+        raise section.error(
+            "tenant_header", f"is {login.tenant_header!r}; write an HTTP header name, such as X-Scope-OrgID"
+        )
     if ":" in login.username:
-        raise section.error("username", "has a colon; write only the name, and put the password into `password_file`")
+        raise section.error(
+            "username", "contains a colon; write only the user name, and put the password into `password_file`"
+        )
     try:
         return replace(login, ruler=watcher(login.ruler).url if login.ruler else "")
     except ValueError:

@@ -70,7 +70,7 @@ def read_deploy(top: Section, regions: int) -> DeploySettings:
         program = _program(own, default)
         if default is not GRAFANA or own.boolean("enabled", default=True):
             if other := next((each.name for each in programs if each.port == program.port), None):
-                raise own.error("port", f"is {program.port}, which {other} already uses; choose another port")
+                raise own.error("port", f"is {program.port}, but {other} already uses that port; choose another port")
             programs.append(program)
         own.finish()
     found = DeploySettings(

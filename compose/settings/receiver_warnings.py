@@ -32,6 +32,6 @@ def _problems(receiver: Receiver, version: AlertmanagerVersion) -> Iterator[str]
         is_implicit = str(config.get("smarthost", "")).endswith(":465")
         if is_implicit and config.get("require_tls", True) and version < _IMPLICIT_TLS:
             yield (
-                f"set `require_tls` to false. Otherwise, Alertmanager versions before {_IMPLICIT_TLS} send no "
-                "email on port 465. That port always uses TLS, even with `require_tls: false`"
+                f"set `require_tls` to false. Otherwise, Alertmanager versions before {_IMPLICIT_TLS} cannot send"
+                " email on port 465. That port always uses TLS, even with `require_tls: false`"
             )

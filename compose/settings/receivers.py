@@ -93,7 +93,7 @@ def read_mute_times(top: Section) -> tuple[MuteTime, ...]:
             single = section.section(name)
             intervals = () if single is None else (_interval(single),)
         if not intervals:
-            raise section.error(name, "is empty; give it `weekdays`, `times` or another span")
+            raise section.error(name, "is empty; give it `weekdays`, `times` or another time condition")
         found.append(MuteTime(name=name, intervals=intervals))
     return tuple(found)
 
@@ -112,7 +112,9 @@ def _receiver(section: Section, version: AlertmanagerVersion) -> Receiver:
     }
     section.finish()
     if len(chosen) != 1:
-        raise section.error("name", f"is {name!r}, and this receiver needs one of {', '.join(KINDS)}; give exactly one")
+        raise section.error(
+            "name", f"is {name!r}; this receiver must have exactly one of these settings: {', '.join(KINDS)}"
+        )
     [kind] = chosen
     channel = _raw(section, name, version) if kind == Raw.kind else _typed(section, _CHANNELS[kind], name, version)
     try:
@@ -216,7 +218,7 @@ def _interval(section: Section) -> MuteInterval:
     if location is not None and location not in {"UTC", "Local"} and zones and location not in zones:
         raise section.error("location", f"is {location!r}; write a time zone such as Europe/Berlin")
     if not times and not any(ranges.values()):
-        raise section.error("location", "is not enough on its own; add `weekdays`, `times` or another span")
+        raise section.error("location", "is not enough on its own; add `weekdays`, `times` or another time condition")
     return MuteInterval(times=times, location=location, **ranges)
 
 
@@ -229,7 +231,7 @@ def _times(section: Section) -> Iterator[tuple[str, str]]:
                 raise entry.error(key, f'is {value!r}; write hours and minutes, such as "08:30"')
         if start >= end:
             raise entry.error(
-                "end_time", f"is {end}, not after {start}; split a span that crosses midnight into two spans"
+                "end_time", f"is {end}, not after {start}; if the time range crosses midnight, split it into two ranges"
             )
         yield start, end
 
@@ -244,7 +246,9 @@ def _ranges(section: Section, name: str) -> tuple[str, ...]:
         first, last = order[ends[0]], order[ends[-1]]
         # A negative day counts from the end of the month, so that it may follow a positive one.
         if first > last and (first > 0) == (last > 0):
-            raise section.error(name, f"has {value!r}, which ends before it begins; split the range into two entries")
+            raise section.error(
+                name, f"has the range {value!r}, which ends before it begins; split the range into two entries"
+            )
     return values
 
 

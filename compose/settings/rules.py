@@ -175,7 +175,7 @@ def label_values(top: Section, name: str) -> dict[str, str]:
     for label in section.names():
         _check_label(section, label, label)
         if label in _RESERVED:
-            raise section.error(label, "is a label that the rules set themselves; choose another name")
+            raise section.error(label, "is a label that Outrider's rules already set; choose another name")
         values[label] = section.text(label)
     return values
 
@@ -197,7 +197,7 @@ def label_names(top: Section) -> dict[str, str]:
             _check_label(section, label, name)
         elif label == INSTANCE:
             raise section.error(
-                label, "is empty; every target of Prometheus has this label, so write the name of the label"
+                label, "cannot be empty, because every Prometheus target has this label; write the name of the label"
             )
         names[label] = name
     section.finish()

@@ -99,7 +99,9 @@ def _finding(section: Section, outer: Lookups | None, endpoints: tuple[str, ...]
     for name in _SECTIONS:
         if name != discovery.value and section.has(name):
             raise section.error(
-                name, f"is for `discovery: {name}`, but `discovery` is {discovery.value}; change one of the two"
+                name,
+                f"applies only to `discovery: {name}`, but `discovery` is {discovery.value}; change `discovery` or"
+                " remove this section",
             )
     if discovery in {Discovery.STATIC, Discovery.FILE}:
         return Lookups(discovery=discovery, lookup=None)
@@ -131,9 +133,9 @@ def read_scrape(top: Section, interval_seconds: float) -> ScrapeSettings:
         since = ".".join(map(str, HTTP_HEADERS_SINCE))
         raise section.error(
             "token_header",
-            f"is {access.token_header!r}, which needs Prometheus {since} or newer, but prometheus_version is "
-            f"{'.'.join(map(str, newest))}; raise prometheus_version, or remove this setting (Nomad also accepts "
-            "`Authorization: Bearer`)",
+            f"is {access.token_header!r}. That header needs Prometheus {since} or newer, but prometheus_version is"
+            f" {'.'.join(map(str, newest))}. Raise prometheus_version, or remove this setting. Nomad also accepts the"
+            " default header, `Authorization: Bearer`",
         )
     limits = _limits(section.section("size"))
     section.finish()

@@ -138,13 +138,15 @@ def _test_job(serve: Section) -> SyntheticJob | None:
     )
     section.finish()
     if not _NAMESPACE.fullmatch(job.namespace):
-        raise section.error("namespace", f"is {job.namespace!r}; write one namespace, in letters, digits and hyphens")
+        raise section.error(
+            "namespace", f"is {job.namespace!r}; write a single namespace name, using only letters, digits and hyphens"
+        )
     if job.driver in _NEED_IMAGE and not job.image:
-        raise section.error("image", f"is missing; the driver {job.driver} needs one, such as busybox:1.37")
+        raise section.error("image", f"is missing; the driver {job.driver} needs an image, such as busybox:1.37")
     if not job.command:
         raise section.error("command", "is empty; write a program that exits with 0, such as /bin/true")
     if not job.datacenters:
-        raise section.error("datacenters", "is empty; name a datacenter, or leave the setting out to use all")
+        raise section.error("datacenters", "is empty; name a datacenter, or remove the setting to use all datacenters")
     return job
 
 

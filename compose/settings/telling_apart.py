@@ -36,9 +36,9 @@ def refuse_same_labels(top: Section, names: Mapping[str, str], cluster: str, reg
             lacking = REGION if other[0] == place[0] else CLUSTER
             raise top.error_at(
                 ("labels", lacking),
-                f"is empty, so the rules cannot distinguish the targets of {'/'.join(other)} from the targets of "
-                f"{'/'.join(place)}; add a label to the targets, such as `{lacking}: "
-                f"{place[0] if lacking == CLUSTER else place[1]}`, and write the label's name here",
+                f"is empty, so the rules cannot distinguish the targets of {'/'.join(other)} from the targets of"
+                f" {'/'.join(place)}. Add a label to the targets, such as `{lacking}:"
+                f" {place[0] if lacking == CLUSTER else place[1]}`. Then write the name of that label here",
             )
 
 
@@ -94,10 +94,10 @@ def _require_listed(top: Section, servers: str, clients: str, instance: str, reg
             some = f'{instance}=~"nomad-1|nomad-2|nomad-3"'
             raise top.error_at(
                 ("selectors", "servers"),
-                f"matches every target that `clients` matches, but region {region.name} lists "
-                f"{len(region.servers)} of {region.expected_servers} servers. Clients would be counted as "
-                f"servers. List all servers, or select the servers here by their {instance} label: servers: "
-                f"'{servers}, {some}', clients: '{clients}, {some.replace('=~', '!~')}'",
+                f"also matches all clients, so the rules need a complete list of the servers. Region {region.name}"
+                f" lists only {len(region.servers)} of {region.expected_servers} servers. Clients would be counted as"
+                f" servers. List all servers, or use the {instance} label in the selectors: servers: '{servers},"
+                f" {some}', clients: '{clients}, {some.replace('=~', '!~')}'",
             )
 
 

@@ -87,9 +87,9 @@ def _refuse_same_agents(top: Section, lookups: Lookups, cluster: str, regions: S
                 way = lookups.discovery.value
                 raise top.error(
                     way if top.has(way) else "discovery",
-                    f"finds the same {role.value}s for the regions {_named(other, cluster)} and "
-                    f"{_named(region, cluster)}, so each agent would be counted in both regions; give each region "
-                    f"a `{way}` section that finds only that region's agents",
+                    f"finds the same {role.value}s for the regions {_named(other, cluster)} and"
+                    f" {_named(region, cluster)}. Each agent would be counted in both regions. Give each region its"
+                    f" own `{way}` section, limited to the agents of that region",
                 )
 
 
@@ -124,9 +124,7 @@ def _region(section: Section, name: str, cluster: str, lookups: Lookups) -> Regi
         raise section.error("servers", "is missing or empty; list each server with `name` and `address`")
     if not servers and not section.has("expected_servers"):
         # A size that is measured shrinks with the losses.
-        raise section.error(
-            "expected_servers", "is missing; without a list of servers, this setting must give the number of servers"
-        )
+        raise section.error("expected_servers", "is missing; give the number of servers here, or list the servers")
     expected = section.integer("expected_servers", len(servers))
     if expected < 1:
         raise section.error("expected_servers", f"is {expected}; it must be at least 1")

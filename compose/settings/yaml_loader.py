@@ -176,7 +176,7 @@ def _measure(events: Iterable[Any]) -> None:
 
 def _excess(values: int, characters: int) -> str:
     if values > VALUES_MAX:
-        return f"the YAML has more than {VALUES_MAX:,} values, with its aliases expanded; make it smaller"
+        return f"the YAML has more than {VALUES_MAX:,} values once its aliases are expanded; make it smaller"
     if characters > BYTES_MAX:
-        return f"the YAML is larger than {BYTES_MAX // 1024:,} KiB, with its aliases expanded; make it smaller"
+        return f"the YAML is larger than {BYTES_MAX // 1024:,} KiB once its aliases are expanded; make it smaller"
     return f"the YAML is nested more than {DEPTH_MAX} levels deep; check its brackets, indentation and aliases"

@@ -37,7 +37,7 @@ class Section:
             name = str(key.value)
             line = key.start_mark.line + 1
             if name in self._lines:
-                raise SettingsError(f"{file}:{line}: {self.field(name)} appears twice; keep one")
+                raise SettingsError(f"{file}:{line}: {self.field(name)} appears twice; remove one of the two")
             self._lines[name] = line
             if not _is_null(value):
                 self._values[name] = value
@@ -142,7 +142,7 @@ class Section:
             return (self.text(name),)
         items = self._items(name)
         if not all(isinstance(item, yaml.ScalarNode) and item.value for item in items):
-            raise self.error(name, "is a list with entries that are not text; write one `- text` line for each")
+            raise self.error(name, "must be a list of strings; write each entry on its own line, as `- text`")
         return tuple(str(item.value) for item in items)
 
     def section(self, name: str) -> "Section | None":
@@ -151,7 +151,7 @@ class Section:
             return None
         node = self._values[name]
         if not isinstance(node, yaml.MappingNode):
-            raise self.error(name, "is not a group of fields; indent its fields below it")
+            raise self.error(name, "must be a mapping; indent its fields below it")
         return Section(self._file, self.field(name), node)
 
     def sections(self, name: str) -> Iterator["Section"]:
@@ -160,7 +160,7 @@ class Section:
             return
         for number, item in enumerate(self._items(name)):
             if not isinstance(item, yaml.MappingNode):
-                raise self.error(name, f"entry {number + 1} is not a group of fields; write `- name: ...`")
+                raise self.error(name, f"entry {number + 1} must be a mapping; write `- name: ...`")
             yield Section(self._file, f"{self.field(name)}[{number}]", item)
 
     def is_list(self, name: str) -> bool:

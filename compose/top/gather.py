@@ -118,7 +118,9 @@ def _facts(settings: ApiSettings, leader: str, at: float) -> Facts:
         bodies.evaluations = None if None in found else [each for part in found for each in part or ()]
         bodies.autopilot = _said("autopilot health", autopilot, bodies) if autopilot is not None else None
         if any(_is_denied(each) for each in (members, nodes, *states, autopilot) if each is not None):
-            bodies.notes.append(token_remedy(settings, "a token with generated/policy.hcl in NOMAD_TOKEN"))
+            bodies.notes.append(
+                token_remedy(settings, "a token with the policy from generated/policy.hcl in NOMAD_TOKEN")
+            )
     region = settings.region or str((bodies.members or {}).get("ServerRegion") or "global")
     servers = servers_of(bodies, region, leader)
     return Facts(

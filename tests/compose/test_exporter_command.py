@@ -186,7 +186,7 @@ def test_a_region_without_a_list_of_servers_is_one_error(tmp_path):
     code, output = refused("-f", str(path))
 
     assert 1 == code
-    assert "region global lists no server; list each" in " ".join(output.split())
+    assert "region global lists no server; list the servers" in " ".join(output.split())
 
 
 def test_a_token_is_given_as_to_every_command(told):

@@ -62,7 +62,7 @@ def test_a_reload_outlasts_the_start_delay_and_says_why_it_waits(monkeypatch):
 @pytest.mark.parametrize(
     ("answer", "state"),
     [
-        (Answer("busy", 503), "merged, but Alertmanager may not have loaded it"),
+        (Answer("busy", 503), "merged, but Alertmanager may not have loaded the new file"),
         (Answer("failed to reload config", 500), "not changed"),
     ],
 )

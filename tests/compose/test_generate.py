@@ -298,10 +298,7 @@ def test_an_amtool_that_is_older_than_the_alertmanager_does_not_judge(file, tmp_
     result = CliRunner().invoke(build_command, ["-f", str(file), "-o", str(tmp_path / "out")])
 
     assert exit_code == result.exit_code, result.output
-    is_said = (
-        "amtool is version 0.25, which is older than alertmanager_version 0.28, so alertmanager.yml was not checked"
-        in result.output
-    )
+    is_said = "amtool (version 0.25) is older than alertmanager_version 0.28" in result.output
     assert (exit_code == 0) == is_said
 
 
@@ -310,8 +307,8 @@ def test_an_amtool_that_is_older_than_the_alertmanager_does_not_judge(file, tmp_
     [
         (1, "every restart is an outage. You are paged about an outage within"),
         (2, "every restart is an outage"),
-        (4, "An even number of servers tolerates no more failures than the odd number below it"),
-        (9, "More than 7 servers slow down every write"),
+        (4, "An even number of servers does not improve fault tolerance"),
+        (9, "With more than 7 servers, writes are slower"),
         (3, None),
         (5, None),
     ],

@@ -29,7 +29,10 @@ scrape_configs:
     [
         ("backend: victoriametrics", "the series reach VictoriaMetrics by remote write"),
         ("backend: {remote_write: true}", "the series reach Prometheus by remote write"),
-        ("backend: {kind: grafana, remote_write: false}", "Grafana can evaluate a rule before its inputs"),
+        (
+            "backend: {kind: grafana, remote_write: false}",
+            "Grafana does not guarantee the order in which rules are evaluated",
+        ),
         ("backend: {form: portable}", "`backend.form` is portable"),
         ("scrape_interval: 30s", "`scrape_interval` is 30s"),
         ("evaluation_interval: 1m", "`evaluation_interval` is 1m"),
@@ -49,7 +52,9 @@ def test_rules_that_need_verdicts_are_refused_without_serve(tmp_path, text, reas
 
 def test_evaluations_slower_than_a_minute_are_refused_also_with_serve():
     """Recorded series would expire between two of them."""
-    assert "Set it to 1m or less" in refusal(parse_settings(SERVERS + SERVE + "evaluation_interval: 5m"))
+    assert ("Set `evaluation_interval` to 1m or less") in refusal(
+        parse_settings(SERVERS + SERVE + "evaluation_interval: 5m")
+    )
 
 
 def test_the_standard_form_can_be_forced_and_then_warns():
@@ -100,7 +105,7 @@ def test_a_prometheus_that_receives_the_agents_series_gets_no_job_for_them(tmp_p
 
 def test_rules_for_another_back_end_are_not_merged_into_a_scraper(tmp_path):
     """That Prometheus would evaluate them a second time."""
-    with pytest.raises(SettingsError, match="`backend` is mimir, so the rules do not belong in this file"):
+    with pytest.raises(SettingsError, match="`backend` is mimir, so the rules cannot be merged"):
         merged(tmp_path, SERVE + "backend: mimir")
 
 

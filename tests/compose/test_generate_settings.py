@@ -99,14 +99,14 @@ regions:
             "o.yaml:7: discovery is 'etcd'; choose one of static, file, http, dns, consul, nomad",
         ),
         (MINIMAL + "prometheus: here\n", "o.yaml:7: prometheus is 'here'; write host:port, such as '127.0.0.1:9090'"),
-        (MINIMAL + "cluster: b\n", "o.yaml:7: cluster appears twice; keep one"),
+        (MINIMAL + "cluster: b\n", "o.yaml:7: cluster appears twice; remove one of the two"),
         (MINIMAL + "exporters: [{name: e, address: nowhere}]\n", "exporters[0].address is 'nowhere'; write host:port"),
         (MINIMAL + "regions: []\n", "is at the same level as `regions`; move it into one of the regions"),
         (MINIMAL + 'clients: [{name: server-1, address: "a:1"}]\n', "the name 'server-1' is listed twice; rename one"),
         (MINIMAL + "clients:\n  - {name: c, address: a}\n", "o.yaml:8: clients[0].address is 'a'; write host:port"),
         (
             MINIMAL + "receivers:\n  - name: x\n",
-            "o.yaml:8: receivers[0].name is 'x', and this receiver needs one of webhook, email",
+            "o.yaml:8: receivers[0].name is 'x'; this receiver must have exactly one of these settings: webhook, email",
         ),
         (
             MINIMAL + 'receivers:\n  - name: x\n    webhook: {url: "ftp://a"}\n',
@@ -134,7 +134,7 @@ regions:
         ),
         (MINIMAL + "expected_servers:\n", "o.yaml:7: expected_servers is empty; give a value or remove the line"),
         (MINIMAL + "expected_server: null\n", "o.yaml:7: expected_server is not a known setting"),
-        (MINIMAL + "links: 3\n", "o.yaml:7: links is not a group of fields; indent its fields below it"),
+        (MINIMAL + "links: 3\n", "o.yaml:7: links must be a mapping; indent its fields below it"),
     ],
 )
 def test_a_mistake_is_named_by_place_value_and_remedy(text, error):

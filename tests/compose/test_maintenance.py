@@ -252,7 +252,7 @@ def test_a_region_that_alerts_do_not_name_cannot_be_silenced_alone():
 @pytest.mark.parametrize(
     ("arguments", "error"),
     [
-        (["server-2", "--for", "25h"], "--for is 25h, longer than 1d: a long silence is easily forgotten"),
+        (["server-2", "--for", "25h"], "--for is 25h, longer than 1d. A long silence is easily forgotten"),
         (["server-2", "--for", "soon"], '--for is \'soon\'; write a duration such as "30m" or "2h"'),
         (["server-2", "--for", "0s"], "--for is '0s'; it must be longer than 0s"),
         (["--for", "1h"], "give the name of a server or client, or --region"),
@@ -333,7 +333,7 @@ def test_a_target_that_is_not_listed_is_silenced_by_its_instance(tmp_path):
     assert 0 == result.exit_code, result.output
     assert "worker-9 is not in the settings. If it is a server, NomadQuorumAtRisk may still arrive" in result.output
     assert 1 == len(added)
-    assert "worker-9 is not in the settings, so --with-risk cannot tell which quorum is at risk" in refused.output
+    assert "worker-9 is not in the settings, so --with-risk cannot determine its region" in refused.output
     assert [] == not_added
 
 

@@ -269,7 +269,9 @@ def test_with_a_receiver_of_theirs_there_is_no_whole_file(tmp_path):
     missing = CliRunner().invoke(build_command, ["-f", str(file), "-o", str(out), "--merge-alertmanager", str(theirs)])
 
     assert (0, 0, 1) == (alone.exit_code, both.exit_code, missing.exit_code), alone.output + both.output
-    assert "note: alertmanager.yml was not written, because the settings use receivers of your own" in alone.output
+    assert (
+        "note: alertmanager.yml was not written, because the settings refer to receivers in your existing"
+    ) in alone.output
     assert "was not written" not in both.output
     assert not (out / "alertmanager.yml").exists()
     assert "receiver: pages" in (out / "merged/alertmanager.yml").read_text()
@@ -341,6 +343,5 @@ def test_the_command_names_the_receivers_that_it_replaces(tmp_path):
     assert ([], []) == (first, again)
     assert 1 == len(other)
     assert (
-        "were replaced: outrider/demo/pages, outrider/demo/log; if those receivers came from another outrider.yaml, give"
-        in other[0]
+        "demo: outrider/demo/pages, outrider/demo/log. If those receivers came from another outrider.yaml," in other[0]
     )

@@ -155,7 +155,7 @@ def test_a_job_that_is_too_slow_for_the_rules_is_a_danger(merge):
     """Without its own interval it has the global one."""
     [danger] = merge(THEIRS + BY_CONSUL.replace("    scrape_interval: 5s\n", ""), SETTINGS + THEIR_WORDS).dangers
 
-    assert "your job nomad scrapes Nomad every 1m, but the rules need 5s" in danger
+    assert "your job nomad scrapes Nomad every 1m, but the rules need an interval of 5s" in danger
 
 
 def test_target_files_move_with_the_rules(merge):

@@ -31,8 +31,8 @@ def out(tmp_path_factory):
         ("prometheus.yml", "scrape_timeout: 5s", "scrape_timeout: 9s", "scrape_timeout 9s is longer than scrape_interval 5s"),
         ("prometheus.yml", "regex: nomad", "regex: (nomad", "job nomad-server: the pattern '(nomad_raft"),
         ("rules/nomad.yml", "expr: ", "expr: )", "rule "),
-        ("alertmanager.yml", "- name: hook", "- name: other", "a route names the receiver 'hook', which is not defined"),
-        ("alertmanager.yml", "- name: night", "- name: day", "a route names the time interval 'night', which is not defined"),
+        ("alertmanager.yml", "- name: hook", "- name: other", "a route refers to the receiver 'hook', which is not defined"),
+        ("alertmanager.yml", "- name: night", "- name: day", "a route refers to the time interval 'night', which is not defined"),
     ],
 )  # fmt: skip
 def test_what_the_settings_can_bring_in_wrong_is_found(out, tmp_path, name, right, wrong, fault):

@@ -112,8 +112,9 @@ mute_times:
 @pytest.mark.parametrize(
     ("text", "error"),
     [
-        ("{name: x}", "o.yaml:5: receivers[0].name is 'x', and this receiver needs one of webhook, email, slack, pagerduty,"),
-        ('{name: x, webhook: {url: "http://a/"}, slack: {api_url_file: /s}}', "give exactly one"),
+        ("{name: x}", "o.yaml:5: receivers[0].name is 'x'; this receiver must have exactly one of these settings: webhook,"
+        " email, slack, pagerduty,"),
+        ('{name: x, webhook: {url: "http://a/"}, slack: {api_url_file: /s}}', "must have exactly one"),
         ('{name: x, webhook: {url: "ftp://a"}}', "o.yaml:5: receivers[0].webhook.url is 'ftp://a'; write an http://"),
         ('{name: x, webhook: {url: "http://u:hunter2@a/"}}', "url holds a secret; put the URL into a file and set url_file"),
         ('{name: x, webhook: {url: "https://a/?token=hunter2"}}', "url holds a secret; put the URL into a file"),
@@ -138,7 +139,7 @@ mute_times:
         ('{name: x, webhook: {url: "http://a/"}, severities: []}', "severities is empty and watchdog is not set"),
         ('{name: x, webhook: {url: "http://a/"}, mute: [nights]}', "mute names 'nights', which is not in `mute_times`; add it there"),
         ('{name: x, webhook: {url: "http://a/"}, teams: {a: b}}', "teams is not a single value; write it on one line"),
-        ('{name: x, webhook: {url: "http://a/"}, teams: [""]}', "teams is a list with entries that are not text"),
+        ('{name: x, webhook: {url: "http://a/"}, teams: [""]}', "teams must be a list of strings"),
         ('{name: x, webhook: {url: "http://a/", password_file: /p}}', "webhook.password_file is set without username; add username"),
     ],
 )  # fmt: skip
@@ -182,22 +183,22 @@ def test_what_is_newer_than_the_alertmanager_is_refused_with_its_version(text, v
         ("alertmanager_version: 0.24\n", "alertmanager_version is 0.24; the oldest supported version is 0.25"),
         (
             "mute_times: {a: {}}\n",
-            "mute_times.a.location is not enough on its own; add `weekdays`, `times` or another span",
+            "mute_times.a.location is not enough on its own; add `weekdays`, `times` or another time condition",
         ),
-        ("mute_times: {a: []}\n", "mute_times.a is empty; give it `weekdays`, `times` or another span"),
+        ("mute_times: {a: []}\n", "mute_times.a is empty; give it `weekdays`, `times` or another time condition"),
         ("mute_times: {a: {weekdays: [funday]}}\n", "a.weekdays has 'funday'; write entries such as \"monday:friday\""),
         (
             'mute_times: {a: {weekdays: ["saturday:sunday"]}}\n',
             "ends before it begins; split the range into two entries",
         ),
-        ('mute_times: {a: {months: ["12:1"]}}\n', "a.months has '12:1', which ends before it begins"),
+        ('mute_times: {a: {months: ["12:1"]}}\n', "a.months has the range '12:1', which ends before it begins"),
         ("mute_times: {a: {days_of_month: [32]}}\n", "a.days_of_month has '32'"),
         ("mute_times: {a: {years: [27]}}\n", "a.years has '27'"),
         ("mute_times: {a: {weekdays: [monday], location: Berlin}}\n", "a.location is 'Berlin'; write a time zone"),
         ("mute_times: {a: {times: [{start_time: 7:00, end_time: 08:00}]}}\n", "start_time is '7:00'; write hours and"),
         (
             "mute_times: {a: {times: [{start_time: 22:00, end_time: 07:00}]}}\n",
-            "end_time is 07:00, not after 22:00; split",
+            "end_time is 07:00, not after 22:00; if the time range crosses midnight, split",
         ),
         ("alertmanager: [a]\n", "alertmanager is 'a'; write host:port"),
         ('alertmanager: ["a:1", "a:1"]\n', "list each address only once"),

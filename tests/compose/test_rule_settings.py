@@ -63,7 +63,7 @@ rules:
         ),
         (
             "rules: {NomadServerDown: {labels: {severity: x}}}",
-            "labels.severity is a label that the rules set themselves",
+            "labels.severity is a label that Outrider's rules already set",
         ),
         (
             "alert_labels: {'te am': x}",
@@ -71,7 +71,8 @@ rules:
         ),
         (
             "labels: {instance: ''}",
-            "labels.instance is empty; every target of Prometheus has this label, so write the name of the label",
+            "labels.instance cannot be empty, because every Prometheus target has this label; write the name of the"
+            " label",
         ),
         ("labels: {cluster: x, region: x}", "labels gives the same name to two labels: x, x; the names must differ"),
         (

@@ -205,10 +205,8 @@ def test_two_regions_that_would_find_the_same_agents_are_refused(discovery, what
         parse_settings(TWO_REGIONS + discovery, "o.yaml")
 
     way = discovery.split()[1]
-    assert f"{what} for the regions demo/eu and demo/us, so each agent would be counted in both regions" in str(
-        said.value
-    )
-    assert str(said.value).endswith(f"give each region a `{way}` section that finds only that region's agents")
+    assert f"{what} for the regions demo/eu and demo/us. Each agent would be counted in both regions" in str(said.value)
+    assert str(said.value).endswith(f"Give each region its own `{way}` section, limited to the agents of that region")
     for apart in ("discovery: http\n", "discovery: nomad\nnomad: {servers: nomad}\n"):
         parse_settings(TWO_REGIONS + apart)
 
@@ -272,7 +270,7 @@ def test_the_timeout_can_be_shorter_than_the_interval():
     [
         (
             "consul: {}\n",
-            "o.yaml:7: consul is for `discovery: consul`, but `discovery` is static; change one of the two",
+            "o.yaml:7: consul applies only to `discovery: consul`, but `discovery` is static; change `discovery`",
         ),
         (
             "discovery: dns\ndns: {type: SRV}\n",
@@ -298,7 +296,7 @@ def test_the_timeout_can_be_shorter_than_the_interval():
         ("scrape: {token_header: X}\n", "o.yaml:7: scrape.token_header cannot be used: token_header is 'X' without"),
         (
             "scrape: {token_file: a, token_header: X-Nomad-Token}\n",
-            "which needs Prometheus 2.55 or newer, but prometheus_version is 2.42; raise prometheus_version, or remove",
+            "needs Prometheus 2.55 or newer, but prometheus_version is 2.42. Raise prometheus_version, or remove",
         ),
         ("scrape: {size: {jobs: 0}}\n", "o.yaml:7: scrape.size.jobs is 0; it must be at least 1"),
         ("prometheus_version: new\n", "o.yaml:7: prometheus_version is 'new'; write a version such as \"2.42\""),
@@ -316,7 +314,7 @@ def test_a_mistake_about_scraping_is_named_by_place_value_and_remedy(extra, erro
 
 def test_without_a_list_the_expected_size_is_asked_for():
     """What is found cannot say how many there should be."""
-    with pytest.raises(SettingsError, match=r"o\.yaml:1: expected_servers is missing; without a list of servers"):
+    with pytest.raises(SettingsError, match=r"o\.yaml:1: expected_servers is missing; give the number of servers"):
         parse_settings("cluster: demo\ndiscovery: consul\n", "o.yaml")
 
 

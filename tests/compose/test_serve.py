@@ -326,8 +326,8 @@ def test_only_the_test_job_gets_a_right_to_write(tmp_path, test_job):
     ("fields", "problem"),
     [
         ("driver: exec", "test_job.namespace"),
-        ('namespace: "*", driver: exec', "write one namespace"),
-        ("namespace: a, driver: docker", "the driver docker needs one"),
+        ('namespace: "*", driver: exec', "write a single namespace"),
+        ("namespace: a, driver: docker", "the driver docker needs an image"),
         ("namespace: a, driver: exec, command: []", "write a program"),
         ("namespace: a, driver: exec, datacenters: []", "name a datacenter"),
         ("namespace: a, driver: exec, pool: b", "pool"),

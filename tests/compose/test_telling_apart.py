@@ -170,7 +170,7 @@ def test_one_job_is_refused_where_servers_are_not_listed():
     with pytest.raises(SettingsError) as raised:
         parse_settings(text)
 
-    assert "outrider.yaml:4: selectors.servers matches every target that `clients` matches" in str(raised.value)
+    assert "outrider.yaml:4: selectors.servers also matches all clients" in str(raised.value)
     assert """clients: 'job="n", instance!~"nomad-1|nomad-2|nomad-3"'""" in str(raised.value)
 
 

@@ -540,7 +540,7 @@ FAULTS = (
         Page("OutriderPrometheusDown", ("Readiness of the process", "Scrapes of the Prometheus servers"), NOWHERE),
     )),
     Fault(token_revoked, (
-        Page("OutriderJobsUnwatched", ("Reason that the exporter cannot see", "Requests that Nomad denies")),
+        Page("OutriderJobsUnwatched", ("Why the exporter cannot read the jobs", "Requests that Nomad denies")),
     )),
     Fault(exporter_dead, is_quick=True, pages=(
         Page("OutriderExporterDown", ("Scrapes of the exporters", "Health of the exporter")),

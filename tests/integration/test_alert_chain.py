@@ -68,7 +68,7 @@ def test_a_test_alert_reaches_every_receiver_of_its_severity(chain, severity):
     message = found.messages[0]
     assert "night@example.org" == message["To"]
     assert f"{severity.upper()}: OutriderTest in demo/test" == message["Subject"]
-    assert "nothing is wrong" in message.get_body(("plain",)).get_content()
+    assert "Nothing is wrong" in message.get_body(("plain",)).get_content()
     assert [] == found.to("/core")
 
 

@@ -98,7 +98,7 @@ def test_a_file_that_prometheus_refuses_is_taken_back(running):
 
 @pytest.mark.parametrize(
     ("name", "said"),
-    [("prometheus", " yourself, for example with `systemctl reload"), ("alertmanager", "does not read")],
+    [("prometheus", " yourself, for example with `systemctl reload"), ("alertmanager", "is not using")],
 )
 def test_a_copy_of_the_file_is_not_reported_as_loaded(running, tmp_path, name, said):
     """No process gets a signal for a file that it does not read."""

@@ -146,7 +146,7 @@ def test_a_healthy_cluster_brings_no_finding(check, name):
         (
             "honoured",
             "series",
-            'the rules do not receive nomad_raft_appliedIndex, because the series are labelled instance="elsewhere"',
+            'the rules do not receive nomad_raft_appliedIndex. These series have the labels instance="elsewhere"',
         ),
         ("slow", "scrape-intervals", "the interval is 6s, but the rules were built for 3s"),
     ],

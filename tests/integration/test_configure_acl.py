@@ -73,7 +73,7 @@ def test_a_local_token_configures_its_region_and_never_drops_another(api, local_
     again = configure(api, tmp_path, local_token)
 
     assert ["far", "global"] == regions(tmp_path)
-    assert (1, True) == (again.exit_code, "its region far refuses this token" in again.output)
+    assert (1, True) == (again.exit_code, "region far refuses your token" in again.output)
 
 
 def test_the_created_token_is_private_global_and_made_once(api, local_token, tmp_path):

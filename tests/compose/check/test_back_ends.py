@@ -163,7 +163,7 @@ def test_alerts_that_expire_during_a_restart_of_vmalert_are_a_finding(stack, tmp
 
     done = watched(stack, tmp_path, Kind.VICTORIAMETRICS, "backend: victoriametrics", f"alertmanager: {alertmanager}")
 
-    assert is_found == (Says("expire 20 s", "-rule.resendDelay=1m") == done.check().stdout)
+    assert is_found == (Says("resend it within 20 s", "-rule.resendDelay=1m") == done.check().stdout)
 
 
 def test_commands_log_in_to_the_address_in_the_settings_and_to_no_other(stack, tmp_path):

@@ -124,7 +124,9 @@ def test_a_series_that_arrives_from_fewer_targets_names_the_alerts_that_it_silen
     quiet = with_prometheus(facts, received={**received, "nomad_nomad_heartbeat_invalidate_count": 0})
 
     [finding] = looked_at(CHECKS, silencing)[0]
-    assert "the rules receive nomad_nomad_heartbeat_active from 0 of 3 agents that export it" == finding.seen
+    assert (
+        "the rules receive nomad_nomad_heartbeat_active from 0 of the 3 agents that export this metric"
+    ) == finding.seen
     assert Says("NomadHeartbeatsStretched cannot fire") == finding.why
     assert [("series", Weight.WARNING)] == [each[:2] for each in found(harmless)]
     assert [] == found(quiet)

@@ -132,7 +132,8 @@ def test_certificates_for_names_are_recognised(nomad, tmp_path):
         ),
         (
             Answer("<!DOCTYPE html><p>Log in"),
-            "returned a response that is not from Nomad's API; give the HTTP address of an agent",
+            "returned a response that is not from Nomad's API. The response may be a proxy's web page. Give the HTTP"
+            " address of a Nomad agent",
         ),
         (Answer("<html>nginx", 502), "refused the request with status 502 (an HTML page)"),
         (Answer("", 302), "redirects the request; give the agent's own address"),
@@ -214,7 +215,7 @@ def test_a_receiver_can_be_chosen_without_an_edit(nomad, tmp_path):
         configure(tmp_path, "--nomad", nomad(), "--alertmanager", alertmanager, "--receiver", "chat: #1")
         configure(tmp_path)
 
-    assert "the usable receivers are: pager, chat: #1" in wrong.output
+    assert "are: pager, chat: #1" in wrong.output
     assert ["chat: #1"] == [each.name for each in load_settings(tmp_path / "outrider.yaml").rules.receivers]
 
 

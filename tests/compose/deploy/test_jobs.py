@@ -152,7 +152,7 @@ def test_only_our_own_link_to_grafana_moves_with_the_job(link, expected):
     ("section", "said"),
     [
         ("{driver: podman}", "deploy.driver is 'podman'"),
-        ("{grafana: {port: 9090}}", "deploy.grafana.port is 9090, which prometheus already uses"),
+        ("{grafana: {port: 9090}}", "deploy.grafana.port is 9090, but prometheus already uses that port"),
         ("{serve: {port: 70000}}", "deploy.serve.port is 70000"),
         ("{prometheus: {memory: 4}}", "deploy.prometheus.memory is 4; write a number of megabytes"),
         ("{prometheus: {enabled: false}}", "deploy.prometheus.enabled"),

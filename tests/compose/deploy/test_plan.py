@@ -107,7 +107,7 @@ def test_an_older_nomad_gets_a_token_and_a_sticky_disk():
 
     assert {"nomad_token": "made-secret"} == nomad.stored[f"/v1/var/{OWN_VARIABLE}"]["Items"]
     assert ("", []) == (settings.deploy.volume, planned(nomad, settings.source).steps)
-    with pytest.raises(DeployError, match="sticky disk"):
+    with pytest.raises(DeployError, match="sticky ephemeral disk"):
         destroyed(nomad, "", deletes_data=False)
     destroyed(nomad, "", deletes_data=True)
     assert {} == nomad.stored
@@ -158,7 +158,7 @@ def test_the_dead_mans_switch_gets_only_the_heartbeat():
     [
         ("deploy: {client: nope}", "1.11.3", "there is no client 'nope'"),
         ("deploy: {namespace: default, volume: big}", "1.9.7", "has no host volume 'big'"),
-        ("receivers: [{name: a, existing: {receiver: b}}]", "1.11.3", "your own Alertmanager"),
+        ("receivers: [{name: a, existing: {receiver: b}}]", "1.11.3", "your existing Alertmanager"),
         ("", "1.5.0", "needs 1.6 or newer"),
     ],
 )

@@ -82,7 +82,9 @@ def test_our_agent_renders_the_items(folder):
     assert "one\ntwo" == (folder / "alloc/secrets/a").read_text()
 
 
-@pytest.mark.parametrize(("status", "said"), [(200, "nomad/jobs/j lacks b"), (500, "cannot be read: 500")])
+@pytest.mark.parametrize(
+    ("status", "said"), [(200, "nomad/jobs/j is missing these items: b"), (500, "cannot be read: 500")]
+)
 def test_no_task_starts_without_its_secrets(folder, status, said):
     """Alertmanager would run and never notify."""
     with task_api(folder, {"nomad/jobs/j": {"a": "1"}}, status), pytest.raises(DeployError, match=said):

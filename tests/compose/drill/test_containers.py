@@ -60,7 +60,9 @@ def test_a_fault_that_containers_do_not_know_is_refused(tmp_path):
     result = CliRunner().invoke(drill_command, ["cut-leader", "--via", "compose", "--out", str(tmp_path)])
 
     assert 2 == result.exit_code
-    assert "cut-leader cannot run in containers; these faults can: kill-leader, " in result.output
+    assert (
+        "cut-leader cannot run in containers; the faults that can run in containers are: kill-leader, "
+    ) in result.output
 
 
 def test_without_docker_one_sentence_says_so(tmp_path, monkeypatch):

@@ -148,4 +148,4 @@ def test_options_that_would_ignore_the_stack_are_refused(other):
 
     assert 2 == done.exit_code
     assert f"{other[0]}" in done.output
-    assert "does not go with --stack" in done.output
+    assert "cannot be combined with --stack" in done.output
