@@ -23,7 +23,10 @@ NAMES_MAX = 5
 RECENT_SECONDS = 3_600.0
 
 _Key = tuple[str, str]
-_NOT_WATCHED = "No alerts were read, so this answer comes from Nomad alone. It misses failing checks and slow servers."
+_NOT_WATCHED = (
+    "No alerts were read, so this answer is based only on Nomad's API. Failing health checks and slow servers are"
+    " therefore not shown."
+)
 
 
 class Stub(JobStub, frozen=True):
@@ -190,7 +193,7 @@ def _ranked(
             firing.setdefault(alert.job, of_job(alert.job, troubled[alert.job], alert.since))
         elif alert.name not in firing:
             more = sum(each.name == alert.name and each.job not in troubled for each in alerts) - 1
-            text = alert.summary + (f" Other alerts of this name: {more}." if more else "")
+            text = alert.summary + (f" Other firing alerts with the same name: {more}." if more else "")
             runbook = (command("outrider", "runbook", alert.name),)
             firing[alert.name] = Problem(kind=alert.name, text=text, next=runbook, since=alert.since)
     others = (of_job(key, answer) for key, answer in troubled.items() if key not in firing)
@@ -205,7 +208,7 @@ def _answer(problems: list[Problem], region: str, now: float, *, is_whole: bool)
     if not problems and is_whole:
         return Answer(state=f"{name} shows no problem.", is_well=True)
     if not problems:
-        cause = "No problem was found, but not everything was read. See the notes."
+        cause = "No problem was found, but some data could not be read. See the notes."
         return Answer(state=f"{name} is in an unknown state.", is_well=False, kind=Kind.UNKNOWN.value, cause=cause)
     first, *others = problems
     since = f"has been in trouble since {moment(first.since, now)}" if first.since else "is in trouble"

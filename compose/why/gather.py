@@ -201,7 +201,8 @@ class Reader:
             in_consul = [each.Name for each in group.checked_services if each.provider == "consul"]
             if own and in_consul:
                 notes.append(
-                    f"`why` does not read checks in Consul. Look there for failing checks of: {', '.join(in_consul)}."
+                    "`outrider why` does not read Consul's health checks. Look in Consul for failing checks of these"
+                    f" services: {', '.join(in_consul)}."
                 )
             if len(in_consul) < len(group.checked_services):
                 chosen += own[:CHECKED_MAX]

@@ -160,7 +160,7 @@ class GroupCase:
                 started = seconds_of(state.StartedAt)
                 is_first = self._group.roles.get(task) is Role.PRESTART and state.State == "running"
                 if is_first and self._evidence.now - started >= WAIT_SECONDS:
-                    text = f'The main tasks wait for prestart task "{task}", which is still running.'
+                    text = f'The main tasks cannot start, because prestart task "{task}" is still running.'
                     yield Fault(kind=Kind.PRESTART, text=text, at=started, allocation=allocation, task=task)
 
     def _results(self) -> dict[str, list[tuple[Allocation, CheckResult | None]]]:
@@ -292,11 +292,11 @@ def unplaced(group: str, failure: PlacementFailure) -> Fault:
     exhausted = [*sorted(failure.DimensionExhausted or ()), *(f"quota {each}" for each in failure.QuotaExhausted or ())]
     if exhausted:
         lacking = ", ".join(re.sub(r"^(network|devices): ", "", each) for each in exhausted)
-        return Fault(kind=Kind.NO_ROOM, text=f'No client has room for group "{group}". Exhausted: {lacking}.')
+        return Fault(kind=Kind.NO_ROOM, text=f'No client has room for group "{group}". Exhausted resources: {lacking}.')
     if filtered := sorted(failure.ConstraintFiltered or failure.ClassFiltered or ()):
         return Fault(
             kind=Kind.CONSTRAINT,
             text=f'No client matches group "{group}". Clients are excluded by: {"; ".join(filtered)}.',
         )
-    text = f'No client is ready and eligible in the datacenters and node pool of group "{group}".'
+    text = f'Group "{group}" has no ready and eligible client in its datacenters and node pool.'
     return Fault(kind=Kind.CONSTRAINT, text=text)

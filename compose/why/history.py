@@ -30,8 +30,8 @@ class HistorySource:
             )
         if self._is_clear_text(nomad) and nomad.address.startswith("https:") and not self.allows_http:
             return (
-                f"The history at {self.url} was not read, because your token would travel unencrypted. "
-                "Use an HTTPS proxy or an SSH tunnel, or add --history-over-http."
+                f"The history at {self.url} was not read, because your token would be sent unencrypted. Use an HTTPS"
+                " proxy or an SSH tunnel, or add --history-over-http."
             )
         return ""
 
@@ -50,7 +50,7 @@ class HistorySource:
         except ApiUnreachable as error:
             history = noted(f"The history was not read: {error}")
         except ApiFailure:
-            history = noted(f"The history was not read: {self.url} does not answer like `outrider serve`.")
+            history = noted(f"The history was not read: {self.url} does not seem to be `outrider serve`.")
         history = history or noted(f"The history was not read: {self.url} sent an empty answer.")
         if self._is_clear_text(nomad):
             history.notes.append(f"Your token was sent unencrypted to {self.url}.")

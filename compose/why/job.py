@@ -78,13 +78,16 @@ def _state(evidence: Evidence, verdicts: list[Verdict]) -> Answer:
     if job is None:
         return Answer(state=f"{name} is not in Nomad. It was purged, or removed by garbage collection.", is_well=False)
     if job.Stop or not verdicts:
-        cause = "Somebody stopped the job." if job.Stop else "Every group of the job has the count 0."
+        cause = "Somebody stopped the job." if job.Stop else "All groups of the job are scaled to 0."
         state = f"{name} has been stopped since {moment(job.SubmitTime / NANOSECONDS, now)}."
         return Answer(state=state, is_well=False, kind=Kind.STOPPED.value, cause=cause)
     if (job.Periodic or job.ParameterizedJob) and not evidence.run:
-        return Answer(state=f"{name} has no runs in Nomad or in the history.", is_well=True)
+        return Answer(state=f"{name} has no runs, either in Nomad or in Outrider's history.", is_well=True)
     if evidence.later_runs:
-        state = f'{name} is healthy. Runs that have finished since run "{evidence.run}" failed: {evidence.later_runs}.'
+        state = (
+            f'{name} is healthy. The last failed run was "{evidence.run}". Runs finished since then:'
+            f" {evidence.later_runs}."
+        )
         return Answer(state=state, is_well=True)
     first = verdicts[0]
     working, wanted = (sum(getattr(each, count) for each in verdicts) for count in ("working", "wanted"))
@@ -150,7 +153,9 @@ def _with_cause(answer: Answer, evidence: Evidence, verdict: Verdict) -> Answer:
     elif _starting(evidence):
         cause = "An allocation has not started yet, and none of its tasks has failed."
     else:
-        cause = "No allocation shows a failure that explains this. Garbage collection may have removed the evidence."
+        cause = (
+            "No failed allocation explains the job's state. Garbage collection may have removed the failed allocations."
+        )
     return replace(answer, kind=Kind.UNKNOWN.value, cause=cause)
 
 
@@ -186,7 +191,7 @@ def _changed(evidence: Evidence, verdict: Verdict) -> Iterator[str]:
         return
     changes = sorted(changes_of(evidence.diffs[place]), key=lambda change: change.group != verdict.group)
     before = evidence.versions[place + 1].Version
-    yield f"{text} Changes from version {before}:" if changes else f"{text} It does not differ from version {before}."
+    yield f"{text} Changes from version {before}:" if changes else f"{text} The job is unchanged from version {before}."
     yield from (f"  {change}" for change in changes[:CHANGES_MAX])
     if len(changes) > CHANGES_MAX:
         yield f"  and {len(changes) - CHANGES_MAX} more; `nomad job history -p` lists them all"
@@ -211,7 +216,8 @@ def _stderr(
     if allocation.ID in evidence.collected:
         text, note = (
             "",
-            "Garbage collection has removed the task's logs, and the history has none (`serve.history.logs`).",
+            "Garbage collection has removed the task's logs. Outrider's history has no copy of the logs (see"
+            " `serve.history.logs`).",
         )
     else:
         text, note = read(allocation, task)

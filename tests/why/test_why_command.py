@@ -52,10 +52,10 @@ def logs_of(name):
         ("bad", 'New version: Version 1 has never worked. Task "t" exited with code 3.'),
         ("var", 'Missing variable or secret: Task "t" waits for the Nomad variable "nomad/jobs/var",'),
         ("art", 'Failed download: Task "t" cannot download its artifact: '),
-        ("room", 'No room: No client has room for group "g". Exhausted: memory.'),
+        ("room", 'No room: No client has room for group "g". Exhausted resources: memory.'),
         ("con", 'No matching client: No client matches group "g". Clients are excluded by: ${meta.x} = y.'),
         ("sys", 'No matching client: No client matches group "g". Clients are excluded by: ${meta.x} = y.'),
-        ("dc", "No matching client: No client is ready and eligible in the datacenters"),
+        ("dc", 'No matching client: Group "g" has no ready and eligible client in its datacenters'),
         ("nobin", 'Failed start: Task "t" could not be started: '),
         ("chr", 'Failing check: Task "t" was restarted by `check_restart`: check "c" unhealthy'),
         ("collected room", "No room: "),
@@ -215,7 +215,7 @@ def test_without_alerts_the_cluster_is_explained_from_nomad(nomad, why):
     answer = json.loads(why("--json").output)
 
     assert ["no leader", "lost client", "no room"] == [answer["kind"], *(each.split(":")[0] for each in answer["also"])]
-    assert "comes from Nomad alone" in "".join(answer["notes"])
+    assert "is based only on Nomad's API" in "".join(answer["notes"])
 
 
 def test_a_token_for_some_namespaces_gets_a_note(nomad, why):
