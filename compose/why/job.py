@@ -216,8 +216,10 @@ def _stderr(
     if allocation.ID in evidence.collected:
         text, note = (
             "",
-            "Garbage collection has removed the task's logs. Outrider's history has no copy of the logs (see"
-            " `serve.history.logs`).",
+            (
+                "Garbage collection has removed the task's logs. Outrider's history has no copy of the logs (see"
+                " `serve.history.logs`)."
+            ),
         )
     else:
         text, note = read(allocation, task)

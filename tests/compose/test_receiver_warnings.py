@@ -15,8 +15,8 @@ from compose.settings.receiver_warnings import receiver_warnings
         ("opsgenie: {api_key_file: /etc/key}", "receiver x: Opsgenie and its API end in April 2027. Move the team to Jira Service Management"),
         ("opsgenie: {api_key_file: /etc/key, api_url: 'https://api.atlassian.com/jsm/ops/integration/'}", ""),
         ("raw: {opsgenie_configs: [{api_key_file: /etc/key}]}", "receiver x: Opsgenie and its API end in April 2027"),
-        ("raw: {email_configs: [{to: a, smarthost: 'b:465'}]}", "receiver x: set `require_tls` to false. Otherwise, Alertmanager versions before 0.31 cannot send email on"
-        " port 465"),
+        ("raw: {email_configs: [{to: a, smarthost: 'b:465'}]}", ("receiver x: set `require_tls` to false. Otherwise, Alertmanager versions before 0.31 cannot send email on"
+        " port 465")),
         ("raw: {email_configs: [{to: a, smarthost: 'b:465', require_tls: false}]}", ""),
         ("msteamsv2: {webhook_url_file: /etc/teams}", ""),
     ],

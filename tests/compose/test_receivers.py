@@ -112,8 +112,8 @@ mute_times:
 @pytest.mark.parametrize(
     ("text", "error"),
     [
-        ("{name: x}", "o.yaml:5: receivers[0].name is 'x'; this receiver must have exactly one of these settings: webhook,"
-        " email, slack, pagerduty,"),
+        ("{name: x}", ("o.yaml:5: receivers[0].name is 'x'; this receiver must have exactly one of these settings: webhook,"
+        " email, slack, pagerduty,")),
         ('{name: x, webhook: {url: "http://a/"}, slack: {api_url_file: /s}}', "must have exactly one"),
         ('{name: x, webhook: {url: "ftp://a"}}', "o.yaml:5: receivers[0].webhook.url is 'ftp://a'; write an http://"),
         ('{name: x, webhook: {url: "http://u:hunter2@a/"}}', "url holds a secret; put the URL into a file and set url_file"),

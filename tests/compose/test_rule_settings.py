@@ -71,8 +71,10 @@ rules:
         ),
         (
             "labels: {instance: ''}",
-            "labels.instance cannot be empty, because every Prometheus target has this label; write the name of the"
-            " label",
+            (
+                "labels.instance cannot be empty, because every Prometheus target has this label; write the name of the"
+                " label"
+            ),
         ),
         ("labels: {cluster: x, region: x}", "labels gives the same name to two labels: x, x; the names must differ"),
         (

@@ -132,8 +132,10 @@ def test_certificates_for_names_are_recognised(nomad, tmp_path):
         ),
         (
             Answer("<!DOCTYPE html><p>Log in"),
-            "returned a response that is not from Nomad's API. The response may be a proxy's web page. Give the HTTP"
-            " address of a Nomad agent",
+            (
+                "returned a response that is not from Nomad's API. The response may be a proxy's web page. Give the HTTP"
+                " address of a Nomad agent"
+            ),
         ),
         (Answer("<html>nginx", 502), "refused the request with status 502 (an HTML page)"),
         (Answer("", 302), "redirects the request; give the agent's own address"),
