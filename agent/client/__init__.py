@@ -1,1 +1,1 @@
-"""The agent.client package."""
+"""The client: it registers its node, and runs the allocations that the servers assign to it."""

@@ -1,1 +1,1 @@
-"""The agent.config package."""
+"""Reads HCL: the agent's configuration files, and job files."""

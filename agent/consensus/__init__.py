@@ -1,1 +1,1 @@
-"""The agent.consensus package."""
+"""Raft: the replicated log, its files on disk, and the connections between the servers."""

@@ -1,1 +1,1 @@
-"""The agent.leader package."""
+"""What only the leader does: it queues evaluations, applies plans, and watches heartbeats, deployments and drains."""

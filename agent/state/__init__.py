@@ -1,1 +1,1 @@
-"""The agent.state package."""
+"""The replicated state: its tables, the commands that change them, and its snapshots."""

@@ -1,4 +1,4 @@
-"""The agent.tls package: certificates made, read and checked, and the contexts that listeners and dialers use.
+"""Makes, reads and checks certificates, and builds the TLS contexts of listeners and dialers.
 
 Nothing is imported here: an agent without TLS loads no library for it.
 """

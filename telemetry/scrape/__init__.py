@@ -1,1 +1,1 @@
-"""The telemetry.scrape package."""
+"""How Prometheus finds and scrapes the agents: its configuration, and Outrider's own service discovery."""

@@ -1,1 +1,1 @@
-"""The agent.client.drivers package."""
+"""The task drivers, which start, isolate and stop the processes and containers of tasks."""
