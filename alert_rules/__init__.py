@@ -10,22 +10,7 @@ An `AlertSpec` (spec.py) and the operator's choices (settings.py) make an `Alert
 all of them into the groups of the rule file (groups.py), and `printing.py` lays out their expressions.
 """
 
+from alert_rules.former import FORMER_NAMES
 from telemetry.former_names import keep_importable
 
-FORMER_NAMES = {
-    "gossip": "alerts.gossip",
-    "kubernetes": "output.kubernetes",
-    "nodes": "alerts.clients",
-    "quorum": "alerts.quorum",
-    "raft": "alerts.raft",
-    "receivers_page": "output.receivers_page",
-    "recorded": "recording.series",
-    "reference": "output.alerts_page",
-    "render": "output.yaml_files",
-    "rule": "rule_types",
-    "rules": "rule_set",
-    "scheduler": "alerts.scheduler",
-    "trust": "alerts.agents",
-    "watchers": "alerts.monitoring",
-}
 keep_importable(__name__, FORMER_NAMES)

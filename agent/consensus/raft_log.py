@@ -29,13 +29,14 @@ class RaftLog:
     and the log works again after `resume`.
     """
 
+    term = 0
+    voted_for: str | None = None
+    cluster_id = ""  # empty until it is known
+
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
         self._appended_ms = [self._now_ms()]
         self.entries: list[LogEntry] = [mark(1, 0)]
-        self.term = 0
-        self.voted_for: str | None = None
-        self.cluster_id = ""  # empty until it is known
         self.damage: Damage | None = None  # what was cut off as damaged, until `heal`
         self.begins_at = self.folder = "memory"  # for messages
 

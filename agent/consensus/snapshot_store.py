@@ -113,10 +113,11 @@ class SnapshotStore:
     the blob in memory.
     """
 
+    index = 0  # what the newest snapshot covers
+
     def __init__(self, path: Path | None) -> None:
         self._path = path
         self._blob: bytes | None = None
-        self.index = 0  # what the newest snapshot covers
         self._lock = threading.Lock()
         self._writing = 0
         self._writer: threading.Thread | None = None

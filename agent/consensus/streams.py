@@ -14,9 +14,16 @@ class TlsStream:
 
     def __init__(self, secured: ssl.SSLSocket) -> None:
         self._secured = secured
-        self.fileno, self.close = secured.fileno, secured.close
         self.wants_write = False
         """Reading needs room to write: the far side has changed its key and wants an answer."""
+
+    def fileno(self) -> int:
+        """Return the descriptor that a selector watches."""
+        return self._secured.fileno()
+
+    def close(self) -> None:
+        """Close the socket."""
+        self._secured.close()
 
     def recv(self, size: int, /) -> bytes:
         """Return what has come, at most a record more than *size*.

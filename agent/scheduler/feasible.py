@@ -36,10 +36,10 @@ class GroupNeeds:
     """No two allocations of the job on one node."""
     distinct_group: bool
     """No two allocations of the group on one node."""
-    distinct_properties: tuple[tuple[str, Constraint], ...]
+    distinct_properties: tuple[tuple[str, Constraint], ...] = ()
     """Each with the group whose allocations count; "" for the whole job."""
-    ports: tuple[blocks.Port, ...]
-    volumes: tuple[blocks.Volume, ...]
+    ports: tuple[blocks.Port, ...] = ()
+    volumes: tuple[blocks.Volume, ...] = ()
 
     @classmethod
     def of(cls, job: Job, group: TaskGroup) -> "GroupNeeds":

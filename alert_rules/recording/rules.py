@@ -13,9 +13,6 @@ from alert_rules.recording.voters import VOTER_RULES
 from alert_rules.rule_types import Recorded, RecordingRule
 from alert_rules.settings import RuleSettings
 from alert_rules.spec import filled, standard
-from telemetry.former_names import attributes_of
-
-__getattr__ = attributes_of("alert_rules.recording.evidence")
 
 
 def recording_rules(settings: RuleSettings) -> list[RecordingRule]:

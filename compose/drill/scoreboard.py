@@ -98,7 +98,7 @@ class Scoreboard(msgspec.Struct, frozen=True, kw_only=True):
 class Spread(msgspec.Struct, frozen=True, kw_only=True):
     """Seconds from fault to receipt over repeated runs: of one expectation of one fault on one size of cluster."""
 
-    nomad: str
+    nomad: str = ""
     fault: str
     servers: int
     alert: str

@@ -26,8 +26,9 @@ class _Round:
 class ReadRounds:
     """The reads that wait at one server. All but `ask` and `waiting` belongs to the Raft thread."""
 
+    number = 0  # of the newest round
+
     def __init__(self) -> None:
-        self.number = 0  # of the newest round
         self._asked: deque[Finish] = deque()
         self._out: deque[_Round] = deque()
         self._confirmed: deque[_Round] = deque()
