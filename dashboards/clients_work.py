@@ -1,7 +1,7 @@
 """Capacity of the clients, and the allocations and tasks on them."""
 
 from alert_rules import views
-from dashboards.panel import Color, Dashboard, Panel, PanelKind, Row, Series
+from dashboards.panel import Choice, Color, Dashboard, Panel, PanelKind, Row, Series
 from dashboards.selecting import (
     CLIENT,
     CLIENTS,
@@ -23,6 +23,7 @@ from dashboards.selecting import (
 from telemetry.catalogue.metric import Unit
 
 _MINE = f"{CLIENTS}, {PICKED}"
+_OF_TASKS = f'{_MINE}, namespace=~"$namespace", exported_job=~"$job"'
 _TARGETED, _DOWN = (f"sum(outrider:clients_{name}{{{WHERE}}})" for name in ("targeted", "down"))
 _FULL = ((None, Color.GOOD), (0.8, Color.CAUTION), (0.95, Color.BAD))
 """HashiCorp advises to keep a fifth of the capacity free for the allocations of a lost client."""
@@ -57,13 +58,13 @@ def _most_and_fewest_running() -> str:
 
 
 def _task_cpu(seen: Seen) -> str:
-    return f"sum by (exported_job, task) ({seen(f'nomad_client_allocs_cpu_total_percent{{{_MINE}}}')})"
+    return f"sum by (exported_job, task) ({seen(f'nomad_client_allocs_cpu_total_percent{{{_OF_TASKS}}}')})"
 
 
 def _of_largest_tasks(expr: str) -> str:
     """Return PromQL for the sum of *expr* for each of the tasks that use the most memory."""
     by = "exported_job, task"
-    return foremost(f"sum by ({by}) ({expr})", f"sum by ({by}) ({task_memory(_MINE, last)})", by)
+    return foremost(f"sum by ({by}) ({expr})", f"sum by ({by}) ({task_memory(_OF_TASKS, last)})", by)
 
 
 def _servers_connected(seen: Seen) -> str:
@@ -255,9 +256,9 @@ _TASKS = Row(
                 "it, or the kernel kills the task."
             ),
             series=(
-                Series(_of_largest_tasks(task_memory(_MINE)), "{{exported_job}} {{task}} usage"),
+                Series(_of_largest_tasks(task_memory(_OF_TASKS)), "{{exported_job}} {{task}} usage"),
                 Series(
-                    _of_largest_tasks(f"nomad_client_allocs_memory_allocated{{{_MINE}}}"),
+                    _of_largest_tasks(f"nomad_client_allocs_memory_allocated{{{_OF_TASKS}}}"),
                     "{{exported_job}} {{task}} limit",
                 ),
             ),
@@ -316,7 +317,21 @@ _ROWS = (_CLIENTS, _HOSTS, _WORK, _TASKS, _OURS)
 CLIENTS_WORK = Dashboard(
     view=views.CLIENTS,
     description="Capacity and hosts of the clients of one region, and the allocations and tasks on them.",
-    choices=(CLUSTER, REGION, CLIENT),
+    choices=(
+        CLUSTER,
+        REGION,
+        CLIENT,
+        Choice(
+            "namespace", "Namespace of tasks", f"nomad_nomad_job_summary_running{{{WHERE}}}", "namespace", has_all=True
+        ),
+        Choice(
+            "job",
+            "Job of tasks",
+            f'nomad_nomad_job_summary_running{{{WHERE}, namespace=~"$namespace"}}',
+            "exported_job",
+            has_all=True,
+        ),
+    ),
     notes=(alerts_note(f"{concerning(_ROWS)}, {WHERE}"),),
     rows=_ROWS,
 )

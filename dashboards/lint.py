@@ -16,6 +16,7 @@ import promql_parser as pp
 
 from alert_rules.promql import QueryError
 from dashboards.lint_shapes import foreign_keys
+from dashboards.modern import OLDER_LINKS_ROW
 from dashboards.panel import GRID_WIDTH, VARIABLES, substituted
 
 Document = dict[str, Any]
@@ -138,7 +139,7 @@ def _kinds(document: Document) -> _Found:
     for panel in document.get("panels", []):
         if panel.get("type") not in KINDS:
             yield _name(panel), f"its type is {panel.get('type')!r}; use one of {', '.join(sorted(KINDS))}"
-        if panel.get("panels"):
+        if panel.get("panels") and panel.get("id") != OLDER_LINKS_ROW:
             yield _name(panel), "a row is collapsed over its panels, which nobody sees; open it"
 
 

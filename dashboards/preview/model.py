@@ -10,6 +10,8 @@ from enum import Enum
 from pathlib import Path
 from typing import Any
 
+from dashboards.modern import OLDER_LINKS_ROW
+
 GRID_WIDTH = 24
 """Columns of Grafana's grid."""
 
@@ -207,6 +209,8 @@ def _sections(panels: Sequence[Mapping[str, Any]]) -> Iterator[Section]:
     for each in panels:
         if each["type"] != "row":
             inside.append(each)
+            continue
+        if each.get("id") == OLDER_LINKS_ROW and each.get("collapsed"):  # no link opens a single panel here
             continue
         if inside or title:
             yield _section(title, inside, is_collapsed=is_collapsed)

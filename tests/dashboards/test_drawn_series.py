@@ -167,7 +167,7 @@ def ask(url, panel, series, instance=".*", cluster="blue"):
     """Return the values of each series of a query, by its labels, with the variables chosen so."""
     values = {
         "$cluster": cluster, "$region": "global", "$role": ".*", "$instance": instance, "$namespace": ".*",
-        "${job:regex}": ".*", "$__rate_interval": "2m", "$__range": f"{RANGE}s",
+        "$job": ".*", "${job:regex}": ".*", "$__rate_interval": "2m", "$__range": f"{RANGE}s",
     }  # fmt: skip
     sent, path = {"query": filled(series.expr, values), "time": END}, "query"
     if panel.kind in {PanelKind.TIMESERIES, PanelKind.STATE_TIMELINE}:
