@@ -236,6 +236,11 @@ def check(settings: Settings, out: Path, *, has_merged: bool = False) -> list[Ch
     ]
 
 
+def check_rules(file: Path) -> Check:
+    """Run promtool over one rule file, where it is found."""
+    return _run(Tool.PROMTOOL, file.name, "check", "rules", str(file))
+
+
 def check_merged_prometheus(out: Path, theirs: Path) -> Check:
     """Run promtool over the merged prometheus.yml below *out*. One that refuses *theirs* too cannot judge it."""
     try:
