@@ -21,7 +21,7 @@ export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help venv tools up up-docker up-local down ps test test-slow programs unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade corpus sequences acl-matrix install-deploy install-existing regions-sim production bench rules-test rules-gaps runbooks runbooks-samples replay catalogue main-job drill drill-nomad drill-random why-proof drill-stacks nomad churn dashboards-live dashboards-shots dashboards-scene dashboards-grafana rule-check build generated lock
+.PHONY: help venv tools up up-docker up-local down ps test test-slow programs unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade release-surface corpus sequences acl-matrix install-deploy install-existing regions-sim production bench rules-test rules-gaps runbooks runbooks-samples replay catalogue main-job drill drill-nomad drill-random why-proof drill-stacks nomad churn dashboards-live dashboards-shots dashboards-scene dashboards-grafana rule-check build generated lock
 
 help: ## List the commands.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -122,6 +122,10 @@ histories: $(TESTS) ## Write and read registers on real servers under faults, an
 
 upgrade: $(TESTS) ## Upgrade a running cluster of the release, one agent at a time, under writes: make upgrade FROM=COMMIT
 	@$(BIN)/python -m tests.integration.upgrade --from $(FROM)
+
+release-surface: $(TESTS) ## Record a release's names and stored data, with which make test compares the product: make release-surface FROM=COMMIT
+	@$(BIN)/python -m tests.releases.surface $(FROM)
+	@$(if $(filter 28eb2f2,$(FROM)),,$(BIN)/python -m tests.releases.stored $(FROM))
 
 corpus: $(TESTS) nomad ## Run the job files of tests/jobs/corpus on this agent and on a real Nomad, and compare.
 	@$(BIN)/pytest -rs tests/jobs/test_corpus.py

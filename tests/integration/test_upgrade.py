@@ -1,4 +1,4 @@
-"""What release 0.1.0 stored opens whole; `make upgrade` upgrades a running cluster of it, server by server."""
+"""What each release stored opens whole; `make upgrade` upgrades a running cluster of it, server by server."""
 
 from pathlib import Path
 
@@ -6,29 +6,28 @@ import pytest
 
 from tests.integration.agents import batch_job, server_agents
 from tests.integration.watch import wait_until
+from tests.releases.stored import BOTH_ROLES
 from tests.unpacking import unpack
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
 
-RELEASED = Path(__file__).parent / "data" / "written-by-0.1.0.tar.gz"
-"""The data_dir of one agent, server and client at once, after kill -9: a snapshot, a log, a vote, and a running task."""
+RELEASED = sorted(Path(__file__).parent.glob("data/written-by-*.tar.gz"))
+"""Each is the data_dir of one agent, server and client at once, after kill -9: a snapshot, a log, a vote, and a running task."""
 
 STORED_INDEX = 60
 JOBS = {*(f"job-{number:02}" for number in range(25)), "runs"}
 
 
-@pytest.fixture
-def agent(tmp_path):
-    """Return an agent of today's code on a copy of that folder."""
-    (agent,) = server_agents(
-        tmp_path, 1, 'client { enabled = true }\nplugin "raw_exec" { config { enabled = true } }\n'
-    )
-    unpack(RELEASED, tmp_path / "data-s1")
+@pytest.fixture(params=RELEASED, ids=lambda path: path.name)
+def agent(request, tmp_path):
+    """Return an agent of today's code on a copy of such a folder."""
+    (agent,) = server_agents(tmp_path, 1, BOTH_ROLES)
+    unpack(request.param, tmp_path / "data-s1")
     yield agent
     agent.close()
 
 
-def test_a_data_folder_of_the_release_opens_whole(agent, tmp_path):
+def test_a_data_folder_of_the_release_opens_whole(agent, tmp_path, request):
     """Every job, the node and its allocation are there, the task runs again, and new writes follow the old ones."""
     node = (tmp_path / "data-s1/client/client-id").read_text()
 
@@ -39,6 +38,8 @@ def test_a_data_folder_of_the_release_opens_whole(agent, tmp_path):
     assert [node] == [each["ID"] for each in agent.get("/v1/nodes").json()]
     assert ["Received", "Task Setup", "Started"] == [event["Type"] for event in task["Events"]][:3]
     assert agent.put("/v1/jobs", batch_job("afterwards")).json()["Index"] > STORED_INDEX
+    if "0.1.0" not in request.node.name:  # which had no variables
+        assert {"a": "b"} == agent.get("/v1/var/kept").json()["Items"]
 
 
 def restarted_task(agent):

@@ -6,7 +6,6 @@ started again with today's code. The exit code says whether an acknowledged writ
 
 import argparse
 import signal
-import subprocess
 import sys
 import tempfile
 from contextlib import ExitStack, suppress
@@ -18,19 +17,15 @@ from agent.client.mounts import unmount_below
 from tests.integration.agents import ADVERTISE, Agent, Ports, batch_job, leader_of, server_agents
 from tests.integration.watch import wait_until
 from tests.integration.writers import Writer, agreed, start_all
+from tests.unpacking import check_out
 
 RELEASED = "28eb2f2"
 HEALTHY_SECONDS = 60
-ROOT = Path(__file__).parents[2]
 
 
 def code_of(commit, folder):
     """Unpack *commit* into *folder*, and return the command that runs its `outrider`."""
-    packed = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=False)
-    if packed.returncode:
-        sys.exit(f"--from {commit}: git has no such commit here: {packed.stderr.decode().strip()}")
-    folder.mkdir()
-    subprocess.run(["tar", "x", "-C", str(folder)], input=packed.stdout, check=True)
+    check_out(commit, folder)
     # Without -P the working directory would come first, and with it today's code.
     return ("env", f"PYTHONPATH={folder}", sys.executable, "-P", "-c", "from compose.cli import main; main()")
 

@@ -1,0 +1,133 @@
+"""Today's product has everything that a release offered by name. `tests/releases/COMMIT.json` lists that."""
+
+import inspect
+import json
+import pkgutil
+import re
+from functools import cache
+from pathlib import Path
+
+import pytest
+import yaml
+
+from compose.local.config import recall
+from tests.releases.surface import THEIRS, merged, surface
+
+pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
+
+RELEASES = {
+    path.stem: json.loads(path.read_text()) for path in sorted(Path(__file__).parents[1].glob("releases/*.json"))
+}
+
+FORMER_ENGINE = {
+    "agent.consensus.pysyncobj_adapters:PRIVATES",
+    "agent.consensus.pysyncobj_core:Core",
+    "agent.consensus.pysyncobj_engine:Engine",
+    "agent.consensus.pysyncobj_full_disk:SteadyEngine",
+    "agent.consensus.pysyncobj_membership:MembershipCore",
+    "agent.consensus.pysyncobj_reads:ReadingCore",
+}
+"""The subclasses of pysyncobj's `SyncObj`, and the list of its private fields that they used."""
+
+OTHER_FIELDS = {
+    "agent.client.runner:RunnerContext",
+    "agent.state.store:State.job_statuses",  # a method in 28eb2f2, and a field in 6adc53b
+    "compose.check.facts:Facts",
+    "compose.check.facts:PrometheusFacts",
+    "compose.local_settings:LocalSettings",
+    "telemetry.exporting.groups:Group",
+    "telemetry.exporting.runs:Run",
+}
+"""Records of the product's own state. They exist, but with other fields."""
+
+
+def takes(function, recorded):
+    """Return whether *function* takes every call that the *recorded* parameters, such as `a,b=,*,c`, allowed.
+
+    Records are made with keywords, so the order of a class's parameters may change.
+    """
+    words = [word for word in recorded.split(",") if not re.fullmatch(r"|/|_\w+=", word)]  # not private fields
+    names = [word.rstrip("=") for word in words if not word.startswith("*")]
+    star = next((place for place, word in enumerate(words) if word.startswith("*")), len(words))
+    today = inspect.signature(function)
+    by_place = names[:star] if re.search(r"/|\b_\w+(,|$)", recorded) else []  # as of a callback
+    try:
+        for given in (names, [word for word in words if word in names]):  # all of them, and only the required ones
+            today.bind(*by_place, **dict.fromkeys(name for name in given if name not in by_place))
+        placed = today.bind_partial(*names[:star]).arguments
+    except TypeError:
+        return False
+    return inspect.isclass(function) or bool(by_place) or all(name == value for name, value in placed.items())
+
+
+def problem_of(place, recorded):
+    """Return what is wrong with the name at *place*, or "". *recorded* are its parameters, None if it is no function."""
+    try:
+        found = pkgutil.resolve_name(place)
+    except (ImportError, AttributeError):
+        return "is gone"
+    if recorded is None:
+        return ""
+    if not callable(found):
+        return "cannot be called"
+    former = getattr(found.__init__ if inspect.isclass(found) else found, "former_form", None)
+    if takes(found, recorded) or (
+        former and takes(former(), f"self,{recorded}" if inspect.isclass(found) else recorded)
+    ):
+        return ""
+    return f"does not take ({recorded})"
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_every_python_name_takes_its_released_parameters(release):
+    """If you moved or changed one, add an entry to its package's table: see `telemetry/former_names.py`."""
+    problems = {}
+    for module, names in RELEASES[release]["python"].items():
+        for name, is_call, recorded in (each.rstrip(")").partition("(") for each in names):
+            place = f"{module}:{name}"
+            if f"{module}:{name.partition('.')[0]}" not in FORMER_ENGINE:
+                problems[place] = problem_of(place, recorded if is_call and place not in OTHER_FIELDS else None)
+
+    assert {} == {place: problem for place, problem in problems.items() if problem}
+
+
+@pytest.mark.parametrize(
+    ("recorded", "is_taken"),
+    [("a,b=", True), ("a,b,*,c=", True), ("a", True), ("b,a", False), ("a,d=", False), ("a=", False), ("a,b,c", False)],
+)
+def test_the_comparison_notices_other_parameters(recorded, is_taken):
+    """One that is gone, has another place, is required today, or must be named today."""
+    assert is_taken == takes(lambda a, b=0, *, c=0: None, recorded)
+
+
+@cache
+def today(release):
+    """Return today's surface with the settings files of *release*; raises SettingsError if one of them is refused."""
+    return surface(RELEASES[release]["inputs"])
+
+
+@pytest.mark.parametrize("kind", ["commands", "settings", "routes", "metrics", "rules", "dashboards", "generated"])
+@pytest.mark.parametrize("release", RELEASES)
+def test_everything_that_a_release_named_is_still_there(release, kind):
+    """Commands and flags, settings, routes, metrics and their labels, rules and alerts, links, and generated paths."""
+    released, found = RELEASES[release][kind], today(release)[kind]
+
+    gone = {owner: sorted({*names} - {*found[owner]}) if owner in found else "all" for owner, names in released.items()}
+
+    assert released
+    assert {} == {owner: names for owner, names in gone.items() if names}
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_the_files_that_a_release_wrote_are_read(release, tmp_path):
+    """A merge replaces all that the release merged, and the local cluster keeps its options.
+
+    `tests/integration/test_upgrade.py` opens the agent's data.
+    """
+    written, (settings,) = RELEASES[release]["written"], RELEASES[release]["inputs"]["build"]
+    (tmp_path / "cluster.json").write_text(written["cluster.json"])
+
+    first, again = (yaml.safe_load(merged(settings, theirs)) for theirs in (THEIRS, written["alertmanager.yml"]))
+
+    assert first == again
+    assert 5 == recall(tmp_path).servers

@@ -1,0 +1,44 @@
+"""Records the data directory of a release's agent, for `tests/integration/test_upgrade.py`: `make release-surface`."""
+
+import sys
+import tarfile
+import tempfile
+from contextlib import ExitStack
+from pathlib import Path
+
+from agent.client.mounts import unmount_below
+from tests.integration.agents import batch_job, server_agents
+from tests.integration.upgrade import code_of, end, task_of
+from tests.integration.watch import wait_until
+
+BOTH_ROLES = 'client { enabled = true }\nplugin "raw_exec" { config { enabled = true } }\n'
+_SNAPSHOTS = "server { raft_snapshot_threshold = 16 }\n"
+
+
+def record(commit):
+    """Fill an agent of *commit*, kill it while a task runs, and pack its data directory."""
+    with tempfile.TemporaryDirectory() as name, ExitStack() as ends:
+        folder = Path(name)
+        ends.callback(unmount_below, folder)
+        (agent,) = server_agents(folder, 1, BOTH_ROLES + _SNAPSHOTS)
+        command = code_of(commit, folder / "code")
+        agent.command = lambda: command
+        ends.callback(agent.close)
+        agent.start().ready().leads()
+        wait_until(lambda: agent.put("/v1/var/kept", {"Items": {"a": "b"}}).ok, 60, "a variable is stored")
+        for number in range(25):
+            assert agent.put("/v1/jobs", batch_job(f"job-{number:02}")).ok
+        agent.put("/v1/jobs", batch_job("runs", 1, "/bin/sh", "-c", "while sleep 1; do :; done", name))
+        _, task = wait_until(lambda: task_of(folder), 60, "the task")
+        wait_until(
+            lambda: agent.get("/v1/job/runs/allocations").json()[0]["ClientStatus"] == "running", 60, "its state"
+        )
+        agent.kill()
+        agent.wait()
+        with tarfile.open(Path(__file__).parents[1] / f"integration/data/written-by-{commit}.tar.gz", "w:gz") as packed:
+            packed.add(folder / "data-s1", ".", filter=lambda each: each if each.isfile() or each.isdir() else None)
+        end(task)
+
+
+if __name__ == "__main__":
+    record(sys.argv[1])
