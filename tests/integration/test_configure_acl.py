@@ -67,7 +67,7 @@ def test_a_local_token_configures_its_region_and_never_drops_another(api, local_
     """The other region is named, and a file that has it stays as it is."""
     local = configure(api, tmp_path, local_token)
     assert ["global"] == regions(tmp_path), local.output
-    assert "note: the region far refused the token" in local.output
+    assert "note: the region far is not monitored, because it refused the token" in local.output
 
     configure(api, tmp_path, api.settings.token)
     again = configure(api, tmp_path, local_token)
