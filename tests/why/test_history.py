@@ -178,7 +178,7 @@ def test_log_lines_need_the_setting_and_the_callers_right(serving):
     running = msgspec.to_builtins(allocation(5, [event("Started", 4)], "running", job="other"))
     serving.nomad.lists["/v1/allocations"] = [running]
     for answer, said in (
-        ((500, b"Permission denied"), "`read-logs`"),
+        ((500, b"Permission denied"), "does not have `read-logs`"),
         ((404, b""), "needs an existing task log"),
         ((200, b""), "hunter2"),
     ):
