@@ -254,7 +254,7 @@ HISTORY_FAILING = AlertSpec(
     """,
     dashboard=TELEMETRY,
     panels=(_SIGHT,),
-    no_fault="The drill gives `outrider serve` no disk of its own.",
+    fault="history-unwritable",
 )
 
 ALERTS = (EXPORTER_DOWN, JOBS_UNWATCHED, BLIND, NAMESPACES_UNWATCHED, EXPORTER_DENIED, DISCOVERY_STALE, HISTORY_FAILING)

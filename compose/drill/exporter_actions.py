@@ -1,4 +1,4 @@
-"""What makes the exporter blind while the cluster is healthy; as in `actions`."""
+"""What breaks the exporter while the cluster is healthy; as in `actions`."""
 
 from dataclasses import replace
 
@@ -42,3 +42,17 @@ class MisdirectExporter(Action):
         cluster.restart_with(
             EXPORTER, {str(cluster.settings.directory / _MISDIRECTED): str(cluster.settings.serve_file)}
         )
+
+
+class BlockHistory(Action):
+    """A directory takes the place of the history's file, so that `outrider serve` can neither open nor replace it."""
+
+    def inject(self, stage: Stage) -> None:
+        """Replace the file."""
+        (self._path,) = (local(stage).directory / "data" / "serve").glob("history@*.sqlite")
+        self._path.unlink()
+        self._path.mkdir()
+
+    def heal(self, stage: Stage) -> None:  # noqa: ARG002
+        """Remove the directory."""
+        self._path.rmdir()

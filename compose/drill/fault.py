@@ -154,6 +154,7 @@ class Setup(Enum):
     EXPORTER = "an exporter beside the servers"
     SERVED = "agents with ACLs and an exporter"
     TEST_JOB = "an exporter that runs the test job"
+    TEST_JOB_ACLS = "agents with ACLs, and an exporter that runs the test job"
     STAND_INS = "an exporter, and stand-ins for Docker and Vault"
     EXEC = "the exec driver"
     LIMITS = "an exporter, the exec driver, and a client with a small disk"

@@ -25,7 +25,7 @@ from compose.drill.actions import (
     StopWrites,
     Terminate,
 )
-from compose.drill.exporter_actions import MisdirectExporter, RemoveExporterTarget
+from compose.drill.exporter_actions import BlockHistory, MisdirectExporter, RemoveExporterTarget
 from compose.drill.fault import ALL_SERVERS, FOLLOWER, LEADER, MAJORITY, SIZES, Clients, Fault, Setup, on, one
 from compose.drill.faults_of_servers import AT_RISK, AWAY_SECONDS, CLIENTS_DOWN, LOST
 
@@ -244,6 +244,13 @@ WATCHING_FAULTS = (
         arrives=on(_SMALL, one("OutriderJobsUnwatched")),
         setup=Setup.EXPORTER,
         lasts_seconds=_PATIENCE_SECONDS,
+    ),
+    Fault(
+        name="history-unwritable",
+        what="The exporter cannot open the file of its history.",
+        action=BlockHistory(),
+        arrives=on(_SMALL, one("OutriderHistoryFailing")),
+        setup=Setup.EXPORTER,
     ),
     Fault(
         name="kill-leader-exported",

@@ -7,7 +7,10 @@ from compose.drill.faults_of_servers import LOST
 from compose.drill.jobs import NOT_DEPLOYED, TIMEOUT_SECONDS, Body, anywhere, job, with_job, with_task
 from compose.drill.local_stage import NO_MEMORY_LIMIT, local
 from compose.local.tls import api_of
+from compose.serve.files import POLICY_NAME, policy_text
+from compose.settings.file import load_settings
 from telemetry.nomad_api import NomadApi
+from telemetry.whole_files import File, write_files
 
 _SMALL = (3,)
 _SCHEDULER = "/v1/operator/scheduler/configuration"
@@ -63,6 +66,30 @@ class MakeClientsIneligible(Action):
                 api.put(f"/v1/node/{node['ID']}/eligibility", {"Eligibility": word})
 
         _ask(stage, mark)
+
+
+class DenyTestJob(Action):
+    """The exporter gets a token whose policy was written before the test job was turned on."""
+
+    def inject(self, stage: Stage) -> None:
+        """Apply the read-only policy, and replace the exporter's token."""
+        file = local(stage).cluster.settings.exporter_token_file
+        assert file is not None
+
+        def issue(api: NomadApi) -> None:
+            token = api.put("/v1/acl/token", {"Type": "client", "Policies": [POLICY_NAME]}).value
+            write_files([File(file, token["SecretID"], mode=0o600)])
+
+        self._apply(stage, policy_text())
+        _ask(stage, issue)
+
+    def heal(self, stage: Stage) -> None:
+        """Apply the policy that `outrider build` writes."""
+        self._apply(stage, policy_text(load_settings(local(stage).cluster.settings.serve_file).serve))
+
+    @staticmethod
+    def _apply(stage: Stage, rules: str) -> None:
+        _ask(stage, lambda api: api.put(f"/v1/acl/policy/{POLICY_NAME}", {"Name": POLICY_NAME, "Rules": rules}))
 
 
 class StopDocker(Action):
@@ -145,6 +172,13 @@ STARTING_FAULTS = (
         action=MakeClientsIneligible(),
         arrives=on(_SMALL, one("NomadTestJobFailing")),
         setup=Setup.TEST_JOB,
+    ),
+    Fault(
+        name="test-job-denied",
+        what="The exporter's token may read everything, but may not submit the test job.",
+        action=DenyTestJob(),
+        arrives=on(_SMALL, one("OutriderTestJobDenied")),
+        setup=Setup.TEST_JOB_ACLS,
     ),
     Fault(
         name="docker-dead",

@@ -58,7 +58,8 @@ _FAR_SERVERS = 3
 _FLEET = 1_000
 _WORK = 3
 """Tasks of the one job that always runs."""
-_WITH_EXPORTER = frozenset({Setup.EXPORTER, Setup.LIMITS, Setup.SERVED, Setup.TEST_JOB, Setup.STAND_INS})
+_WITH_TOKEN = frozenset({Setup.SERVED, Setup.TEST_JOB_ACLS})
+_WITH_EXPORTER = _WITH_TOKEN | {Setup.EXPORTER, Setup.LIMITS, Setup.TEST_JOB, Setup.STAND_INS}
 NO_MEMORY_LIMIT = "GOMEMLIMIT=off"
 """A word of a server's command that a fault can replace."""
 
@@ -520,16 +521,16 @@ def _plain_settings(settings: StageSettings) -> LocalSettings:
         clients=0 if settings.setup is Setup.BOTH_ROLES else settings.clients,
         servers_are_clients=settings.setup is Setup.BOTH_ROLES,
         far_servers=_FAR_SERVERS if settings.setup in {Setup.TWO_REGIONS, Setup.SHARED_ACLS} else 0,
-        acl_token=str(uuid.uuid4()) if settings.setup in {Setup.SHARED_ACLS, Setup.SERVED} else "",
+        acl_token=str(uuid.uuid4()) if settings.setup in {Setup.SHARED_ACLS, *_WITH_TOKEN} else "",
         labels_zones=settings.setup is Setup.ZONES,
         port_base=settings.ports,
         # An agent has ten ports and uses four.
         prometheus_port=settings.ports + 4,
         alertmanager_port=settings.ports + 5,
         receiver_port=settings.ports + 6,
-        exporter_token_file=settings.directory / "token" if settings.setup is Setup.SERVED else None,
+        exporter_token_file=settings.directory / "token" if settings.setup in _WITH_TOKEN else None,
         exporter_port=settings.ports + 7 if settings.stacks or settings.setup in _WITH_EXPORTER else None,
-        has_test_job=settings.setup is Setup.TEST_JOB,
+        has_test_job=settings.setup in {Setup.TEST_JOB, Setup.TEST_JOB_ACLS},
         chroot_files=chroot_files() if settings.setup in {Setup.EXEC, Setup.LIMITS} else {},
         scrape_interval_seconds=times.scrape_interval_seconds,
         evaluation_interval_seconds=times.evaluation_interval_seconds,
