@@ -19,8 +19,8 @@ from telemetry.scrape.access import REGION, ROLE, Access
 
 PROBE_SECONDS = 3.0
 """For the metrics of one server: several may be down."""
-SERIES_OF_SERVERS = "nomad_raft_appliedIndex"
-"""Every server has it, and no client."""
+SERIES_OF_SERVERS = "nomad_raft_"
+"""Every server has series with this prefix from its start, and no client has any. Raft's gauges appear only after 10 s."""
 _USUAL_NAME = f"{ROLE}.{REGION}.nomad"
 """What `nomad tls cert create` makes certificates for."""
 _NAMES_OF_GLOBAL = ("server.global.nomad", "client.global.nomad")
@@ -182,7 +182,7 @@ def _problem(api: ApiSettings) -> str:
         )
     except ApiFailure as error:
         return explained(api.address, error)
-    return "" if SERIES_OF_SERVERS in text else f"no server answers at {api.address}"
+    return "" if SERIES_OF_SERVERS in text else f"the agent at {api.address} exports no metrics of a server"
 
 
 def _ask(session: NomadApi, path: str, region: str = "") -> Any:

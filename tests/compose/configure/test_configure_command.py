@@ -79,6 +79,17 @@ def test_a_cluster_becomes_settings_that_build(nomad, tmp_path):
     assert "  # - name: 'chat: #1'\n" in (tmp_path / "outrider.yaml").read_text()
 
 
+@pytest.mark.parametrize(("series", "has_note"), [("nomad_raft_state_follower", False), ("nomad_client_uptime", True)])
+def test_a_server_that_has_just_started_is_recognised(tmp_path, series, has_note):
+    """A Nomad exports Raft's counters at once, and Raft's gauges 10 s later."""
+    paths = {}
+    with serving(paths) as url:
+        paths |= own_agent(url) | {"/v1/metrics": Answer(f"{series} 1\n")}
+        done = configure(tmp_path, "--nomad", url)
+
+    assert (0, has_note) == (done.exit_code, "note: server s2" in done.output), done.output
+
+
 def test_an_agent_that_is_server_and_client_is_listed_as_both(tmp_path):
     """With one name and one address, which its client tells."""
     paths = {}
