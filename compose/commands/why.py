@@ -86,8 +86,8 @@ def _with_credentials(command: Any) -> Any:
 def why_command(*, job: str | None, file: Path | None, cluster: str, as_json: bool, **options: Any) -> None:
     """Explain why JOB is in trouble. Without JOB, explain the cluster.
 
-    Shows the state, the most likely cause, the last change, task events, stderr and the next command to run. It only
-    reads. The token needs read-job, and read-logs for stderr.
+    Shows the state, the most likely cause, the last change, task events, stderr and the next command to run. It
+    changes nothing. The token needs read-job, and read-logs for stderr.
 
     The exit code is 0 if all is well, 1 if it is not, and 2 if nothing could be read.
     """
@@ -169,8 +169,10 @@ def _of_cluster(
     if settings is not None:
         sources = AlertSources(clusters=sources.clusters or settings.rules.clusters, dialect=settings.rules.dialect)
         if not alertmanager and not prometheus:
-            alertmanagers = [watcher(each).url for each in settings.description.alertmanagers]
-            urls = [watcher(each).url for each in settings.description.prometheus_servers]
+            # Not the default addresses: on the caller's machine, those ports may belong to any program.
+            named, description = settings.named_watchers, settings.description
+            alertmanagers = [watcher(each).url for each in description.alertmanagers if "alertmanager" in named]
+            urls = [watcher(each).url for each in description.prometheus_servers if "prometheus" in named]
     try:
         clients = [
             Prometheus(url, timeout_seconds=ASK_SECONDS, credentials=credentials_for(url, settings)) for url in urls

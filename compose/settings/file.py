@@ -36,6 +36,8 @@ class Settings:
     serve: ServeSettings | None = None
     deploy: DeploySettings = field(default_factory=DeploySettings)
     login: Login = field(default_factory=Login)
+    named_watchers: frozenset[str] = field(default=frozenset(), compare=False)
+    """Which of `prometheus` and `alertmanager` the file has. The other has its default address."""
     source: str = field(default="", compare=False, repr=False)
     """The text of the file, which the Nomad jobs carry."""
 
@@ -113,7 +115,14 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
     except RuleError as error:
         raise top.error("rules", f"cannot be used: {error}") from None
     return Settings(
-        description=description, rules=rules, manifest=manifest, serve=serve, deploy=deploy, login=login, source=text
+        description=description,
+        rules=rules,
+        manifest=manifest,
+        serve=serve,
+        deploy=deploy,
+        login=login,
+        source=text,
+        named_watchers=frozenset(name for name in _WATCHERS if top.has(name)),
     )
 
 

@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from telemetry.exporting.job_bodies import Allocation, Deployment, Evaluation, Job
+from telemetry.exporting.job_bodies import Allocation, Deployment, Evaluation, Job, PlacementFailure
 
 
 class CheckResult(msgspec.Struct, frozen=True):
@@ -33,6 +33,7 @@ class Node(msgspec.Struct, frozen=True):
     Name: str
     Status: str
     SchedulingEligibility: str = "eligible"
+    Drain: bool = False
     Drivers: dict[str, Driver] | None = None
 
     @property
@@ -68,6 +69,8 @@ class Evidence:
     deployment: Deployment | None = None
     queued: Mapping[str, int] = field(default_factory=dict)
     """For each group, the allocations that wait for a client."""
+    planned: Mapping[str, PlacementFailure | None] = field(default_factory=dict)
+    """For each waiting group that a plan has just tried to place, why it fits nowhere; None if it fits."""
     nodes: Mapping[str, Node] | None = None
     """By ID; None if they were not read."""
     checks: Mapping[str, tuple[CheckResult, ...]] = field(default_factory=dict)

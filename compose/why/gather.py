@@ -1,7 +1,7 @@
 """Reads the evidence about a job from Nomad, with the caller's token.
 
 Every request names one job or allocation, so the time does not grow with the number of jobs. All reads are stale,
-because a cluster without a leader must be explained, too.
+because a cluster without a leader must be explained, too. The only other request is a plan, which changes nothing.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -13,9 +13,19 @@ from urllib.parse import quote
 
 import msgspec
 
+from compose.why.answer import moment
 from compose.why.evidence import CheckResult, Evidence, Node
 from compose.why.history import HistorySource, noted
-from telemetry.exporting.job_bodies import Allocation, Deployment, Evaluation, Job, JobStub, Summaries
+from telemetry.exporting.job_bodies import (
+    NANOSECONDS,
+    Allocation,
+    Deployment,
+    Evaluation,
+    Job,
+    JobStub,
+    PlacementFailure,
+    Summaries,
+)
 from telemetry.history.faults import Kind, faults_of
 from telemetry.history.keeper import is_refusal
 from telemetry.history.logs import stderr_of
@@ -26,6 +36,8 @@ from telemetry.terminal import printable
 TIMEOUT_SECONDS = 10.0
 CLIENT_SECONDS = 3.0
 """For logs and checks, which a server fetches from a client that may hang."""
+PLAN_SECONDS = 1.0
+"""A plan needs the leader. Without one, Nomad would hold the request for 5 s."""
 CHECKED_MAX = 8
 """Allocations of one group whose checks are read."""
 THREADS = 8
@@ -42,13 +54,40 @@ class _Versions(msgspec.Struct, frozen=True):
     Diffs: list[dict[str, Any]] | None = None
 
 
+class _Updates(msgspec.Struct, frozen=True):
+    Place: int = 0
+    Migrate: int = 0
+    Canary: int = 0
+    DestructiveUpdate: int = 0
+
+
+class _Annotations(msgspec.Struct, frozen=True):
+    DesiredTGUpdates: dict[str, _Updates] | None = None
+
+
+class _Plan(msgspec.Struct, frozen=True):
+    FailedTGAllocs: dict[str, PlacementFailure] | None = None
+    Annotations: _Annotations | None = None
+
+    @property
+    def tried(self) -> dict[str, PlacementFailure | None]:
+        """The groups that the scheduler tried to place, each with its failure if it had one."""
+        updates = (self.Annotations and self.Annotations.DesiredTGUpdates) or {}
+        placed = [group for group, each in updates.items() if each != _Updates()]
+        return {**dict.fromkeys(placed), **(self.FailedTGAllocs or {})}
+
+
 class Reader:
     """Asks one Nomad, and the history if there is one. Safe to use from several threads."""
 
     def __init__(self, api: ApiSettings, history: HistorySource | None, now: Callable[[], float]) -> None:
         self.api = replace(api, namespace="", timeout_seconds=TIMEOUT_SECONDS)
         self.now = now
-        self._history = history
+        # An outrider.yaml that happens to be in the directory must not decide where the token goes.
+        self._history = history if history and (history.is_named or not api.token) else None
+        self._to_read_history = (
+            f"add `-f outrider.yaml`, which sends your token to {history.url}" if history else "add --history URL"
+        )
 
     def get(self, path: str, kind: type[T], params: Mapping[str, str] | None = None, seconds: float = 0.0) -> T | None:
         """Return the body at *path* as a *kind*; None if Nomad has no such thing. Raises ApiFailure."""
@@ -114,6 +153,9 @@ class Reader:
         evaluations = threads.submit(self._of_job, namespace, subject, "evaluations", list[Evaluation])
         deployment = threads.submit(self._of_job, namespace, subject, "deployment", Deployment)
         summary = self._of_job(namespace, subject, "summary", Summaries) or Summaries()
+        queued = {group: each.Queued for group, each in (summary.Summary or {}).items()}
+        is_waiting = job is not None and not job.Stop and any(queued.values())
+        plan = threads.submit(self._plan, namespace, subject) if is_waiting else None
         history = asked.result()
         allocations = {each.ID: each for each in live.result() or ()}
         kept = [each for each in history.allocations if each.JobID == subject]
@@ -136,18 +178,32 @@ class Reader:
                 *(evaluations.result() or ()),
             ),
             deployment=deployment.result(),
-            queued={group: each.Queued for group, each in (summary.Summary or {}).items()},
+            queued=queued,
             logs={(each.allocation, each.task): each.text for each in history.logs},
         )
         nodes = threads.submit(self._nodes, evidence, notes)
         checks = self._checks(evidence, threads, notes)
         if self._history is None and _has_lost_evidence(summary, evidence):
             notes.append(
-                "Garbage collection has removed failed allocations. To read them from `outrider serve`, add --history URL."
+                "Garbage collection has removed failed allocations of this job. `outrider serve` keeps their events. "
+                f"To read those events, {self._to_read_history}."
             )
-        return replace(
-            evidence, nodes=nodes.result(), checks=checks, notes=tuple(dict.fromkeys((*notes, *history.notes)))
-        )
+        planned, problem = plan.result() if plan else ({}, "")
+        notes += _about_old_reason(evidence, planned, problem) if plan else ()
+        evidence = replace(evidence, nodes=nodes.result(), checks=checks, planned=planned)
+        return replace(evidence, notes=tuple(dict.fromkeys((*notes, *history.notes))))
+
+    def _plan(self, namespace: str, name: str) -> tuple[dict[str, PlacementFailure | None], str]:
+        """Return what the scheduler would do with the job now, or else a sentence about why that is unknown."""
+        path, params = f"/v1/job/{quote(name, safe='')}", {"namespace": namespace}
+        try:
+            body = {"Job": self.get(path, dict[str, Any], params)}
+            with NomadApi(replace(self.api, timeout_seconds=PLAN_SECONDS)) as api:
+                return msgspec.convert(api.put(f"{path}/plan", body, params).value, _Plan).tried, ""
+        except (ApiFailure, msgspec.ValidationError) as error:
+            if isinstance(error, ApiFailure) and is_refusal(error):
+                return {}, "With a token that has `submit-job`, `why` shows the current reason."
+            return {}, f"Cannot ask Nomad for the current reason: {error}"
 
     def _kept(self, namespace: str, name: str) -> History:
         return self._history.read(self.api, self.region(), namespace, name) if self._history else noted()
@@ -230,8 +286,18 @@ class Reader:
                 + "?"
             )
         elif self._history is None:
-            text += "; if the job was purged, `outrider serve` may still have its failures: add --history URL"
+            text += "; if the job was purged, `outrider serve` may still have its failures: " + self._to_read_history
         return "\n".join(map(printable, (text, *history.notes)))
+
+
+def _about_old_reason(evidence: Evidence, planned: Mapping[str, object], problem: str) -> list[str]:
+    """Return a note if the reason why a group waits comes from an evaluation, which Nomad does not update."""
+    unplanned = {group for group, count in evidence.queued.items() if count and group not in planned}
+    times = [each.CreateTime for each in evidence.evaluations if unplanned.intersection(each.FailedTGAllocs or ())]
+    if not times:
+        return []
+    when = moment(max(times) / NANOSECONDS, evidence.now)
+    return [f"The scheduler's reason is from {when}, and may be outdated. {problem}".strip()]
 
 
 def _has_failed(run: JobStub) -> bool:

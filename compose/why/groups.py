@@ -201,19 +201,20 @@ class GroupCase:
             key=lambda each: each.CreateIndex,
         )
         is_waiting = self._evidence.queued.get(name, 0) > 0
-        if not evaluations:
+        recorded = (evaluations[-1].FailedTGAllocs or {})[name] if evaluations else None
+        # Nomad does not update the reason in an evaluation while the group waits, so a plan has the last word.
+        failure = self._evidence.planned.get(name, recorded)
+        if failure is None:
             return None, is_waiting
-        failure = (evaluations[-1].FailedTGAllocs or {})[name]
         if self._on_every_client and not failure.DimensionExhausted:
             # Constraints choose the clients of a system job.
             if self._all:
                 return None, is_waiting
             is_waiting = True
         placed = max((each.CreateIndex for each in self._all), default=0)
-        first = next(
-            (each for each in evaluations if each.CreateIndex > max(placed, self._job.JobModifyIndex - 1)), None
-        )
-        fault = replace(unplaced(name, failure), at=(first or evaluations[-1]).CreateTime / NANOSECONDS)
+        unanswered = [each for each in evaluations if each.CreateIndex > max(placed, self._job.JobModifyIndex - 1)]
+        began = next((each.CreateTime for each in unanswered or evaluations[-1:]), 0)
+        fault = replace(unplaced(name, failure), at=began / NANOSECONDS)
         evicted = next((each for each in reversed(past) if each.kind in _OF_CLIENTS and self._is_away(each)), None)
         if evicted is not None and is_waiting:
             text = f"{self._eviction(evicted)} {fault.text.replace('No client', 'No other client')}"
@@ -233,7 +234,8 @@ class GroupCase:
 
     def _eviction(self, fault: Fault) -> str:
         if fault.kind is Kind.DRAIN and self._evidence.nodes is not None and fault.allocation is not None:
-            return f'Client "{fault.allocation.NodeName}" was drained.'
+            node = self._evidence.nodes.get(fault.allocation.NodeID)
+            return f'Client "{fault.allocation.NodeName}" {"is draining" if node and node.Drain else "was drained"}.'
         return fault.text
 
     def _streak(self, past: list[Fault], fault: Fault) -> list[Fault]:

@@ -23,11 +23,6 @@ class HistorySource:
 
     def objection(self, nomad: ApiSettings) -> str:
         """Return why the caller's token must not be sent there; "" if it may."""
-        if nomad.token and not self.is_named:
-            return (
-                f"The history at {self.url} was not read, because that would send your token there. "
-                "To read it, add `-f outrider.yaml` or set OUTRIDER_HISTORY to that URL."
-            )
         if self._is_clear_text(nomad) and nomad.address.startswith("https:") and not self.allows_http:
             return (
                 f"The history at {self.url} was not read, because your token would be sent unencrypted. Use an HTTPS"

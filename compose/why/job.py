@@ -19,7 +19,9 @@ _HAS_NOT_RUN = frozenset(
     {Kind.MISSING, Kind.TEMPLATE, Kind.PULL, Kind.ARTIFACT, Kind.START, Kind.LOST_CLIENT, Kind.DRAIN}
 )
 
-_OLD_REASON = "Nomad does not update this reason while the job waits. If clients have changed, `nomad job plan` gives the current one."
+_AT_ONCE = frozenset({"job-register", "job-scaling", "periodic-job", "node-update"})
+"""Triggers of evaluations that have no delay."""
+_NOT_SCHEDULING = "The schedulers may be paused or busy."
 
 ReadStderr = Callable[[Allocation, str], tuple[str, str]]
 """Returns the end of a task's stderr, or else a note about why there is none."""
@@ -38,8 +40,6 @@ def explain(evidence: Evidence, read_stderr: ReadStderr | None = None, region: s
     subject = _subject(evidence, verdict) if answer.kind != Kind.STOPPED.value else None
     stderr, notes = _stderr(evidence, verdict, subject, read_stderr) if subject else ((), ())
     others = [each for each in verdicts[1:] if each.is_current and each.fault]
-    if verdict.is_current and verdict.fault and verdict.fault.kind in {Kind.NO_ROOM, Kind.CONSTRAINT}:
-        notes = (*notes, _OLD_REASON)
     place = ("-namespace", evidence.namespace, *(("-region", region) if region else ()))
     return replace(
         answer,
@@ -149,9 +149,12 @@ def _with_cause(answer: Answer, evidence: Evidence, verdict: Verdict) -> Answer:
     if fault is not None:
         answer = replace(answer, also=(f"The last failure was at {moment(fault.at, evidence.now)}. {fault.text}",))
     if evidence.queued.get(verdict.group):
-        cause = "An allocation waits for a client, but no evaluation says why. The schedulers may be paused or busy."
+        known = "although a client has room now" if verdict.group in evidence.planned else "but no evaluation says why"
+        cause = f"An allocation waits to be placed, {known}. {_NOT_SCHEDULING}"
     elif _starting(evidence):
         cause = "An allocation has not started yet, and none of its tasks has failed."
+    elif any(each.Status == "pending" and each.TriggeredBy in _AT_ONCE for each in evidence.evaluations):
+        cause = f"No scheduler has processed the job's evaluation yet. {_NOT_SCHEDULING}"
     else:
         cause = (
             "No failed allocation explains the job's state. Garbage collection may have removed the failed allocations."
@@ -184,7 +187,8 @@ def _changed(evidence: Evidence, verdict: Verdict) -> Iterator[str]:
         return
     submitted, place = version.SubmitTime / NANOSECONDS, evidence.versions.index(version)
     text = f"Version {version.Version} was submitted at {moment(submitted, evidence.now)}"
-    text += f", {span(began - submitted)} before the failure." if submitted <= verdict.since else "."
+    gap = span(began - submitted) if began - submitted >= 1 else "immediately"
+    text += f", {gap} before the failure." if submitted <= verdict.since else "."
     text += f" The current version is {evidence.versions[0].Version}." if place else ""
     if place >= len(evidence.diffs):
         yield f"{text} Nomad has no earlier version."

@@ -8,7 +8,7 @@ from compose.why.answer import screen
 from compose.why.changes import changes_of
 from compose.why.evidence import CheckResult, Evidence, Node
 from compose.why.job import explain
-from telemetry.exporting.job_bodies import Task, TaskLifecycle, Transition
+from telemetry.exporting.job_bodies import Evaluation, Task, TaskLifecycle, Transition
 from tests.why.bodies import NOW, allocation, crash, diff, event, task, unplaced, version
 
 OLD = version(0, 90_000, stable=True)
@@ -114,11 +114,12 @@ def test_no_room_after_the_loss_of_a_client_is_blamed_on_the_client(nodes, kind)
     assert (kind, True) == (answer.kind, "Exhausted resources: cpu." in answer.cause)
 
 
-def test_a_drain_is_a_cause_only_if_the_allocation_has_no_new_place():
+@pytest.mark.parametrize(("is_draining", "words"), [(True, "is draining"), (False, "was drained")])
+def test_a_drain_is_a_cause_only_if_the_allocation_has_no_new_place(is_draining, words):
     """Drains are routine."""
     fields = {"DesiredTransition": Transition(True), "DesiredDescription": "alloc is being migrated"}
     moved = allocation(900, [event("Started", 899)], "complete", changed=60, DesiredStatus="stop", **fields)
-    nodes = {"n1": Node("n1", "client-1", "ready", "ineligible")}
+    nodes = {"n1": Node("n1", "client-1", "ready", "ineligible", Drain=is_draining)}
 
     stuck = why(
         [OLD], moved, evaluations=(unplaced(60, ConstraintFiltered={"a = b": 2}),), queued={"g": 1}, nodes=nodes
@@ -126,6 +127,23 @@ def test_a_drain_is_a_cause_only_if_the_allocation_has_no_new_place():
     placed = why([OLD], moved, allocation(59, [event("Started", 58)], "running"), nodes=nodes)
 
     assert ("drained client", "") == (stuck.kind, placed.kind)
+    assert stuck.cause.startswith(f'Client "client-1" {words}.')
+
+
+@pytest.mark.parametrize(("status", "words"), [("pending", "No scheduler has"), ("complete", "Garbage collection")])
+def test_a_job_that_no_scheduler_has_seen_has_lost_no_evidence(status, words):
+    """While the broker is paused, a new job has no allocation and none is queued."""
+    answer = why([OLD], evaluations=(Evaluation("prod", "web", status, TriggeredBy="job-register"),))
+
+    assert ("unknown", True) == (answer.kind, words in answer.cause)
+
+
+@pytest.mark.parametrize(("ago", "gap"), [(60, "immediately"), (55, "5s")])
+def test_the_time_between_a_version_and_its_failure_is_never_0s(ago, gap):
+    """The scheduler finds no client within milliseconds."""
+    answer = why([version(1, 60), OLD], evaluations=(unplaced(ago),), queued={"g": 1})
+
+    assert f", {gap} before the failure." in answer.changed[0]
 
 
 @pytest.mark.parametrize(("second", "kind"), [("failure", "failing check"), ("success", "")])

@@ -71,7 +71,30 @@ def test_it_names_the_cause_of_a_recorded_failure(nomad, why, name, cause):
     done = why(name.split()[-1])
 
     assert (1, True) == (done.exit_code, f"\nCause    {cause}" in done.output), done.output
-    assert cause.startswith("No ") == ("does not update this reason" in done.output)
+    assert cause.startswith("No ") == ("may be outdated" in done.output) or name == "sys"
+
+
+@pytest.mark.parametrize(
+    ("plan", "words", "is_old"),
+    [
+        ({"FailedTGAllocs": {"g": {"DimensionExhausted": {"cpu": 1}}}}, "Exhausted: cpu.", False),
+        ({"Annotations": {"DesiredTGUpdates": {"g": {"Place": 1}}}}, "although a client has room now", False),
+        ({"Annotations": {"DesiredTGUpdates": {"g": {"Ignore": 1}}}}, "No client is ready and eligible", True),
+        (DENIED, "With a token that has `submit-job`", True),
+        ((500, b"No cluster leader"), "No cluster leader", True),
+        ([], "Cannot ask Nomad for the current reason", True),
+    ],
+)
+def test_a_plan_replaces_the_reason_of_an_old_evaluation(nomad, why, plan, words, is_old):
+    """If there is no plan, or the plan did not try to place the group, a note gives the age of the reason."""
+    show(nomad, "dc")
+    nomad.jobs["dc"] = recorded()["dc"]["versions"]["Versions"][0]
+    nomad.answers["/v1/job/dc/plan"] = plan if isinstance(plan, tuple) else (200, json.dumps(plan).encode())
+
+    said = why("dc").output
+
+    assert (True, is_old) == (words in said, "may be outdated" in said), said
+    assert [{"Job": nomad.jobs["dc"]}] == [json.loads(body) for method, _, body in nomad.requests if method != "GET"]
 
 
 def test_the_answer_has_every_part_and_logs_stay_text(nomad, why):
@@ -146,7 +169,9 @@ def test_the_token_goes_only_to_a_history_that_the_caller_named(nomad, other, wh
     servers = f'servers: [{{name: s1, address: "{nomad.target.address}"}}]'
     (tmp_path / "outrider.yaml").write_text(f'cluster: c\n{servers}\nserve: {{address: "{other.target.address}"}}')
 
-    assert "because that would send your token there" in why("bad").output
+    assert "history" not in why("bad").output
+    show(nomad, "collected bad")
+    assert f"add `-f outrider.yaml`, which sends your token to {other.url}." in why("bad").output
     assert [] == other.seen
     why("bad", "-f", "outrider.yaml")
     assert {"/history"} == other.asked_with("mine")
@@ -203,6 +228,17 @@ def test_the_cluster_is_explained_by_the_alert_that_causes_the_others(nomad, oth
     assert (False, True) == ("Quorum" in said, "Next     outrider runbook NomadManyClientsDown" in said)
     assert (True, True) == ("Cause    New version: default/bad: " in of_job, "nomad job revert" in of_job)
     assert set() == other.asked_with("mine")
+
+
+def test_only_addresses_that_the_settings_name_are_asked_for_alerts(nomad, other, why, tmp_path, monkeypatch):
+    """The default ports of Alertmanager and Prometheus may belong to any program on the caller's machine."""
+    monkeypatch.setattr("compose.settings.file._WATCHERS", dict.fromkeys(("prometheus", "alertmanager"), other.url))
+    nomad.lists["/v1/jobs"], other.answers["/api/v2/alerts"] = [], (200, b"[]")
+    settings = f'cluster: c\nservers: [{{name: s1, address: "{nomad.target.address}"}}]\n'
+
+    for more, notes, paths in (("", 1, []), (f'alertmanager: "{other.url}"', 0, ["/api/v2/alerts"])):
+        (tmp_path / "outrider.yaml").write_text(settings + more)
+        assert (notes, paths) == (len(json.loads(why("--json").output)["notes"]), other.paths())
 
 
 def test_without_alerts_the_cluster_is_explained_from_nomad(nomad, why):
