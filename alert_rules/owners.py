@@ -70,6 +70,18 @@ GONE_SERVERS, UNHEARD_SERVERS = "{{ gone servers }}", "{{ unheard servers }}"
 SILENT_SERVERS = "{{ silent servers }}"
 """Stands for one sentence that lists the servers that do not answer `outrider serve`."""
 
+UNHEALTHY_SERVERS, FAILED_MEMBERS = "{{ unhealthy servers }}", "{{ failed members }}"
+"""Stand for the servers that autopilot does not count, and for those that gossip has marked as failed, a sentence each."""
+
+MEMBER_COUNTS = "{{ member counts }}"
+"""Stands for the number of live members that each server sees, a sentence each, the lowest first."""
+
+SLOWEST_FOLLOWER = "{{ slowest follower }}"
+"""Stands for the follower that answers heartbeats most slowly: its name if an exporter runs, and otherwise its Raft ID."""
+
+MARKED_CLIENTS, SECRETLESS_JOBS = "{{ marked clients }}", "{{ secretless jobs }}"
+"""Stand for five running clients that Nomad has marked as down, and for five jobs without their secrets, a sentence each."""
+
 _UNSCRAPED_SERVERS = "{{ unscraped servers }}"
 _REGION = (CLUSTER, REGION)
 _EXPORTER = (*_REGION, INSTANCE)
@@ -102,6 +114,11 @@ _BLIND_REASONS = (
     f"max by (reason) ({workload.BLIND.name}{{@}} or label_replace("
     f"{exporter.SOURCE_DENIED.name}{{@, source='workload'}} == 1, 'reason', 'denied', '', ''))"
 )
+_MEMBER = exporter.AUTOPILOT_MEMBER.name
+_SLOWEST = (
+    "topk(1, max by (peer_id) (rate(nomad_raft_replication_heartbeat_sum{@}[5m])"
+    " / rate(nomad_raft_replication_heartbeat_count{@}[5m]) > 0))"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +141,7 @@ class _Detail:
         """Return the template that asks a Prometheus with the labels of *dialect*."""
         names = dialect.grouping(self.shared)
         query = self.query.replace("@", ", ".join(f"{name}=%q" for name in names)).replace("{, ", "{")
+        query = query.replace(f"by ({INSTANCE})", f"by ({dialect.label(INSTANCE)})")
         values = "".join(f" $labels.{name}" for name in names) * self.query.count("@")
         otherwise = f"{{{{ else }}}}{self.otherwise}" if self.otherwise else ""
         said = self.said.replace(".Labels.instance", f".Labels.{dialect.label(INSTANCE)}")
@@ -148,11 +166,49 @@ _DETAILS = {
         "{{ with .Labels.servers }}Unreachable servers: {{ . }}.{{ end }}",
         "servers that do not answer",
     ),
+    UNHEALTHY_SERVERS: _Detail(
+        f"group by (member, state) ({_MEMBER}{{@, state!='healthy'}})",
+        _REGION,
+        'Server {{ .Labels.member }} {{ if eq .Labels.state "nonvoter" }}has no vote{{ else }}is unhealthy{{ end }}. ',
+        "servers that are unhealthy or have no vote",
+        otherwise=UNHEARD_SERVERS,
+    ),
     UNHEARD_SERVERS: _Detail(
         "outrider:server_up{@} unless outrider:leader_heard{@}",
         _REGION,
         "Server {{ .Labels.instance }} {{ if .Value }}has no leader{{ else }}does not answer{{ end }}. ",
         "servers that do not answer or have no leader",
+    ),
+    FAILED_MEMBERS: _Detail(
+        f"group by (member) (last_over_time({_MEMBER}{{@, state='failed'}}[10m]))",
+        _REGION,
+        "Gossip marked server {{ .Labels.member }} as failed. ",
+        "failed servers",
+    ),
+    MEMBER_COUNTS: _Detail(
+        "sort(max by (instance) (last_over_time(nomad_memberlist_node_instances{@, node_state='alive'}[3m])))",
+        _REGION,
+        "Live members seen by {{ .Labels.instance }}: {{ .Value }}. ",
+        "live members that each server sees",
+    ),
+    SLOWEST_FOLLOWER: _Detail(
+        f"{_SLOWEST} * on (peer_id) group_left (member) topk by (peer_id) (1, {_MEMBER}{{@}}) or on () {_SLOWEST}",
+        _REGION,
+        "The slowest follower {{ with .Labels.member }}is {{ . }}{{ else }}has the Raft ID {{ .Labels.peer_id }}{{ end }}.",
+        "slowest follower",
+    ),
+    MARKED_CLIENTS: _Detail(
+        f"topk(5, group by (client) (max_over_time({verdicts.CLIENT_DOWN.name}{{@}}[5m]) == 1"
+        " and on (node_id) nomad_client_allocations_running{@}))",
+        _REGION,
+        "Nomad marked client {{ .Labels.client }} as down. ",
+        "up to five clients",
+    ),
+    SECRETLESS_JOBS: _Detail(
+        f"topk(5, group by (namespace, exported_job) ({workload.WITHOUT_SECRETS.name}{{@}}))",
+        _REGION,
+        "Job {{ .Labels.exported_job }} in namespace {{ .Labels.namespace }} is affected. ",
+        "up to five jobs",
     ),
     CAUSE: _Detail(
         # The newest: a restart of Prometheus leaves the cause of an earlier outage without a stale marker.

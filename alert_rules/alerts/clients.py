@@ -4,7 +4,7 @@ from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.dialect import ONLY_CLIENT_ROLE
 from alert_rules.groups import Group
-from alert_rules.owners import DOWN_CLIENTS, DRAINED
+from alert_rules.owners import DOWN_CLIENTS, DRAINED, MARKED_CLIENTS
 from alert_rules.recording.evidence import current
 from alert_rules.recording.rules import UNLESS_OUT_OF_SERVICE
 from alert_rules.rule_types import Part
@@ -226,12 +226,14 @@ HEARTBEATS_MISSED = AlertSpec(
     hold_why="The servers have already waited for the heartbeat. If the client were dead, its scrapes would have"
     " failed much earlier.",
     severity=Severity.WARNING,
-    summary="Clients of Nomad cluster {{ $labels.cluster }} are running but keep missing heartbeats in region {{ $labels.region }}.",
+    summary="Clients of Nomad cluster {{ $labels.cluster }} are running but have missed heartbeats in region {{ $labels.region }}.",
     description="""
     Check the network between clients and servers, and the load on the clients. The servers marked some clients as down,
     although Prometheus saw no outage of those clients. Nomad reschedules their allocations, so two copies of an
-    allocation may be running. `nomad node status` lists the clients. Missed heartbeats within $recent: {{ $value }}.
-    """,
+    allocation may be running. Missed heartbeats within $recent: {{ $value }}.
+    On the leader, `journalctl -u nomad | grep 'node TTL expired'` shows the IDs of the clients.
+    """
+    + MARKED_CLIENTS,
     dashboard=SCHEDULER,
     panels=(
         "Missed heartbeats",

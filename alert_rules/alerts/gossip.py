@@ -3,6 +3,7 @@
 from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.groups import Group
+from alert_rules.owners import FAILED_MEMBERS, MEMBER_COUNTS
 from alert_rules.recording.rules import events
 from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
@@ -76,7 +77,9 @@ FLAPPING = AlertSpec(
     Look for UDP packet loss between the servers. Also check whether a server's host freezes from time to time. A server
     dropped out of gossip and came back {{ $value | printf "%.0f" }} times within $events. Prometheus scraped the
     servers successfully during that time.
-    """,
+    On any server, `journalctl -u nomad | grep EventMemberFailed` names the server that dropped out.
+    """
+    + FAILED_MEMBERS,
     dashboard=RAFT,
     panels=("Gossip member changes",),
     silenced_by=(*OUTAGE, "NomadZoneDown", "NomadQuorumAtRisk"),
@@ -144,7 +147,10 @@ FAILED = AlertSpec(
     Check that TCP and UDP port 4648 is open between the servers. Prometheus reaches every server, but gossip between
     the servers fails. Autopilot will remove the server that gossip has marked as failed. Gossip failures within
     $events: {{ $value | printf "%.0f" }}.
-    """,
+    `nomad server members` names the failed server.
+    """
+    + FAILED_MEMBERS
+    + MEMBER_COUNTS,
     dashboard=RAFT,
     panels=("Gossip member changes",),
     silenced_by=(
@@ -191,7 +197,8 @@ DISAGREE = AlertSpec(
     Compare the output of `nomad server members` on all servers. Where the lists differ, check port 4648 between those
     servers. The servers have disagreed about the number of live members for longer than $hold (difference:
     {{ $value }}).
-    """,
+    """
+    + MEMBER_COUNTS,
     dashboard=RAFT,
     panels=("Gossip members",),
     silenced_by=(

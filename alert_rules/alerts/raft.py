@@ -3,6 +3,7 @@
 from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.groups import Group
+from alert_rules.owners import SLOWEST_FOLLOWER
 from alert_rules.recording.rules import own
 from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
@@ -136,7 +137,9 @@ FOLLOWERS_SLOW = AlertSpec(
     Check the network between the servers and the load on their hosts. The time since the leader's last contact with a
     follower averages {{ $value | printf "%.0f" }} ms (alert threshold: $limit). If this time reaches 500 ms, the leader
     steps down.
-    """,
+    `nomad operator autopilot health` shows the Raft ID and the last contact of each follower.
+    """
+    + SLOWEST_FOLLOWER,
     dashboard=RAFT,
     panels=(
         "Leader last contact",

@@ -4,6 +4,7 @@ from alert_rules import budget
 from alert_rules.alerts.jobs import EVENT_SECONDS, RESTART_SECONDS
 from alert_rules.budget import Onset
 from alert_rules.groups import Group
+from alert_rules.owners import SECRETLESS_JOBS
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, AlertSpec, Number
 from alert_rules.views import CLIENTS, JOBS, SCHEDULER, TELEMETRY, On
@@ -147,8 +148,9 @@ VAULT = AlertSpec(
     summary=f"Several Nomad jobs cannot get their secrets from Vault {_PLACE}.",
     description="""
     Run `vault status`, and check that the Nomad clients can reach Vault. Tasks of {{ $value }} jobs cannot log in to
-    Vault or read a secret (alert threshold: $jobs). These tasks do not start. The runbook lists the jobs.
-    """,
+    Vault or read a secret (alert threshold: $jobs). These tasks do not start. The runbook lists all affected jobs.
+    """
+    + SECRETLESS_JOBS,
     dashboard=JOBS,
     panels=("Jobs",),
     fault="vault-sealed",
@@ -211,7 +213,7 @@ TEST_JOB_DENIED = AlertSpec(
     """,
     dashboard=TELEMETRY,
     panels=("Target availability",),
-    no_fault="Needs ACLs, which the drill's cluster with the test job does not have.",
+    fault="test-job-denied",
 )
 
 ALERTS = (KEYRING, BROKER_PAUSED, NO_WORKERS, DRIVER, VAULT, TEST_JOB, TEST_JOB_DENIED)

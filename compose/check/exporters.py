@@ -52,7 +52,7 @@ _READ_FROM: dict[Source, tuple[Metric, ...]] = {
         exporter.BOOTSTRAP_EXPECT,
         exporter.SERVER_INFO,
     ),
-    Source.AUTOPILOT: (exporter.AUTOPILOT_HEALTHY, exporter.AUTOPILOT_FAILURE_TOLERANCE),
+    Source.AUTOPILOT: (exporter.AUTOPILOT_HEALTHY, exporter.AUTOPILOT_FAILURE_TOLERANCE, exporter.AUTOPILOT_MEMBER),
     Source.NODES: (outrider.NODES, outrider.NODES_DRAINING, conditions.DRIVER_UNHEALTHY, conditions.DRAIN_ALLOCATIONS),
     Source.JOBS: (exporter.JOBS,),
     Source.DEPLOYMENTS: (exporter.DEPLOYMENTS,),

@@ -38,6 +38,13 @@ AUTOPILOT_FAILURE_TOLERANCE = _read(
     "Healthy voters that the leader's autopilot counts beyond a majority.",
     Unit.COUNT,
 )
+AUTOPILOT_MEMBER = _read(
+    "outrider_autopilot_member",
+    "1 for each server that the leader's autopilot lists. `member` is its name in gossip, and `peer_id` its ID in Raft."
+    " `state` is healthy, failed (in gossip), unhealthy or nonvoter.",
+    Unit.BOOLEAN,
+    labels=("server", "member", "peer_id", "state"),
+)
 JOBS = _by_status("outrider_jobs", "Jobs of all namespaces by status; an unknown status counts as other.")
 DEPLOYMENTS = _by_status(
     "outrider_deployments",

@@ -84,6 +84,8 @@ class Autopilot:
     healthy: bool
     failure_tolerance: int
     voters_healthy: int | None
+    members: frozenset[tuple[str, str, str]] = frozenset()
+    """Name, Raft ID and state of each server."""
 
 
 class Client(NamedTuple):
@@ -156,6 +158,10 @@ def autopilot(body: Any) -> Autopilot:
         healthy=found.Healthy,
         failure_tolerance=found.FailureTolerance,
         voters_healthy=sum(server.Voter and server.Healthy for server in servers) if servers else None,
+        members=frozenset(
+            (server.Name[:NAME_LETTERS_MAX], server.ID[:NAME_LETTERS_MAX], server.state)
+            for server in servers[:TROUBLES_MAX]
+        ),
     )
 
 
@@ -324,6 +330,14 @@ class _ServerHealth(msgspec.Struct, frozen=True):
     Leader: bool
     Healthy: bool
     Voter: bool
+    ID: str = ""
+    SerfStatus: str = ""
+
+    @property
+    def state(self) -> str:
+        if self.SerfStatus == "failed":
+            return "failed"
+        return "unhealthy" if not self.Healthy else "healthy" if self.Voter else "nonvoter"
 
 
 class _Autopilot(msgspec.Struct, frozen=True):

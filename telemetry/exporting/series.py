@@ -93,6 +93,8 @@ def cluster_series(server: str, source: Source, found: Found) -> Iterator[Sample
         case Autopilot():
             yield Sampled(exporter.AUTOPILOT_HEALTHY, float(found.healthy), (server,))
             yield Sampled(exporter.AUTOPILOT_FAILURE_TOLERANCE, float(found.failure_tolerance), (server,))
+            for member in sorted(found.members):
+                yield Sampled(exporter.AUTOPILOT_MEMBER, 1.0, (server, *member))
         case NodeCounts():
             for kind, count in found.kinds.items():
                 yield Sampled(outrider.NODES, float(count), (server, *kind))

@@ -30,8 +30,64 @@ SERVERS = {
     'outrider:server_up{instance="s1"}': ALWAYS,
     'outrider:server_up{instance="s2"}': "0x20",
 }
+FIRES = {"fires": ALWAYS}
+"""Takes the place of the alert's expression."""
+ALIVE = {f'nomad_memberlist_node_instances{{instance="s{n}",node_state="alive"}}': f"{4 - n}x18 stale" for n in (1, 3)}
+HEARTBEATS = {
+    f'nomad_raft_replication_heartbeat_{part}{{instance="s1",peer_id="{peer}"}}': f"0+{step}x20"
+    for peer, part, step in (("id2", "sum", 900), ("id2", "count", 900), ("id3", "sum", 800), ("id3", "count", 2))
+}
+
+
+def member(number, state, values=ALWAYS):
+    return {f'outrider_autopilot_member{{member="s{number}.global",peer_id="id{number}",state="{state}"}}': values}
+
 
 TEXTS = {
+    "the servers that autopilot does not count": (
+        "NomadServerUnhealthy",
+        FIRES | member(1, "healthy") | member(2, "nonvoter"),
+        "tolerated: 1. Server s2.global has no vote. `outrider why`",
+    ),
+    "the server without a leader, if no exporter runs": (
+        "NomadServerUnhealthy",
+        FIRES | {'outrider:server_up{instance="s3"}': ALWAYS},
+        "tolerated: 1. Server s3 has no leader. `outrider why`",
+    ),
+    "a flapping server that is back": (
+        "NomadMemberFlapping",
+        FIRES | member(1, "healthy") | member(3, "failed", "1x17 stale"),
+        "dropped out. Gossip marked server s3.global as failed. `outrider why`",
+    ),
+    "the failed member, and what each server sees": (
+        "NomadMemberFailed",
+        FIRES | ALIVE | member(3, "failed"),
+        "s3.global as failed. Live members seen by s3: 1. Live members seen by s1: 3.",
+    ),
+    "the servers that disagree": ("NomadMembersDisagree", FIRES | ALIVE, "by s3: 1. Live members seen by s1: 3."),
+    "the slowest follower": (
+        "NomadFollowersSlow",
+        FIRES | HEARTBEATS | member(2, "healthy") | member(3, "healthy"),
+        "follower. The slowest follower is s3.global. `outrider why`",
+    ),
+    "the ID of the slowest follower, if no exporter runs": (
+        "NomadFollowersSlow",
+        FIRES | HEARTBEATS,
+        "follower. The slowest follower has the Raft ID id3. `outrider why`",
+    ),
+    "a client that was down for a moment, and not a dead one": (
+        "NomadHeartbeatsMissed",
+        FIRES
+        | {'nomad_client_allocations_running{instance="c1",node_id="n1"}': ALWAYS}
+        | {'outrider_verdict_client_down{client="c1",node_id="n1"}': "1x18 0x1"}
+        | {'outrider_verdict_client_down{client="c2",node_id="n2"}': ALWAYS},
+        "clients. Nomad marked client c1 as down. `outrider why`",
+    ),
+    "the jobs without secrets": (
+        "NomadVaultSecretsUnavailable",
+        FIRES | {f"outrider_job_without_secrets{{{JOB}}}": ALWAYS},
+        "Job web in namespace default is affected.",
+    ),
     "the servers that Prometheus cannot scrape": (
         "NomadQuorumLost",
         SERVERS | {"outrider:quorum_lost_by_metrics": ALWAYS},
@@ -178,7 +234,8 @@ TEXTS = {
 
 def description(promtool, folder, alert, series):
     """Return the description of *alert* after 20 minutes of *series*, or its `for`; promtool prints it because none is expected."""
-    rules = {"groups": [{"name": "g", "rules": [RULES.alert(alert).document(SHIPPED.links)]}]}
+    rule = RULES.alert(alert).document(SHIPPED.links) | ({"expr": "fires"} if "fires" in series else {})
+    rules = {"groups": [{"name": "g", "rules": [rule]}]}
     placed = Case(alert=alert, name="text", series=series, silent=(0.0,)).placed()
     test = {
         "interval": "1m",

@@ -22,11 +22,6 @@ ABOUT_A_REGION = {
     "NomadTestJobFailing",
 }  # fmt: skip
 """The affected thing is the region itself, its leader, its scheduler or its number of servers."""
-COUNTING = {
-    "NomadFollowersSlow", "NomadHeartbeatsMissed", "NomadMemberFailed", "NomadMemberFlapping", "NomadMembersDisagree",
-    "NomadServerUnhealthy", "NomadVaultSecretsUnavailable",
-}  # fmt: skip
-"""These count the affected things. Their runbooks have the command that lists them."""
 
 every_alert = pytest.mark.parametrize("spec", SPECS, ids=lambda spec: spec.alert)
 
@@ -55,7 +50,7 @@ def test_an_alert_without_a_subject_label_looks_the_subject_up(spec):
     """The exceptions are listed, so that a new alert needs a decision."""
     is_named = bool(subjects_of(spec)) or "range query" in description_of(spec) or "node_pool" in spec.description
 
-    assert is_named or spec.alert in ABOUT_A_REGION | COUNTING
+    assert is_named or spec.alert in ABOUT_A_REGION
     assert "$labels.region" in spec.summary or subjects_of(spec)
 
 

@@ -826,8 +826,10 @@ groups:
         }}.
       description: 'Check the network between clients and servers, and the load on the clients. The servers marked some clients
         as down, although Prometheus saw no outage of those clients. Nomad reschedules their allocations, so two copies of
-        an allocation may be running. `nomad node status` lists the clients. Missed heartbeats within 5m: {{ $value }}. `outrider
-        why` shows an overview of the cluster''s problems.'
+        an allocation may be running. Missed heartbeats within 5m: {{ $value }}. On the leader, `journalctl -u nomad | grep
+        ''node TTL expired''` shows the IDs of the clients. {{ range query (printf "topk(5, group by (client) (max_over_time(outrider_verdict_client_down{cluster=%q,
+        region=%q}[5m]) == 1))" $labels.cluster $labels.region) }}Nomad marked client {{ .Labels.client | reReplaceAll "[`\\pC]"
+        "?" }} as down. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsMissed.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1304,8 +1306,13 @@ groups:
     annotations:
       summary: A server of Nomad cluster {{ $labels.cluster }} is unhealthy or has no vote in region {{ $labels.region }}.
       description: 'Run `nomad operator autopilot health` to find the server. That server answers too slowly, lags behind
-        or is not a voter. The region tolerates fewer failures than it should. Failures tolerated: {{ $value }}. `outrider
-        why` shows an overview of the cluster''s problems.'
+        or is not a voter. The region tolerates fewer failures than it should. Failures tolerated: {{ $value }}. {{ range
+        query (printf "group by (member, state) (outrider_autopilot_member{cluster=%q, region=%q, state!=''healthy''})" $labels.cluster
+        $labels.region) }}Server {{ .Labels.member | reReplaceAll "[`\\pC]" "?" }} {{ if eq .Labels.state "nonvoter" }}has
+        no vote{{ else }}is unhealthy{{ end }}. {{ else }}{{ range query (printf "outrider:server_up{cluster=%q, region=%q}
+        unless outrider:leader_heard{cluster=%q, region=%q}" $labels.cluster $labels.region $labels.cluster $labels.region)
+        }}Server {{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }} {{ if .Value }}has no leader{{ else }}does not answer{{
+        end }}. {{ end }}{{ end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1633,7 +1640,14 @@ groups:
       summary: Followers in Nomad cluster {{ $labels.cluster }} answer their leader slowly in region {{ $labels.region }}.
       description: 'Check the network between the servers and the load on their hosts. The time since the leader''s last contact
         with a follower averages {{ $value | printf "%.0f" }} ms (alert threshold: 250 ms). If this time reaches 500 ms, the
-        leader steps down. `outrider why` shows an overview of the cluster''s problems.'
+        leader steps down. `nomad operator autopilot health` shows the Raft ID and the last contact of each follower. {{ range
+        query (printf "topk(1, max by (peer_id) (rate(nomad_raft_replication_heartbeat_sum{cluster=%q, region=%q}[5m]) / rate(nomad_raft_replication_heartbeat_count{cluster=%q,
+        region=%q}[5m]) > 0)) * on (peer_id) group_left (member) topk by (peer_id) (1, outrider_autopilot_member{cluster=%q,
+        region=%q}) or on () topk(1, max by (peer_id) (rate(nomad_raft_replication_heartbeat_sum{cluster=%q, region=%q}[5m])
+        / rate(nomad_raft_replication_heartbeat_count{cluster=%q, region=%q}[5m]) > 0))" $labels.cluster $labels.region $labels.cluster
+        $labels.region $labels.cluster $labels.region $labels.cluster $labels.region $labels.cluster $labels.region) }}The
+        slowest follower {{ with .Labels.member }}is {{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}has the Raft ID {{ .Labels.peer_id
+        | reReplaceAll "[`\\pC]" "?" }}{{ end }}.{{ end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadFollowersSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1806,8 +1820,10 @@ groups:
       summary: Several Nomad jobs cannot get their secrets from Vault (cluster {{ $labels.cluster }}, region {{ $labels.region
         }}).
       description: 'Run `vault status`, and check that the Nomad clients can reach Vault. Tasks of {{ $value }} jobs cannot
-        log in to Vault or read a secret (alert threshold: 3). These tasks do not start. The runbook lists the jobs. `outrider
-        why` shows an overview of the cluster''s problems.'
+        log in to Vault or read a secret (alert threshold: 3). These tasks do not start. The runbook lists all affected jobs.
+        {{ range query (printf "topk(5, group by (namespace, exported_job) (outrider_job_without_secrets{cluster=%q, region=%q}))"
+        $labels.cluster $labels.region) }}Job {{ .Labels.exported_job | reReplaceAll "[`\\pC]" "?" }} in namespace {{ .Labels.namespace
+        | reReplaceAll "[`\\pC]" "?" }} is affected. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadVaultSecretsUnavailable.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2371,7 +2387,10 @@ groups:
       summary: Servers of Nomad cluster {{ $labels.cluster }} keep failing and coming back in region {{ $labels.region }}.
       description: Look for UDP packet loss between the servers. Also check whether a server's host freezes from time to time.
         A server dropped out of gossip and came back {{ $value | printf "%.0f" }} times within 10m. Prometheus scraped the
-        servers successfully during that time. `outrider why` shows an overview of the cluster's problems.
+        servers successfully during that time. On any server, `journalctl -u nomad | grep EventMemberFailed` names the server
+        that dropped out. {{ range query (printf "group by (member) (last_over_time(outrider_autopilot_member{cluster=%q,
+        region=%q, state='failed'}[10m]))" $labels.cluster $labels.region) }}Gossip marked server {{ .Labels.member | reReplaceAll
+        "[`\\pC]" "?" }} as failed. {{ end }} `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMemberFlapping.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2466,7 +2485,12 @@ groups:
         }}.
       description: 'Check that TCP and UDP port 4648 is open between the servers. Prometheus reaches every server, but gossip
         between the servers fails. Autopilot will remove the server that gossip has marked as failed. Gossip failures within
-        10m: {{ $value | printf "%.0f" }}. `outrider why` shows an overview of the cluster''s problems.'
+        10m: {{ $value | printf "%.0f" }}. `nomad server members` names the failed server. {{ range query (printf "group by
+        (member) (last_over_time(outrider_autopilot_member{cluster=%q, region=%q, state=''failed''}[10m]))" $labels.cluster
+        $labels.region) }}Gossip marked server {{ .Labels.member | reReplaceAll "[`\\pC]" "?" }} as failed. {{ end }}{{ range
+        query (printf "sort(max by (instance) (last_over_time(nomad_memberlist_node_instances{cluster=%q, region=%q, node_state=''alive''}[3m])))"
+        $labels.cluster $labels.region) }}Live members seen by {{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }}: {{ .Value
+        }}. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMemberFailed.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2515,7 +2539,9 @@ groups:
       summary: Servers of Nomad cluster {{ $labels.cluster }} see different gossip members in region {{ $labels.region }}.
       description: 'Compare the output of `nomad server members` on all servers. Where the lists differ, check port 4648 between
         those servers. The servers have disagreed about the number of live members for longer than 10m (difference: {{ $value
-        }}). `outrider why` shows an overview of the cluster''s problems.'
+        }}). {{ range query (printf "sort(max by (instance) (last_over_time(nomad_memberlist_node_instances{cluster=%q, region=%q,
+        node_state=''alive''}[3m])))" $labels.cluster $labels.region) }}Live members seen by {{ .Labels.instance | reReplaceAll
+        "[`\\pC]" "?" }}: {{ .Value }}. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMembersDisagree.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region

@@ -37,6 +37,23 @@ def test_autopilot_counts_healthy_voters():
     assert [("", None)] * 2 == [(each.leader, each.voters_healthy) for each in early]
 
 
+@pytest.mark.parametrize(
+    ("change", "state"),
+    [
+        ({}, "healthy"),
+        ({"Voter": False}, "nonvoter"),
+        ({"Voter": False, "Healthy": False}, "unhealthy"),
+        ({"Healthy": False, "SerfStatus": "failed"}, "failed"),
+    ],
+)
+def test_autopilot_gives_each_server_one_state(change, state):
+    """The most specific state wins."""
+    body = recorded("operator-autopilot-health")
+    body["Servers"][0] |= change
+
+    assert ("s1.global", body["Servers"][0]["ID"], state) in bodies.autopilot(body).members
+
+
 def test_statuses_nobody_knows_are_one_series():
     """A newer server cannot make series without bound."""
     found = bodies.statuses([{"Status": f"new-{number}"} for number in range(100)], bodies.JOB_STATUSES)

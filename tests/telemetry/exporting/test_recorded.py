@@ -76,6 +76,9 @@ def test_a_leader_at_rest_is_understood_whole(make):
     }.items():
         assert [{"s2": expected}] * len(metrics) == [world.of(metric) for metric in metrics]
     assert {"s2": 1.0} == world.of(exporter.AUTOPILOT_FAILURE_TOLERANCE)
+    assert (
+        1.0 == world.of(exporter.AUTOPILOT_MEMBER)["s2", "s1.global", "b54ee6ea-c10b-f6d4-9be7-b22702474b22", "healthy"]
+    )
     assert {("s2", "2.0.5"): 1.0} == world.of(exporter.SERVER_INFO)
     assert {("s2", "alive"): 3.0, ("s2", "failed"): 0.0, ("s2", "left"): 0.0} == world.of(exporter.MEMBERS)
     assert 8 == len(world.of(outrider.NODES))

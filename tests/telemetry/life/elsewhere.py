@@ -196,6 +196,7 @@ PROVEN: dict[Metric, Proven] = {
     exporter.DEPLOYMENTS: _RECORDED,
     exporter.EVALUATIONS: _RECORDED,
     exporter.MEMBERS: _RECORDED,
+    exporter.AUTOPILOT_MEMBER: _RECORDED,
     exporter.CSI_MISSING: _CSI,
     exporter.CSI_VOLUMES_UNSCHEDULABLE: _CSI,
     exporter.AGE_SECONDS: Proven(
