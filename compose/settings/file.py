@@ -110,10 +110,7 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
     manifest, deploy = manifest_of(top), read_deploy(top, len(regions))
     read_job_defaults(top)  # for the exporter, which reads them by itself
     top.finish()
-    try:
-        rule_set(rules)
-    except RuleError as error:
-        raise top.error("rules", f"cannot be used: {error}") from None
+    _check_rules(top, rules)
     return Settings(
         description=description,
         rules=rules,
@@ -127,6 +124,13 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
 
 
 _WATCHERS = {"prometheus": "127.0.0.1:9090", "alertmanager": "127.0.0.1:9093"}
+
+
+def _check_rules(top: Section, rules: RuleSettings) -> None:
+    try:
+        rule_set(rules)
+    except RuleError as error:
+        raise top.error("rules", f"cannot be used: {error}") from None
 
 
 def _addresses(top: Section, name: str, default: str) -> tuple[str, ...]:

@@ -21,6 +21,8 @@ JOBS_MAX = 4
 LINES_MAX = 8
 NAMES_MAX = 5
 RECENT_SECONDS = 3_600.0
+LIST_SECONDS = 45.0
+"""An overloaded server has needed more than 10 s to list 5,000 jobs."""
 
 _Key = tuple[str, str]
 _NOT_WATCHED = (
@@ -92,7 +94,7 @@ def _lists(
     reader: Reader, threads: ThreadPoolExecutor, notes: list[str]
 ) -> tuple[dict[str, Any] | None, list[Node] | None, list[Stub] | None]:
     def read(what: str, right: str, path: str, kind: Any, **params: str) -> Any:
-        return reader.optional(what, right, notes, lambda: reader.get(path, kind, params))
+        return reader.optional(what, right, notes, lambda: reader.get(path, kind, params, LIST_SECONDS))
 
     members = threads.submit(read, "the servers", "`node:read`", "/v1/agent/members", dict[str, Any])
     nodes = threads.submit(read, "the clients", "`node:read`", "/v1/nodes", list[Node])

@@ -822,14 +822,15 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadHeartbeatsMissed'', cluster=%q,
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Clients of Nomad cluster {{ $labels.cluster }} are running but keep missing heartbeats in region {{ $labels.region
+      summary: Clients of Nomad cluster {{ $labels.cluster }} are running but have missed heartbeats in region {{ $labels.region
         }}.
       description: 'Check the network between clients and servers, and the load on the clients. The servers marked some clients
         as down, although Prometheus saw no outage of those clients. Nomad reschedules their allocations, so two copies of
         an allocation may be running. Missed heartbeats within 5m: {{ $value }}. On the leader, `journalctl -u nomad | grep
         ''node TTL expired''` shows the IDs of the clients. {{ range query (printf "topk(5, group by (client) (max_over_time(outrider_verdict_client_down{cluster=%q,
-        region=%q}[5m]) == 1))" $labels.cluster $labels.region) }}Nomad marked client {{ .Labels.client | reReplaceAll "[`\\pC]"
-        "?" }} as down. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
+        region=%q}[5m]) == 1 and on (node_id) nomad_client_allocations_running{cluster=%q, region=%q}))" $labels.cluster $labels.region
+        $labels.cluster $labels.region) }}Nomad marked client {{ .Labels.client | reReplaceAll "[`\\pC]" "?" }} as down. {{
+        end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsMissed.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
