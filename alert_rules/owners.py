@@ -65,13 +65,13 @@ UNSYNCED_AGENTS, VERSIONS = "{{ unsynced agents }}", "{{ versions }}"
 """Stand for the first five things that an alert about a whole region counts, a sentence each."""
 
 GONE_SERVERS, UNHEARD_SERVERS = "{{ gone servers }}", "{{ unheard servers }}"
-"""Stand for the servers that do not answer, and for those that are down or have no leader, a sentence each."""
+"""Stand for the servers that do not answer, and for those that are down, have no leader or are unhealthy, a sentence each."""
 
 SILENT_SERVERS = "{{ silent servers }}"
 """Stands for one sentence that lists the servers that do not answer `outrider serve`."""
 
-UNHEALTHY_SERVERS, FAILED_MEMBERS = "{{ unhealthy servers }}", "{{ failed members }}"
-"""Stand for the servers that autopilot does not count, and for those that gossip has marked as failed, a sentence each."""
+FAILED_MEMBERS = "{{ failed members }}"
+"""Stands for the servers that gossip has lately marked as failed, a sentence each."""
 
 MEMBER_COUNTS = "{{ member counts }}"
 """Stands for the number of live members that each server sees, a sentence each, the lowest first."""
@@ -82,7 +82,7 @@ SLOWEST_FOLLOWER = "{{ slowest follower }}"
 MARKED_CLIENTS, SECRETLESS_JOBS = "{{ marked clients }}", "{{ secretless jobs }}"
 """Stand for five running clients that Nomad has marked as down, and for five jobs without their secrets, a sentence each."""
 
-_UNSCRAPED_SERVERS = "{{ unscraped servers }}"
+_UNSCRAPED_SERVERS, _UNHEALTHY_SERVERS = "{{ unscraped servers }}", "{{ unhealthy servers }}"
 _REGION = (CLUSTER, REGION)
 _EXPORTER = (*_REGION, INSTANCE)
 _JOB = (*_REGION, "namespace", "exported_job")
@@ -166,18 +166,19 @@ _DETAILS = {
         "{{ with .Labels.servers }}Unreachable servers: {{ . }}.{{ end }}",
         "servers that do not answer",
     ),
-    UNHEALTHY_SERVERS: _Detail(
-        f"group by (member, state) ({_MEMBER}{{@, state!='healthy'}})",
-        _REGION,
-        'Server {{ .Labels.member }} {{ if eq .Labels.state "nonvoter" }}has no vote{{ else }}is unhealthy{{ end }}. ',
-        "servers that are unhealthy or have no vote",
-        otherwise=UNHEARD_SERVERS,
-    ),
     UNHEARD_SERVERS: _Detail(
         "outrider:server_up{@} unless outrider:leader_heard{@}",
         _REGION,
         "Server {{ .Labels.instance }} {{ if .Value }}has no leader{{ else }}does not answer{{ end }}. ",
-        "servers that do not answer or have no leader",
+        "servers that do not answer, have no leader or are unhealthy",
+        otherwise=_UNHEALTHY_SERVERS,
+    ),
+    _UNHEALTHY_SERVERS: _Detail(
+        f"group by (member, state) ({_MEMBER}{{@, state!='healthy'}})",
+        _REGION,
+        'Server {{ .Labels.member }} {{ if eq .Labels.state "nonvoter" }}has no vote'
+        '{{ else if eq .Labels.state "failed" }}is marked as failed in gossip{{ else }}is unhealthy{{ end }}. ',
+        "servers",
     ),
     FAILED_MEMBERS: _Detail(
         f"group by (member) (last_over_time({_MEMBER}{{@, state='failed'}}[10m]))",

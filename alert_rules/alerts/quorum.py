@@ -7,7 +7,7 @@ agree. The expected number of servers comes from the settings, because any measu
 from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.groups import Group
-from alert_rules.owners import GONE_SERVERS, SILENT_SERVERS, UNHEALTHY_SERVERS, UNHEARD_SERVERS
+from alert_rules.owners import GONE_SERVERS, SILENT_SERVERS, UNHEARD_SERVERS
 from alert_rules.recording.evidence import SCRAPED, UNCOUNTED_LEADER, current, nested
 from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
@@ -445,10 +445,10 @@ SERVER_UNHEALTHY = AlertSpec(
     severity=Severity.WARNING,
     summary="A server of Nomad cluster {{ $labels.cluster }} is unhealthy or has no vote in region {{ $labels.region }}.",
     description="""
-    Run `nomad operator autopilot health` to find the server. That server answers too slowly, lags behind or is not a
+    Run `nomad operator api /v1/operator/autopilot/health` to find the server. That server answers too slowly, lags behind or is not a
     voter. The region tolerates fewer failures than it should. Failures tolerated: {{ $value }}.
     """
-    + UNHEALTHY_SERVERS,
+    + UNHEARD_SERVERS,
     dashboard=RAFT,
     panels=(
         "Autopilot health",

@@ -137,7 +137,7 @@ FOLLOWERS_SLOW = AlertSpec(
     Check the network between the servers and the load on their hosts. The time since the leader's last contact with a
     follower averages {{ $value | printf "%.0f" }} ms (alert threshold: $limit). If this time reaches 500 ms, the leader
     steps down.
-    `nomad operator autopilot health` shows the Raft ID and the last contact of each follower.
+    `nomad operator api /v1/operator/autopilot/health` shows the Raft ID and the last contact of each follower.
     """
     + SLOWEST_FOLLOWER,
     dashboard=RAFT,

@@ -49,6 +49,11 @@ TEXTS = {
         FIRES | member(1, "healthy") | member(2, "nonvoter"),
         "tolerated: 1. Server s2.global has no vote. `outrider why`",
     ),
+    "a server that follows the leader, but has failed in gossip": (
+        "NomadQuorumAtRisk",
+        FIRES | member(2, "failed"),
+        "instead. Server s2.global is marked as failed in gossip. If one",
+    ),
     "the server without a leader, if no exporter runs": (
         "NomadServerUnhealthy",
         FIRES | {'outrider:server_up{instance="s3"}': ALWAYS},
@@ -98,7 +103,7 @@ TEXTS = {
         SERVERS
         | {'outrider_verdict_quorum_lost{instance="e"}': ALWAYS}
         | {f'outrider_exporter_server_reachable{{instance="e",server="s{n}"}}': f"{int(n == 1)}x20" for n in (1, 2, 3)},
-        "to them. Server s2 does not answer. Server s3 does not answer. The region",
+        "to them. … Server s3 does not answer. … The region",
     ),
     "the servers that are down or cut off": (
         "NomadQuorumAtRisk",

@@ -1067,8 +1067,12 @@ groups:
       description: Bring the missing server back. If you removed the server on purpose, lower `expected_servers` instead.
         {{ range query (printf "outrider:server_up{cluster=%q, region=%q} unless outrider:leader_heard{cluster=%q, region=%q}"
         $labels.cluster $labels.region $labels.cluster $labels.region) }}Server {{ .Labels.instance | reReplaceAll "[`\\pC]"
-        "?" }} {{ if .Value }}has no leader{{ else }}does not answer{{ end }}. {{ end }} If one more server fails, the quorum
-        is lost, and Nomad cannot schedule work or accept changes. `outrider why` shows an overview of the cluster's problems.
+        "?" }} {{ if .Value }}has no leader{{ else }}does not answer{{ end }}. {{ else }}{{ range query (printf "group by
+        (member, state) (outrider_autopilot_member{cluster=%q, region=%q, state!='healthy'})" $labels.cluster $labels.region)
+        }}Server {{ .Labels.member | reReplaceAll "[`\\pC]" "?" }} {{ if eq .Labels.state "nonvoter" }}has no vote{{ else
+        if eq .Labels.state "failed" }}is marked as failed in gossip{{ else }}is unhealthy{{ end }}. {{ end }}{{ end }} If
+        one more server fails, the quorum is lost, and Nomad cannot schedule work or accept changes. `outrider why` shows
+        an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumAtRisk.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1306,14 +1310,15 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: A server of Nomad cluster {{ $labels.cluster }} is unhealthy or has no vote in region {{ $labels.region }}.
-      description: 'Run `nomad operator autopilot health` to find the server. That server answers too slowly, lags behind
-        or is not a voter. The region tolerates fewer failures than it should. Failures tolerated: {{ $value }}. {{ range
-        query (printf "group by (member, state) (outrider_autopilot_member{cluster=%q, region=%q, state!=''healthy''})" $labels.cluster
-        $labels.region) }}Server {{ .Labels.member | reReplaceAll "[`\\pC]" "?" }} {{ if eq .Labels.state "nonvoter" }}has
-        no vote{{ else }}is unhealthy{{ end }}. {{ else }}{{ range query (printf "outrider:server_up{cluster=%q, region=%q}
-        unless outrider:leader_heard{cluster=%q, region=%q}" $labels.cluster $labels.region $labels.cluster $labels.region)
-        }}Server {{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }} {{ if .Value }}has no leader{{ else }}does not answer{{
-        end }}. {{ end }}{{ end }} `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Run `nomad operator api /v1/operator/autopilot/health` to find the server. That server answers too slowly,
+        lags behind or is not a voter. The region tolerates fewer failures than it should. Failures tolerated: {{ $value }}.
+        {{ range query (printf "outrider:server_up{cluster=%q, region=%q} unless outrider:leader_heard{cluster=%q, region=%q}"
+        $labels.cluster $labels.region $labels.cluster $labels.region) }}Server {{ .Labels.instance | reReplaceAll "[`\\pC]"
+        "?" }} {{ if .Value }}has no leader{{ else }}does not answer{{ end }}. {{ else }}{{ range query (printf "group by
+        (member, state) (outrider_autopilot_member{cluster=%q, region=%q, state!=''healthy''})" $labels.cluster $labels.region)
+        }}Server {{ .Labels.member | reReplaceAll "[`\\pC]" "?" }} {{ if eq .Labels.state "nonvoter" }}has no vote{{ else
+        if eq .Labels.state "failed" }}is marked as failed in gossip{{ else }}is unhealthy{{ end }}. {{ end }}{{ end }} `outrider
+        why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1641,14 +1646,15 @@ groups:
       summary: Followers in Nomad cluster {{ $labels.cluster }} answer their leader slowly in region {{ $labels.region }}.
       description: 'Check the network between the servers and the load on their hosts. The time since the leader''s last contact
         with a follower averages {{ $value | printf "%.0f" }} ms (alert threshold: 250 ms). If this time reaches 500 ms, the
-        leader steps down. `nomad operator autopilot health` shows the Raft ID and the last contact of each follower. {{ range
-        query (printf "topk(1, max by (peer_id) (rate(nomad_raft_replication_heartbeat_sum{cluster=%q, region=%q}[5m]) / rate(nomad_raft_replication_heartbeat_count{cluster=%q,
-        region=%q}[5m]) > 0)) * on (peer_id) group_left (member) topk by (peer_id) (1, outrider_autopilot_member{cluster=%q,
-        region=%q}) or on () topk(1, max by (peer_id) (rate(nomad_raft_replication_heartbeat_sum{cluster=%q, region=%q}[5m])
-        / rate(nomad_raft_replication_heartbeat_count{cluster=%q, region=%q}[5m]) > 0))" $labels.cluster $labels.region $labels.cluster
-        $labels.region $labels.cluster $labels.region $labels.cluster $labels.region $labels.cluster $labels.region) }}The
-        slowest follower {{ with .Labels.member }}is {{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}has the Raft ID {{ .Labels.peer_id
-        | reReplaceAll "[`\\pC]" "?" }}{{ end }}.{{ end }} `outrider why` shows an overview of the cluster''s problems.'
+        leader steps down. `nomad operator api /v1/operator/autopilot/health` shows the Raft ID and the last contact of each
+        follower. {{ range query (printf "topk(1, max by (peer_id) (rate(nomad_raft_replication_heartbeat_sum{cluster=%q,
+        region=%q}[5m]) / rate(nomad_raft_replication_heartbeat_count{cluster=%q, region=%q}[5m]) > 0)) * on (peer_id) group_left
+        (member) topk by (peer_id) (1, outrider_autopilot_member{cluster=%q, region=%q}) or on () topk(1, max by (peer_id)
+        (rate(nomad_raft_replication_heartbeat_sum{cluster=%q, region=%q}[5m]) / rate(nomad_raft_replication_heartbeat_count{cluster=%q,
+        region=%q}[5m]) > 0))" $labels.cluster $labels.region $labels.cluster $labels.region $labels.cluster $labels.region
+        $labels.cluster $labels.region $labels.cluster $labels.region) }}The slowest follower {{ with .Labels.member }}is
+        {{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}has the Raft ID {{ .Labels.peer_id | reReplaceAll "[`\\pC]" "?" }}{{
+        end }}.{{ end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadFollowersSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
