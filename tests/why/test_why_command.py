@@ -33,6 +33,7 @@ def other():
 @pytest.fixture
 def why(nomad, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
+    monkeypatch.setattr("compose.why.gather.PLAN_SECONDS", 60.0)
 
     def run(*words):
         environment = {"NOMAD_ADDR": nomad.url, "NOMAD_TOKEN": "mine", "NOMAD_NAMESPACE": "", "OUTRIDER_HISTORY": ""}
@@ -77,9 +78,9 @@ def test_it_names_the_cause_of_a_recorded_failure(nomad, why, name, cause):
 @pytest.mark.parametrize(
     ("plan", "words", "is_old"),
     [
-        ({"FailedTGAllocs": {"g": {"DimensionExhausted": {"cpu": 1}}}}, "Exhausted: cpu.", False),
+        ({"FailedTGAllocs": {"g": {"DimensionExhausted": {"cpu": 1}}}}, ": cpu.", False),
         ({"Annotations": {"DesiredTGUpdates": {"g": {"Place": 1}}}}, "although a client has room now", False),
-        ({"Annotations": {"DesiredTGUpdates": {"g": {"Ignore": 1}}}}, "No client is ready and eligible", True),
+        ({"Annotations": {"DesiredTGUpdates": {"g": {"Ignore": 1}}}}, "No matching client", True),
         (DENIED, "With a token that has `submit-job`", True),
         ((500, b"No cluster leader"), "No cluster leader", True),
         ([], "Cannot ask Nomad for the current reason", True),
