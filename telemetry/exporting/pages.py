@@ -25,6 +25,8 @@ ALONE_SECONDS = 300.0
 it must not arrive after a list that names the job's next outage."""
 MEMORY_SECONDS = 86_400.0
 """How long an alert about a job stays open while no exporter sees. A person has been paged about that long before."""
+_RANK_SCALE = 1e9
+"""Keeps the rank of an inherited page near 1. VictoriaMetrics stores a value below 1e-9 as 0 next to a Unix time."""
 
 GroupKey = tuple[str, str, str]
 """Namespace, job and group."""
@@ -121,7 +123,7 @@ class Pages:
                 if len(jobs) > TOGETHER_JOBS:
                     break
             # Where an earlier exporter has paged, its series must rank higher and keep deciding the labels.
-            rank = 1 / max(self.started_at, 2.0) if key in self._inherited else due_at
+            rank = _RANK_SCALE / (_RANK_SCALE + self.started_at) if key in self._inherited else due_at
             together = of_jobs.setdefault(key[:2], "yes" if len(jobs) > TOGETHER_JOBS else "")
             found[key] = Page(rank, together, self._inherited.get(key, owner.labels))
         return found
