@@ -255,7 +255,7 @@ _DETAILS = {
     SERVICE: _Detail(
         f"max by (service) ({workload.SERVICE_FAILING.name}{{@}})",
         _GROUP,
-        "The checks of service {{ .Labels.service }} fail on every allocation. ",
+        "The health checks for service {{ .Labels.service }} are failing on every allocation. ",
         "services",
     ),
     BLINDNESS: _Detail(
@@ -348,7 +348,7 @@ _DETAILS = {
     VOLUMES: _Detail(
         f"topk(1, {exporter.CSI_VOLUMES_UNSCHEDULABLE.name}{{@}})",
         (*_REGION, "plugin"),
-        "Unusable volumes: {{ .Value }}, such as {{ .Labels.volume }} in namespace {{ .Labels.namespace }}.",
+        "Unusable volumes: {{ .Value }}. One example is {{ .Labels.volume }} in namespace {{ .Labels.namespace }}.",
         "unusable volumes",
     ),
 }

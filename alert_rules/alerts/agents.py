@@ -96,10 +96,11 @@ FROZEN = AlertSpec(
     keep_firing_seconds=KEPT_SECONDS,
     severity=Severity.WARNING,
     unit=UP.unit,
-    summary="Metrics of Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} do not change.",
+    summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} reports frozen metrics.",
     description="""
-    Look for a proxy or cache in front of this server, or restart its agent. Scrapes in region {{ $labels.region }}
-    succeed (`up` is {{ $value }}), but always return the same values. Alerts about this server cannot fire.
+    Look for a proxy or cache in front of this server, or restart its agent. Prometheus can scrape this server in region
+    {{ $labels.region }} (`up` is {{ $value }}), but every scrape returns the same values. Alerts about this server
+    cannot fire.
     """,
     dashboard=TELEMETRY,
     panels=("Metric updates",),
@@ -137,11 +138,12 @@ SCRAPE_SLOW = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary="Scrapes of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} are slow.",
+    summary="Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is slow to answer scrapes.",
     description="""
-    Drop unneeded metrics with Nomad's `prefix_filter` setting, or scrape less often. A leader exports ten series for
-    each job. Scrapes of this agent in region {{ $labels.region }} take {{ $value | printf "%.1f" }} s, more than $share
-    of the scrape interval. If a scrape times out, Prometheus reports the agent as down.
+    Drop unneeded metrics with Nomad's `prefix_filter` setting, or scrape less often. Prometheus needs
+    {{ $value | printf "%.1f" }} s to scrape this agent in region {{ $labels.region }}. That is more than $share of the
+    scrape interval. A leader can be slow if there are many jobs, because it exports ten series per job. If a scrape
+    times out, Prometheus reports the agent as down.
     """,
     dashboard=TELEMETRY,
     panels=(
@@ -187,11 +189,10 @@ CERTIFICATE_EXPIRING = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary="A certificate of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} expires soon.",
+    summary="Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} has a certificate that expires soon.",
     description="""
     Renew this agent's certificate or its CA certificate, and reload the agent. The certificate expires in
-    {{ $value | humanizeDuration }}. Once it has expired, TLS connections to this agent in region {{ $labels.region }}
-    fail.
+    {{ $value | humanizeDuration }}. After that, TLS connections to this agent in region {{ $labels.region }} will fail.
     """,
     dashboard=TELEMETRY,
     panels=("Certificate expiry",),
@@ -222,10 +223,10 @@ CERTIFICATE_ALMOST_EXPIRED = AlertSpec(
         ),
     ),
     severity=Severity.CRITICAL,
-    summary="A certificate of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is about to expire.",
+    summary="Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} has a certificate that is about to expire.",
     description="""
     Renew this agent's certificate or its CA certificate now, and reload the agent. The certificate expires in
-    {{ $value | humanizeDuration }}. A negative time means that it has already expired. Servers with expired
+    {{ $value | humanizeDuration }}. If that time is negative, the certificate has already expired. Servers with expired
     certificates cannot connect to each other, so region {{ $labels.region }} can lose its quorum.
     """,
     dashboard=TELEMETRY,

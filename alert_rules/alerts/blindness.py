@@ -70,9 +70,9 @@ EXPORTER_DOWN = AlertSpec(
     severity=Severity.WARNING,
     summary=f"The exporter {_NAMED} is down.",
     description="""
-    Start the exporter. Prometheus cannot scrape the exporter, or no longer lists it as a target (`up` is {{ $value }}).
-    Without a working exporter, you are not paged when a job in region {{ $labels.region }} goes down. Job alerts that
-    are already firing do not resolve.
+    Start the exporter. Either Prometheus cannot scrape the exporter (`up` is {{ $value }}), or the exporter is missing
+    from Prometheus's targets. Without a working exporter, you are not paged when a job in region {{ $labels.region }}
+    goes down. Job alerts that are already firing do not resolve.
     """,
     dashboard=TELEMETRY,
     panels=("Target availability", _SIGHT, "Servers reached by the exporter"),
@@ -163,9 +163,9 @@ NAMESPACES_UNWATCHED = AlertSpec(
     severity=Severity.WARNING,
     summary=f"The exporter {_NAMED} monitors only some namespaces.",
     description="""
-    Give the exporter a token that has the policy from generated/policy.hcl. Namespaces that the current token can read: {{ $value }}. Jobs in the
-    other namespaces of region {{ $labels.region }} get no alerts. If this is intended, set
-    `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml.
+    Give the exporter a token that has the policy from generated/policy.hcl. Namespaces that the current token can read:
+    {{ $value }}. No alerts fire for jobs in the other namespaces of region {{ $labels.region }}. If this is intended,
+    set `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml.
     """,
     dashboard=TELEMETRY,
     panels=(_SIGHT,),
@@ -197,8 +197,9 @@ EXPORTER_DENIED = AlertSpec(
     severity=Severity.WARNING,
     summary=f"The exporter {_NAMED} has a token with too few permissions.",
     description=f"""
-    Give the exporter a token that has the policy from generated/policy.hcl. Nomad denies access to {{{{ $value }}}} of
-    the exporter's data sources. {DENIED} Alerts that depend on the denied data fire late or not at all.
+    Give the exporter a token that has the policy from generated/policy.hcl. The current token cannot read
+    {{{{ $value }}}} of the exporter's data sources. {DENIED} Alerts that depend on the denied data fire late or not at
+    all.
     """,
     dashboard=TELEMETRY,
     panels=("Reasons for blindness",),
@@ -225,9 +226,9 @@ DISCOVERY_STALE = AlertSpec(
     severity=Severity.WARNING,
     summary=f"The discovery service {_NAMED} cannot list the agents of region {{{{ $labels.region }}}}.",
     description="""
-    Read the log of `outrider serve`, and check its Nomad token. Either the discovery service is down, or no Nomad
-    server has answered it for more than $age. Prometheus keeps scraping the known agents, but does not discover new
-    clients.
+    Read the log of `outrider serve`, and check its Nomad token. Either the discovery service is down, or it has had no
+    answer from any Nomad server for more than $age. Prometheus keeps scraping the known agents, but does not discover
+    new clients.
     """,
     dashboard=TELEMETRY,
     panels=("Target availability",),
@@ -249,8 +250,9 @@ HISTORY_FAILING = AlertSpec(
     severity=Severity.WARNING,
     summary=f"The exporter {_NAMED} cannot save the history of job failures.",
     description="""
-    Check the disk and the log of `outrider serve`. The reason is "{{ $labels.reason }}". Alerts are not affected.
-    However, `outrider why` may be unable to explain a failure once Nomad has garbage-collected the allocation.
+    Check the disk and the log of `outrider serve`. The exporter reports the problem as "{{ $labels.reason }}". Alerts
+    are not affected. After Nomad garbage-collects a failed allocation, `outrider why` may be unable to explain the
+    failure.
     """,
     dashboard=TELEMETRY,
     panels=(_SIGHT,),

@@ -23,12 +23,12 @@ NO_SPARE_CLIENT = AlertSpec(
     hold_is_stated=True,
     unit=Unit.RATIO,
     severity=Severity.WARNING,
-    summary="Nomad cluster {{ $labels.cluster }} has too little spare capacity to tolerate a client failure in region {{ $labels.region }}.",
+    summary="Nomad does not have enough spare capacity to lose a client (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
     Add a client{{ with $labels.node_pool }} to node pool {{ . }}{{ end }}, or lower the `resources` of jobs. If the
     largest client fails, the other clients will not have room for all of its allocations. Some jobs would then stay
-    down. Spare capacity has been too low for longer than $hold. The largest client has {{ $value | printf "%.1f" }}
-    times as much memory or CPU as is free on all clients together.
+    down. To tolerate that failure, you need {{ $value | printf "%.1f" }} times the memory or CPU that is free now.
+    Spare capacity has been too low for longer than $hold.
     """,
     dashboard=CLIENTS,
     panels=(
@@ -59,12 +59,12 @@ DISK_FILLING = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary="Disk {{ $labels.disk }} of {{ $labels.instance }} in Nomad cluster {{ $labels.cluster }} will be full within"
-    " four hours (region {{ $labels.region }}).",
+    summary="Disk {{ $labels.disk }} on Nomad client {{ $labels.instance }} will be full within four hours"
+    " (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
     Free up space on this disk. Look for large logs, old allocations and unused images. The disk is
-    {{ $value | printf "%.0f" }} % full. The forecast is based on the growth of disk usage in the last 30 minutes.
-    Allocations fail when the disk is full.
+    {{ $value | printf "%.0f" }} % full. The forecast assumes that the disk keeps filling as fast as in the last 30
+    minutes. Allocations fail when the disk is full.
     """,
     dashboard=CLIENTS,
     panels=("Host disk usage",),
@@ -92,11 +92,11 @@ NODE_PRESSURE = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary="Client {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is running out of memory or inodes in region {{ $labels.region }}.",
+    summary="Nomad client {{ $labels.instance }} is running out of memory or inodes (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
-    Run `free -m` and `df -i` on this client, then stop tasks or delete files. {{ $value | printf "%.0f" }} % of the
-    client's memory or inodes are in use (alert threshold: $used). When memory runs out, the kernel kills tasks. When
-    inodes run out, tasks cannot create files.
+    Run `free -m` and `df -i` on this client, then stop tasks or delete files. The client is using
+    {{ $value | printf "%.0f" }} % of its memory or inodes (alert threshold: $used). When memory runs out, the kernel
+    kills tasks. When inodes run out, tasks cannot create files.
     """,
     dashboard=CLIENTS,
     panels=(
@@ -141,8 +141,8 @@ MEMORY_FILLING = AlertSpec(
     severity=Severity.WARNING,
     summary=_task_summary("will reach its memory limit within four hours"),
     description="""
-    The task uses {{ $value | printf "%.0f" }} % of its memory limit, and its usage has grown for longer than $hold. At
-    the limit, the kernel kills the task.
+    The task uses {{ $value | printf "%.0f" }} % of its memory limit. Its memory usage has been growing for longer than
+    $hold. The kernel will kill the task when it reaches the limit.
     """
     f"{_STATE} `nomad alloc status -stats ID` shows the usage of an allocation. Raise the task's `memory`, or restart"
     " the task if it leaks memory.",

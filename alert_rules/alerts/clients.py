@@ -226,12 +226,12 @@ HEARTBEATS_MISSED = AlertSpec(
     hold_why="The servers have already waited for the heartbeat. If the client were dead, its scrapes would have"
     " failed much earlier.",
     severity=Severity.WARNING,
-    summary="Clients of Nomad cluster {{ $labels.cluster }} are running but have missed heartbeats in region {{ $labels.region }}.",
+    summary="Some Nomad clients are running but have missed heartbeats (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
-    Check the network between clients and servers, and the load on the clients. The servers marked some clients as down,
-    although Prometheus saw no outage of those clients. Nomad reschedules their allocations, so two copies of an
-    allocation may be running. Missed heartbeats within $recent: {{ $value }}.
-    On the leader, `journalctl -u nomad | grep 'node TTL expired'` shows the IDs of the clients.
+    Check the network between clients and servers. Also check the load on the clients. The servers marked some clients
+    as down, although Prometheus did not see those clients go down. Nomad reschedules their allocations, so two copies
+    of an allocation may be running. Missed heartbeats within $recent: {{ $value }}. On the leader, `journalctl -u nomad
+    | grep 'node TTL expired'` shows the IDs of the clients.
     """
     + MARKED_CLIENTS,
     dashboard=SCHEDULER,
@@ -280,11 +280,11 @@ HEARTBEATS_STRETCHED = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary="Nomad cluster {{ $labels.cluster }} has too many clients for its heartbeat limit in region {{ $labels.region }}.",
+    summary="Nomad has too many clients for its heartbeat rate limit (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
-    Raise `max_heartbeats_per_second` on the servers. Nomad takes longer to detect a lost client, because the heartbeat
-    interval is {{ $value | printf "%.0f" }} s. Nomad lengthens the interval so that the servers receive at most $rate
-    heartbeats per second. The interval has been above $limit for longer than $hold.
+    Raise `max_heartbeats_per_second` on the servers. The servers are limited to $rate heartbeats per second. To stay
+    within that limit, Nomad has raised the heartbeat interval to {{ $value | printf "%.0f" }} s. As a result, Nomad
+    takes longer to detect a lost client. The interval has been above $limit for longer than $hold.
     """,
     dashboard=SCHEDULER,
     panels=("Heartbeat TTL",),
@@ -340,9 +340,9 @@ DRAIN_STUCK = AlertSpec(
     hold_why="The default deadline of a drain in Nomad.",
     hold_is_stated=True,
     severity=Severity.WARNING,
-    summary="The drain of {{ with $labels.client }}client {{ . }}{{ else }}a client{{ end }} of Nomad cluster {{ $labels.cluster }} does not finish in region {{ $labels.region }}.",
+    summary="The drain of {{ with $labels.client }}Nomad client {{ . }}{{ else }}a Nomad client{{ end }} is stuck (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
-    Check why the remaining allocations do not move. The drain has taken longer than $hold.
+    Check why the remaining allocations are not moving to other clients. The drain has taken longer than $hold.
     {{ if $labels.client }}Allocations left on the client{{ else }}Draining clients{{ end }}: {{ $value }}.
     """
     + DRAINED,

@@ -72,12 +72,12 @@ FLAPPING = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary="Servers of Nomad cluster {{ $labels.cluster }} keep failing and coming back in region {{ $labels.region }}.",
+    summary="Nomad servers keep dropping out of gossip and coming back (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
     Look for UDP packet loss between the servers. Also check whether a server's host freezes from time to time. A server
-    dropped out of gossip and came back {{ $value | printf "%.0f" }} times within $events. Prometheus scraped the
-    servers successfully during that time.
-    On any server, `journalctl -u nomad | grep EventMemberFailed` names the server that dropped out.
+    dropped out of gossip and came back {{ $value | printf "%.0f" }} times within $events. Prometheus saw no server
+    outage that would explain this. On any server, `journalctl -u nomad | grep EventMemberFailed` names the server that
+    dropped out.
     """
     + FAILED_MEMBERS,
     dashboard=RAFT,
@@ -142,12 +142,11 @@ FAILED = AlertSpec(
     counts_events=True,
     numbers=(lists_number(),),
     severity=Severity.WARNING,
-    summary="Gossip marks a running server of Nomad cluster {{ $labels.cluster }} as failed in region {{ $labels.region }}.",
+    summary="A Nomad server is running, but gossip has marked it as failed (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
-    Check that TCP and UDP port 4648 is open between the servers. Prometheus reaches every server, but gossip between
-    the servers fails. Autopilot will remove the server that gossip has marked as failed. Gossip failures within
-    $events: {{ $value | printf "%.0f" }}.
-    `nomad server members` names the failed server.
+    Check that port 4648 is open between the servers, for both TCP and UDP. Prometheus reaches every server, but gossip
+    between the servers fails. Autopilot will remove the server that gossip has marked as failed. Gossip failures within
+    $events: {{ $value | printf "%.0f" }}. `nomad server members` names the failed server.
     """
     + FAILED_MEMBERS
     + MEMBER_COUNTS,
@@ -192,11 +191,11 @@ DISAGREE = AlertSpec(
     numbers=(lists_number(),),
     keep_firing_seconds=KEPT_SECONDS,
     severity=Severity.WARNING,
-    summary="Servers of Nomad cluster {{ $labels.cluster }} see different gossip members in region {{ $labels.region }}.",
+    summary="Nomad servers disagree about which gossip members are alive (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
-    Compare the output of `nomad server members` on all servers. Where the lists differ, check port 4648 between those
-    servers. The servers have disagreed about the number of live members for longer than $hold (difference:
-    {{ $value }}).
+    Compare the output of `nomad server members` on all servers. If two servers show different lists, check port 4648
+    between them. The servers have disagreed about the number of live members for longer than $hold. Their counts differ
+    by {{ $value }}.
     """
     + MEMBER_COUNTS,
     dashboard=RAFT,

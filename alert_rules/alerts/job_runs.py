@@ -93,10 +93,10 @@ SLOW = AlertSpec(
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
-    summary=job_summary("A run of {job} takes far longer than usual"),
+    summary=job_summary("A run of {job} is taking far longer than usual"),
     description=f"""
-    This run has taken {{{{ $value | humanizeDuration }}}} so far. That is more than $times times as long as the slowest
-    of the last ten successful runs. {_LOOK}
+    This run has taken {{{{ $value | humanizeDuration }}}} so far. That is more than $times times the usual duration.
+    The alert uses the slowest of the last ten successful runs as the usual duration. {_LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -124,7 +124,7 @@ NOT_STARTING = AlertSpec(
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
-    summary=job_summary("A run of {job} does not start"),
+    summary=job_summary("A run of {job} has not started"),
     description=f"""
     The run has waited for {{{{ $value | humanizeDuration }}}}. {WAIT} {WHY} {WAIT_STATUS}
     """,
@@ -159,10 +159,10 @@ BLOCKED = AlertSpec(
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
-    summary=job_summary("A run of {job} blocks all later runs"),
+    summary=job_summary("A run of {job} is blocking all later runs"),
     description=f"""
-    Nomad has skipped every launch for {{{{ $value | humanizeDuration }}}}. An earlier run has not finished, and the job
-    sets `prohibit_overlap`. {_LOOK}
+    Nomad has skipped every scheduled run for the last {{{{ $value | humanizeDuration }}}}. An earlier run has not
+    finished, and the job sets `prohibit_overlap`. {_LOOK}
     """,
     is_owned=True,
     dashboard=JOB,

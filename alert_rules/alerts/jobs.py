@@ -198,8 +198,8 @@ CRASH_LOOPING = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("keeps failing"),
     description=f"""
-    An allocation failed {{{{ $value }}}} times in a row, counting both restarts and reschedules. {REASON} {REVERTED}
-    {LOOK}
+    An allocation failed {{{{ $value }}}} times in a row. That count includes restarts and reschedules. {REASON}
+    {REVERTED} {LOOK}
     """,
     is_owned=True,
     dashboard=JOB,
@@ -219,8 +219,8 @@ OUT_OF_MEMORY = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("ran out of memory"),
     description=f"""
-    The kernel killed at least {{{{ $value }}}} of the group's tasks in the last hour for reaching their memory limit.
-    {LOOK} Raise `memory` in the task's `resources`, or fix the leak.
+    In the last hour, at least {{{{ $value }}}} of the group's tasks reached the memory limit. The kernel killed those
+    tasks. {LOOK} Raise `memory` in the task's `resources`, or fix the leak.
     """,
     is_owned=True,
     dashboard=JOB,
@@ -325,7 +325,7 @@ NOT_STARTING = AlertSpec(
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
-    summary=group_summary("does not start"),
+    summary=group_summary("is not starting"),
     description=f"""
     An allocation was placed {{{{ $value | humanizeDuration }}}} ago, but at least one of its main tasks has not
     started. {SECRETS} {WHY} `nomad job status {_JOB}` lists the allocations.
@@ -368,7 +368,7 @@ ALLOCATIONS_MISSING = AlertSpec(
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
-    summary=group_summary("runs too few allocations"),
+    summary=group_summary("has too few running allocations"),
     description=f"""
     Missing allocations: {{{{ $value }}}}. {UNPLACED} {REASON} {LOOK}
     """,
@@ -423,7 +423,7 @@ SIDECAR_DOWN = AlertSpec(
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
-    summary=group_summary("runs without a sidecar"),
+    summary=group_summary("has a sidecar that is down"),
     description=f"""
     {SIDECAR} The main tasks are still running. Allocations affected: {{{{ $value }}}}. {REASON} {WHY} `nomad alloc logs
     -stderr{SIDECAR_OPTION} {_JOB_BY_FLAG}` shows the sidecar's logs.
@@ -454,7 +454,7 @@ SERVICE_FAILING = AlertSpec(
     summary=group_summary("is failing its health checks"),
     description=f"""
     {SERVICE} The checks have failed for $hold, and Outrider has never seen them pass. Allocations affected:
-    {{{{ $value }}}}. {LOOK} Make sure that the health check uses the port and path that the task serves.
+    {{{{ $value }}}}. {LOOK} Make sure that the health check uses the right port and path for the task.
     """,
     is_owned=True,
     dashboard=JOB,
@@ -478,7 +478,7 @@ ALLOCATIONS_UNKNOWN = AlertSpec(
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
-    summary=group_summary("has unknown allocations"),
+    summary=group_summary("has allocations in an unknown state"),
     description=f"""
     Allocations on disconnected clients: {{{{ $value }}}}. Nomad cannot tell whether these allocations are still
     running, so they do not trigger NomadJobDown. {WHY} `nomad job status {_JOB}` shows their clients.

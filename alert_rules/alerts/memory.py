@@ -40,11 +40,12 @@ SERVER_MEMORY = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is running out of memory in region {{ $labels.region }}.",
+    summary="Nomad server {{ $labels.instance }} is running out of memory (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
     Run `free -m` on this server. The agent uses {{ $value | humanizePercentage }} of its memory limit (alert threshold:
-    $share). If the agent sets `GOMEMLIMIT`, that value is the limit. Otherwise the limit is $gibibytes GiB, as set in
-    outrider.yaml. All servers hold the same state, so they can run out of memory together.
+    $share). If `GOMEMLIMIT` is set for the agent, the alert uses that value as the limit. Otherwise the alert assumes
+    $gibibytes GiB. You can change that number in outrider.yaml. All servers hold the same state, so they can run out of
+    memory together.
     """,
     dashboard=TELEMETRY,
     panels=("Agent memory usage",),

@@ -43,7 +43,7 @@ RULES_FAILING = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary="Prometheus {{ $labels.instance }} does not evaluate all of its rules.",
+    summary="Prometheus {{ $labels.instance }} is failing to evaluate some of its rules.",
     description="""
     Open the "Rules" page of this Prometheus to see the rules and their errors. {{ $value | printf "%.0f" }} rule
     evaluations failed or were skipped within $recent. Alerts that depend on these rules fire late or not at all.
@@ -70,7 +70,7 @@ CONFIG_REJECTED = AlertSpec(
     hold_why="Somebody may be correcting the mistake.",
     unit=Unit.BOOLEAN,
     severity=Severity.WARNING,
-    summary="{{ $labels.instance }} rejected its new configuration and runs with the old one.",
+    summary="{{ $labels.instance }} rejected its new configuration and is still using the old one.",
     description="""
     Read the error in this instance's log. You can also find the error with `promtool check config` (for Prometheus) or
     `amtool check-config` (for Alertmanager). The last reload failed (`config_last_reload_successful` is {{ $value }}).
@@ -144,11 +144,11 @@ ALERTMANAGER_DOWN = AlertSpec(
     hold_why="Longer than a restart.",
     unit=UP.unit,
     severity=Severity.WARNING,
-    summary="An Alertmanager is down, or missing from Prometheus: {{ $labels.instance }}.",
+    summary="An Alertmanager is down, or Prometheus has not discovered it (instance {{ $labels.instance }}).",
     description="""
-    Start this Alertmanager, or check `alerting` in the configuration of Prometheus. Either Prometheus cannot scrape the
-    Alertmanager, or Prometheus has discovered too few Alertmanagers (value: {{ $value }}). If no Alertmanager is left,
-    no notification is sent. Only your dead-man's switch would then warn you.
+    Start the Alertmanager, or check the `alerting` section of Prometheus's configuration. Either Prometheus cannot
+    scrape the Alertmanager, or Prometheus has discovered too few Alertmanagers (value: {{ $value }}). Without a working
+    Alertmanager, you get no notifications. Only your dead-man's switch would then warn you.
     """,
     dashboard=TELEMETRY,
     panels=(

@@ -253,9 +253,10 @@ TWO_LEADERS = AlertSpec(
     severity=Severity.CRITICAL,
     summary="Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.",
     description="""
-    Compare `nomad operator raft list-peers` on each server. {{ $value }} servers are acting as leader at the same time.
-    This has lasted longer than a normal failover. Either two clusters were bootstrapped instead of one, or an old
-    leader has not stepped down. Both leaders accept changes, and one leader's changes will be lost.
+    Run `nomad operator raft list-peers` on each server, and compare the output. Currently, {{ $value }} servers are
+    acting as leader at the same time. This has lasted longer than a normal failover. Either the servers have formed two
+    separate clusters, or an old leader has not stepped down. Both leaders accept changes, and one leader's changes will
+    be lost.
     """,
     dashboard=RAFT,
     panels=(
@@ -362,8 +363,8 @@ SHRUNK = AlertSpec(
     summary="Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.",
     description="""
     Bring the dead servers back. If you shut them down on purpose, lower `expected_servers` instead. Autopilot has
-    removed the dead servers from the cluster, so the cluster tolerates fewer failures. Servers now needed for a quorum:
-    {{ $value }}.
+    removed the dead servers from the cluster, so the cluster tolerates fewer failures. Number of servers that a quorum
+    now requires: {{ $value }}.
     """,
     dashboard=CLUSTER,
     panels=(
@@ -443,7 +444,7 @@ SERVER_UNHEALTHY = AlertSpec(
     " it has been stable for ten seconds.",
     keep_firing_seconds=KEPT_SECONDS,
     severity=Severity.WARNING,
-    summary="A server of Nomad cluster {{ $labels.cluster }} is unhealthy or has no vote in region {{ $labels.region }}.",
+    summary="A Nomad server is unhealthy or is not a voter (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
     Run `nomad operator api /v1/operator/autopilot/health` to find the server. That server answers too slowly, lags behind or is not a
     voter. The region tolerates fewer failures than it should. Failures tolerated: {{ $value }}.
@@ -481,9 +482,9 @@ EXPECTED_OUTDATED = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} has more servers than expected in region {{ $labels.region }}.",
     description="""
-    Raise `expected_servers` in outrider.yaml and run `outrider build`. {{ $value }} servers are up, more than
-    `expected_servers` specifies. The extra servers have been up for longer than $hold. While `expected_servers` is too
-    low, the quorum alerts fire too late.
+    Raise `expected_servers` in outrider.yaml and run `outrider build`. The region has {{ $value }} running servers, but
+    `expected_servers` is set to a lower number. The extra servers have been up for longer than $hold. Until you raise
+    the setting, the quorum alerts will fire too late.
     """,
     dashboard=FLEET,
     panels=(
@@ -515,11 +516,10 @@ COUNT_UNWISE = AlertSpec(
         ),
     ),
     severity=Severity.INFO,
-    summary="Nomad cluster {{ $labels.cluster }} is configured for an even or excessive number of servers in region {{ $labels.region }}.",
+    summary="Nomad is configured for an even number of servers, or for too many (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
-    Run three or five servers. Region {{ $labels.region }} is configured for {{ $value }} servers. An even number of
-    servers does not improve fault tolerance. For example, four servers tolerate only one failure, the same as three
-    servers. With more than $most servers, writes are slower.
+    Run three or five servers. Region {{ $labels.region }} is configured for {{ $value }} servers. An even number wastes
+    a server: four servers tolerate only one failure, and so do three. With more than $most servers, writes are slower.
     """,
     dashboard=FLEET,
     panels=(

@@ -39,9 +39,8 @@ FLAPPING = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} keeps changing its leader in region {{ $labels.region }}.",
     description="""
-    Look for slow disks, a busy host or packet loss between the servers. There were {{ $value }} leader elections within
-    $events. That is too many to be explained by a rolling restart. Each election stops writes and scheduling for a few
-    seconds.
+    Check the servers for slow disks, high load and packet loss. There were {{ $value }} leader elections within
+    $events. A rolling restart would not cause that many. Each election stops writes and scheduling for a few seconds.
     """,
     dashboard=REVIEW,
     panels=(
@@ -132,12 +131,12 @@ FOLLOWERS_SLOW = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary="Followers in Nomad cluster {{ $labels.cluster }} answer their leader slowly in region {{ $labels.region }}.",
+    summary="Nomad followers are slow to answer their leader (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
-    Check the network between the servers and the load on their hosts. The time since the leader's last contact with a
-    follower averages {{ $value | printf "%.0f" }} ms (alert threshold: $limit). If this time reaches 500 ms, the leader
-    steps down.
-    `nomad operator api /v1/operator/autopilot/health` shows the Raft ID and the last contact of each follower.
+    Check the network between the servers. Also check the load on their hosts. On average, the leader goes
+    {{ $value | printf "%.0f" }} ms without an answer from a follower (alert threshold: $limit). The leader steps down
+    if it cannot reach a majority of servers for 500 ms. `nomad operator api /v1/operator/autopilot/health` shows the
+    Raft ID and the last contact of each follower.
     """
     + SLOWEST_FOLLOWER,
     dashboard=RAFT,
@@ -173,7 +172,7 @@ COMMIT_SLOW = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary="Raft commits of Nomad cluster {{ $labels.cluster }} are slow in region {{ $labels.region }}.",
+    summary="Nomad cluster {{ $labels.cluster }} has slow Raft commits in region {{ $labels.region }}.",
     description="""
     Check the disks of the leader and the followers. A slow disk is the usual cause. A commit takes
     {{ $value | printf "%.0f" }} ms on average (alert threshold: $limit). Every change to the cluster has to wait for a
@@ -239,9 +238,9 @@ LOG_GROWING = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is not taking snapshots of its Raft log.",
     description="""
-    Check the server's log for snapshot errors. Also check its free disk space. The server's Raft log in region
-    {{ $labels.region }} has grown by {{ $value | printf "%.0f" }} entries without a snapshot. The growing Raft log
-    fills the disk. After a restart, the server has to replay the whole log.
+    Check the server's log for snapshot errors. Also check its free disk space. This server in region
+    {{ $labels.region }} has written {{ $value | printf "%.0f" }} Raft entries without taking a snapshot. If this
+    continues, the Raft log will fill the disk. After a restart, the server has to replay the whole log.
     """,
     dashboard=RAFT,
     panels=(
@@ -279,8 +278,8 @@ LAGGING = AlertSpec(
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} lags behind its leader.",
     description="""
     Check this server's disk and its network connection to the leader. The server is {{ $value | printf "%.0f" }} Raft
-    entries behind in region {{ $labels.region }} (alert threshold: $entries) and is not catching up. The server's
-    schedulers work with stale state.
+    entries behind the leader of region {{ $labels.region }} (alert threshold: $entries). The server is not catching up,
+    so its schedulers are using outdated data.
     """,
     dashboard=RAFT,
     panels=(
@@ -312,11 +311,11 @@ SATURATED = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary="A Raft thread of Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is saturated.",
+    summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} has a saturated Raft thread.",
     description="""
-    Give this server a faster disk or more CPU, or reduce the writes in region {{ $labels.region }}. The thread was busy
-    for {{ $value | humanizePercentage }} of the last $mean (alert threshold: $share). Raft commits are slow. Heartbeats
-    and elections may soon be delayed too.
+    Give this server a faster disk or more CPU, or reduce the writes in region {{ $labels.region }}. In the last $mean,
+    the thread was busy {{ $value | humanizePercentage }} of the time (alert threshold: $share). Raft commits are slow.
+    Heartbeats and elections may soon be delayed too.
     """,
     dashboard=RAFT,
     panels=(

@@ -46,7 +46,7 @@ ZONE_DOWN = AlertSpec(
     severity=Severity.CRITICAL,
     summary="Zone {{ $labels.datacenter }} of Nomad cluster {{ $labels.cluster }} is down in region {{ $labels.region }}.",
     description="""
-    Check the power and network of this zone, or your provider's status page. All {{ $value }} servers and clients in
+    Check your provider's status page, or check the zone's power and network. All {{ $value }} servers and clients in
     the zone are unreachable. Nomad reschedules their allocations in the other zones if there is capacity. If another
     server fails, the cluster may lose its quorum.
     """,
@@ -87,9 +87,9 @@ CUT_OFF = AlertSpec(
     severity=Severity.WARNING,
     summary="Region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} is cut off from the other regions.",
     description="""
-    Check ports 4647 and 4648 between the regions. This region's servers cannot reach the other regions through gossip
-    (live members: {{ $value }}). At least one other region is running. Each region still runs and accepts jobs.
-    Requests between regions fail, and ACL changes are not replicated.
+    Check ports 4647 and 4648 between the regions. This region's servers cannot reach the other regions through gossip,
+    although at least one other region is running. Live gossip members that this region sees: {{ $value }}. Each region
+    still runs and accepts jobs. Requests between regions fail, and ACL changes are not replicated.
     """,
     dashboard=RAFT,
     panels=("Gossip members", On(FLEET, "Region status")),
@@ -127,8 +127,8 @@ REPLICATION_STALLED = AlertSpec(
     summary="ACL replication to region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} has stalled.",
     description="""
     Read the error in the leader's log. Then check `acl.replication_token`, and check that port 4647 is reachable. The
-    leader last reached the authoritative region {{ $value | humanizeDuration }} ago. Tokens revoked in the
-    authoritative region since then still work in this region.
+    leader has not reached the authoritative region for {{ $value | humanizeDuration }}. If a token was revoked during
+    that time, it still works in this region.
     """,
     dashboard=FLEET,
     panels=("Region status", "Leader by region"),
@@ -156,11 +156,11 @@ CONSUL_FAILING = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary="Agents of Nomad cluster {{ $labels.cluster }} cannot update Consul in region {{ $labels.region }}.",
+    summary="Nomad agents cannot update Consul (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
-    Check Nomad's Consul token and the Consul agents on the Nomad hosts. Nomad keeps failing to register or deregister
-    services. Tasks keep running, but Consul's catalog may be out of date. Deployments stall while they wait for Consul
-    health checks. Agents affected: {{ $value }}.
+    Check Nomad's Consul token. Also check the Consul agent on each Nomad host. Nomad keeps failing to register or
+    deregister services. Tasks keep running, but Consul's catalog may be out of date. Deployments stall while they wait
+    for Consul health checks. Agents affected: {{ $value }}.
     """
     + UNSYNCED_AGENTS,
     dashboard=TELEMETRY,

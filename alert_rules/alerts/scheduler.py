@@ -86,7 +86,7 @@ STUCK = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary="Evaluations of Nomad cluster {{ $labels.cluster }} do not finish in region {{ $labels.region }}.",
+    summary="Evaluations are stuck in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
     description="""
     Check the servers' logs for scheduler workers that are stuck. A worker can hang while it processes an evaluation, or
     while it waits for the plan queue or for Raft. No evaluation has finished for $patience, so Nomad is not placing new
@@ -158,8 +158,9 @@ BACKLOG = AlertSpec(
     severity=Severity.WARNING,
     summary="Evaluations are piling up in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
     description="""
-    Look for a flood of job registrations, jobs in a crash loop, and slow schedulers. {{ $value }} evaluations are
-    waiting for a worker (alert threshold: $evaluations). Nomad is slow to start, stop and replace allocations.
+    Check whether many jobs are being submitted, jobs keep crashing, or the schedulers are slow. {{ $value }}
+    evaluations are waiting for a worker (alert threshold: $evaluations). Nomad is slow to start, stop and replace
+    allocations.
     """,
     dashboard=SCHEDULER,
     panels=(
@@ -241,8 +242,8 @@ REJECTED = AlertSpec(
     summary="Nomad cluster {{ $labels.cluster }} keeps rejecting plans for client {{ $labels.node_id }}.",
     description="""
     Drain client {{ $labels.node_id }} in region {{ $labels.region }}, and see whether the rejections stop. The leader
-    rejected {{ $value | printf "%.0f" }} plans for this client within $events (alert threshold: $rejections). Allocations
-    for this client are placed late or not at all.
+    rejected {{ $value | printf "%.0f" }} plans for this client within $events (alert threshold: $rejections). Nomad
+    places allocations on this client late or not at all.
     """,
     dashboard=SCHEDULER,
     panels=("Plan rejections by client",),
@@ -281,7 +282,7 @@ FAILING = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary="Evaluations of Nomad cluster {{ $labels.cluster }} fail in region {{ $labels.region }}.",
+    summary="Evaluations are failing in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
     description="""
     Check the servers' logs for scheduler errors. {{ $value | printf "%.0f" }} evaluations failed within $events. Nomad
     tried each evaluation several times. The affected jobs are not placed until an evaluation succeeds.

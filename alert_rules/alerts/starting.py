@@ -111,9 +111,9 @@ DRIVER = AlertSpec(
     severity=Severity.WARNING,
     summary=f"The {{{{ $labels.driver }}}} driver is unhealthy on Nomad client {{{{ $labels.client }}}} {_PLACE}.",
     description="""
-    Check the driver's daemon on the client. The driver reports: {{ $labels.reason }}. Nomad does not place tasks on
-    this client if they need the driver. `nomad node status -verbose {{ $labels.node_id }}` shows the client's drivers
-    and events.
+    Check the driver's daemon on the client. The driver reports: {{ $labels.reason }}. If a task needs this driver,
+    Nomad does not place the task on this client. `nomad node status -verbose {{ $labels.node_id }}` shows the client's
+    drivers and events.
     """,
     dashboard=CLIENTS,
     panels=("Running allocations by client", On(JOBS, "Blocked placements")),
@@ -147,8 +147,9 @@ VAULT = AlertSpec(
     severity=Severity.WARNING,
     summary=f"Several Nomad jobs cannot get their secrets from Vault {_PLACE}.",
     description="""
-    Run `vault status`, and check that the Nomad clients can reach Vault. Tasks of {{ $value }} jobs cannot log in to
-    Vault or read a secret (alert threshold: $jobs). These tasks do not start. The runbook lists all affected jobs.
+    Run `vault status`, and check that the Nomad clients can reach Vault. In {{ $value }} jobs, tasks cannot log in to
+    Vault or cannot read a secret (alert threshold: $jobs). These tasks cannot start. The runbook lists all affected
+    jobs.
     """
     + SECRETLESS_JOBS,
     dashboard=JOBS,
@@ -178,7 +179,7 @@ TEST_JOB = AlertSpec(
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
-    summary=f"Outrider's test job is failing or stuck on Nomad {_PLACE}.",
+    summary=f"Outrider's Nomad test job is failing or stuck {_PLACE}.",
     description=f"""
     Look for "the test job failed" in the log of `outrider serve`. {_FAILED_STEP} Other jobs may fail in the same
     way.
@@ -205,7 +206,7 @@ TEST_JOB_DENIED = AlertSpec(
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
-    summary=f"Nomad does not allow Outrider's token to run the test job in namespace {{{{ $labels.namespace }}}} {_PLACE}.",
+    summary=f"Outrider's Nomad token is not allowed to run the test job in namespace {{{{ $labels.namespace }}}} {_PLACE}.",
     description="""
     Run `outrider build`, then `nomad acl policy apply -description Outrider outrider generated/policy.hcl`. The token
     of `outrider serve` needs the capability `submit-job` in this namespace. Without that capability, the test job

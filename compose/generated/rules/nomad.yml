@@ -441,10 +441,10 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.
-      description: Compare `nomad operator raft list-peers` on each server. {{ $value }} servers are acting as leader at the
-        same time. This has lasted longer than a normal failover. Either two clusters were bootstrapped instead of one, or
-        an old leader has not stepped down. Both leaders accept changes, and one leader's changes will be lost. `outrider
-        why` shows an overview of the cluster's problems.
+      description: Run `nomad operator raft list-peers` on each server, and compare the output. Currently, {{ $value }} servers
+        are acting as leader at the same time. This has lasted longer than a normal failover. Either the servers have formed
+        two separate clusters, or an old leader has not stepped down. Both leaders accept changes, and one leader's changes
+        will be lost. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTwoLeaders.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -504,15 +504,16 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: The drain of {{ with $labels.client }}client {{ . }}{{ else }}a client{{ end }} of Nomad cluster {{ $labels.cluster
-        }} does not finish in region {{ $labels.region }}.
-      description: 'Check why the remaining allocations do not move. The drain has taken longer than 1h. {{ if $labels.client
-        }}Allocations left on the client{{ else }}Draining clients{{ end }}: {{ $value }}. {{ range query (printf "topk(1,
-        outrider_drain_allocations{cluster=%q, region=%q, client=%q, allocations!=''''})" $labels.cluster $labels.region $labels.client)
-        }}The remaining allocations are {{ .Labels.allocations | reReplaceAll "[`\\pC]" "?" }}. `nomad node status {{ if match
-        "^-" .Labels.node_id }}-- {{ end }}{{ template "word" .Labels.node_id }}` shows their status.{{ end }} `outrider why`
-        shows an overview of the cluster''s problems.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" .
-        | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      summary: The drain of {{ with $labels.client }}Nomad client {{ . }}{{ else }}a Nomad client{{ end }} is stuck (cluster
+        {{ $labels.cluster }}, region {{ $labels.region }}).
+      description: 'Check why the remaining allocations are not moving to other clients. The drain has taken longer than 1h.
+        {{ if $labels.client }}Allocations left on the client{{ else }}Draining clients{{ end }}: {{ $value }}. {{ range query
+        (printf "topk(1, outrider_drain_allocations{cluster=%q, region=%q, client=%q, allocations!=''''})" $labels.cluster
+        $labels.region $labels.client) }}The remaining allocations are {{ .Labels.allocations | reReplaceAll "[`\\pC]" "?"
+        }}. `nomad node status {{ if match "^-" .Labels.node_id }}-- {{ end }}{{ template "word" .Labels.node_id }}` shows
+        their status.{{ end }} `outrider why` shows an overview of the cluster''s problems.{{ define "word" }}{{ if match
+        "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0"
+        . }}{{ end }}{{ end }}'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadDrainStuck.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -639,7 +640,7 @@ groups:
         > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Zone {{ $labels.datacenter }} of Nomad cluster {{ $labels.cluster }} is down in region {{ $labels.region }}.
-      description: Check the power and network of this zone, or your provider's status page. All {{ $value }} servers and
+      description: Check your provider's status page, or check the zone's power and network. All {{ $value }} servers and
         clients in the zone are unreachable. Nomad reschedules their allocations in the other zones if there is capacity.
         If another server fails, the cluster may lose its quorum. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadZoneDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
@@ -822,15 +823,15 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadHeartbeatsMissed'', cluster=%q,
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Clients of Nomad cluster {{ $labels.cluster }} are running but have missed heartbeats in region {{ $labels.region
-        }}.
-      description: 'Check the network between clients and servers, and the load on the clients. The servers marked some clients
-        as down, although Prometheus saw no outage of those clients. Nomad reschedules their allocations, so two copies of
-        an allocation may be running. Missed heartbeats within 5m: {{ $value }}. On the leader, `journalctl -u nomad | grep
-        ''node TTL expired''` shows the IDs of the clients. {{ range query (printf "topk(5, group by (client) (max_over_time(outrider_verdict_client_down{cluster=%q,
-        region=%q}[5m]) == 1 and on (node_id) nomad_client_allocations_running{cluster=%q, region=%q}))" $labels.cluster $labels.region
-        $labels.cluster $labels.region) }}Nomad marked client {{ .Labels.client | reReplaceAll "[`\\pC]" "?" }} as down. {{
-        end }} `outrider why` shows an overview of the cluster''s problems.'
+      summary: Some Nomad clients are running but have missed heartbeats (cluster {{ $labels.cluster }}, region {{ $labels.region
+        }}).
+      description: 'Check the network between clients and servers. Also check the load on the clients. The servers marked
+        some clients as down, although Prometheus did not see those clients go down. Nomad reschedules their allocations,
+        so two copies of an allocation may be running. Missed heartbeats within 5m: {{ $value }}. On the leader, `journalctl
+        -u nomad | grep ''node TTL expired''` shows the IDs of the clients. {{ range query (printf "topk(5, group by (client)
+        (max_over_time(outrider_verdict_client_down{cluster=%q, region=%q}[5m]) == 1 and on (node_id) nomad_client_allocations_running{cluster=%q,
+        region=%q}))" $labels.cluster $labels.region $labels.cluster $labels.region) }}Nomad marked client {{ .Labels.client
+        | reReplaceAll "[`\\pC]" "?" }} as down. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsMissed.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -845,12 +846,12 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: Nomad cluster {{ $labels.cluster }} has too many clients for its heartbeat limit in region {{ $labels.region
-        }}.
-      description: Raise `max_heartbeats_per_second` on the servers. Nomad takes longer to detect a lost client, because the
-        heartbeat interval is {{ $value | printf "%.0f" }} s. Nomad lengthens the interval so that the servers receive at
-        most 50 heartbeats per second. The interval has been above 1m for longer than 10m. `outrider why` shows an overview
-        of the cluster's problems.
+      summary: Nomad has too many clients for its heartbeat rate limit (cluster {{ $labels.cluster }}, region {{ $labels.region
+        }}).
+      description: Raise `max_heartbeats_per_second` on the servers. The servers are limited to 50 heartbeats per second.
+        To stay within that limit, Nomad has raised the heartbeat interval to {{ $value | printf "%.0f" }} s. As a result,
+        Nomad takes longer to detect a lost client. The interval has been above 1m for longer than 10m. `outrider why` shows
+        an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsStretched.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1108,8 +1109,8 @@ groups:
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.
       description: 'Bring the dead servers back. If you shut them down on purpose, lower `expected_servers` instead. Autopilot
-        has removed the dead servers from the cluster, so the cluster tolerates fewer failures. Servers now needed for a quorum:
-        {{ $value }}. `outrider why` shows an overview of the cluster''s problems.'
+        has removed the dead servers from the cluster, so the cluster tolerates fewer failures. Number of servers that a quorum
+        now requires: {{ $value }}. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClusterShrunk.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1191,9 +1192,9 @@ groups:
       severity: warning
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has more servers than expected in region {{ $labels.region }}.
-      description: Raise `expected_servers` in outrider.yaml and run `outrider build`. {{ $value }} servers are up, more than
-        `expected_servers` specifies. The extra servers have been up for longer than 10m. While `expected_servers` is too
-        low, the quorum alerts fire too late. `outrider why` shows an overview of the cluster's problems.
+      description: Raise `expected_servers` in outrider.yaml and run `outrider build`. The region has {{ $value }} running
+        servers, but `expected_servers` is set to a lower number. The extra servers have been up for longer than 10m. Until
+        you raise the setting, the quorum alerts will fire too late. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadExpectedServersOutdated.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -1212,11 +1213,11 @@ groups:
     labels:
       severity: info
     annotations:
-      summary: Nomad cluster {{ $labels.cluster }} is configured for an even or excessive number of servers in region {{ $labels.region
-        }}.
-      description: Run three or five servers. Region {{ $labels.region }} is configured for {{ $value }} servers. An even
-        number of servers does not improve fault tolerance. For example, four servers tolerate only one failure, the same
-        as three servers. With more than 7 servers, writes are slower. `outrider why` shows an overview of the cluster's problems.
+      summary: Nomad is configured for an even number of servers, or for too many (cluster {{ $labels.cluster }}, region {{
+        $labels.region }}).
+      description: 'Run three or five servers. Region {{ $labels.region }} is configured for {{ $value }} servers. An even
+        number wastes a server: four servers tolerate only one failure, and so do three. With more than 7 servers, writes
+        are slower. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerCountUnwise.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -1309,7 +1310,7 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadServerUnhealthy'', cluster=%q,
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: A server of Nomad cluster {{ $labels.cluster }} is unhealthy or has no vote in region {{ $labels.region }}.
+      summary: A Nomad server is unhealthy or is not a voter (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: 'Run `nomad operator api /v1/operator/autopilot/health` to find the server. That server answers too slowly,
         lags behind or is not a voter. The region tolerates fewer failures than it should. Failures tolerated: {{ $value }}.
         {{ range query (printf "outrider:server_up{cluster=%q, region=%q} unless outrider:leader_heard{cluster=%q, region=%q}"
@@ -1438,9 +1439,9 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} keeps changing its leader in region {{ $labels.region }}.
-      description: Look for slow disks, a busy host or packet loss between the servers. There were {{ $value }} leader elections
-        within 10m. That is too many to be explained by a rolling restart. Each election stops writes and scheduling for a
-        few seconds. `outrider why` shows an overview of the cluster's problems.
+      description: Check the servers for slow disks, high load and packet loss. There were {{ $value }} leader elections within
+        10m. A rolling restart would not cause that many. Each election stops writes and scheduling for a few seconds. `outrider
+        why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadLeaderFlapping.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-review?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1516,10 +1517,10 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadRaftSaturated'', cluster=%q,
         region=%q, instance=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: A Raft thread of Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is saturated.
-      description: 'Give this server a faster disk or more CPU, or reduce the writes in region {{ $labels.region }}. The thread
-        was busy for {{ $value | humanizePercentage }} of the last 1m (alert threshold: 80 %). Raft commits are slow. Heartbeats
-        and elections may soon be delayed too. `outrider why` shows an overview of the cluster''s problems.'
+      summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} has a saturated Raft thread.
+      description: 'Give this server a faster disk or more CPU, or reduce the writes in region {{ $labels.region }}. In the
+        last 1m, the thread was busy {{ $value | humanizePercentage }} of the time (alert threshold: 80 %). Raft commits are
+        slow. Heartbeats and elections may soon be delayed too. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadRaftSaturated.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1550,7 +1551,7 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadCommitSlow'', cluster=%q,
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Raft commits of Nomad cluster {{ $labels.cluster }} are slow in region {{ $labels.region }}.
+      summary: Nomad cluster {{ $labels.cluster }} has slow Raft commits in region {{ $labels.region }}.
       description: 'Check the disks of the leader and the followers. A slow disk is the usual cause. A commit takes {{ $value
         | printf "%.0f" }} ms on average (alert threshold: 100 ms). Every change to the cluster has to wait for a commit.
         `outrider why` shows an overview of the cluster''s problems.'
@@ -1602,10 +1603,10 @@ groups:
         region=%q, instance=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is not taking snapshots of its Raft log.
-      description: Check the server's log for snapshot errors. Also check its free disk space. The server's Raft log in region
-        {{ $labels.region }} has grown by {{ $value | printf "%.0f" }} entries without a snapshot. The growing Raft log fills
-        the disk. After a restart, the server has to replay the whole log. `outrider why` shows an overview of the cluster's
-        problems.
+      description: Check the server's log for snapshot errors. Also check its free disk space. This server in region {{ $labels.region
+        }} has written {{ $value | printf "%.0f" }} Raft entries without taking a snapshot. If this continues, the Raft log
+        will fill the disk. After a restart, the server has to replay the whole log. `outrider why` shows an overview of the
+        cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadRaftLogGrowing.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1643,11 +1644,11 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadFollowersSlow'', cluster=%q,
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Followers in Nomad cluster {{ $labels.cluster }} answer their leader slowly in region {{ $labels.region }}.
-      description: 'Check the network between the servers and the load on their hosts. The time since the leader''s last contact
-        with a follower averages {{ $value | printf "%.0f" }} ms (alert threshold: 250 ms). If this time reaches 500 ms, the
-        leader steps down. `nomad operator api /v1/operator/autopilot/health` shows the Raft ID and the last contact of each
-        follower. {{ range query (printf "topk(1, max by (peer_id) (rate(nomad_raft_replication_heartbeat_sum{cluster=%q,
+      summary: Nomad followers are slow to answer their leader (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
+      description: 'Check the network between the servers. Also check the load on their hosts. On average, the leader goes
+        {{ $value | printf "%.0f" }} ms without an answer from a follower (alert threshold: 250 ms). The leader steps down
+        if it cannot reach a majority of servers for 500 ms. `nomad operator api /v1/operator/autopilot/health` shows the
+        Raft ID and the last contact of each follower. {{ range query (printf "topk(1, max by (peer_id) (rate(nomad_raft_replication_heartbeat_sum{cluster=%q,
         region=%q}[5m]) / rate(nomad_raft_replication_heartbeat_count{cluster=%q, region=%q}[5m]) > 0)) * on (peer_id) group_left
         (member) topk by (peer_id) (1, outrider_autopilot_member{cluster=%q, region=%q}) or on () topk(1, max by (peer_id)
         (rate(nomad_raft_replication_heartbeat_sum{cluster=%q, region=%q}[5m]) / rate(nomad_raft_replication_heartbeat_count{cluster=%q,
@@ -1695,8 +1696,8 @@ groups:
     annotations:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} lags behind its leader.
       description: 'Check this server''s disk and its network connection to the leader. The server is {{ $value | printf "%.0f"
-        }} Raft entries behind in region {{ $labels.region }} (alert threshold: 1000) and is not catching up. The server''s
-        schedulers work with stale state. `outrider why` shows an overview of the cluster''s problems.'
+        }} Raft entries behind the leader of region {{ $labels.region }} (alert threshold: 1000). The server is not catching
+        up, so its schedulers are using outdated data. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadFollowerLagging.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1800,10 +1801,11 @@ groups:
       summary: The {{ $labels.driver }} driver is unhealthy on Nomad client {{ $labels.client }} (cluster {{ $labels.cluster
         }}, region {{ $labels.region }}).
       description: 'Check the driver''s daemon on the client. The driver reports: {{ $labels.reason | reReplaceAll "[`\\pC]"
-        "?" }}. Nomad does not place tasks on this client if they need the driver. `nomad node status -verbose {{ if match
-        "^-" $labels.node_id }}-- {{ end }}{{ template "word" $labels.node_id }}` shows the client''s drivers and events.
-        `outrider why` shows an overview of the cluster''s problems.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
-        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        "?" }}. If a task needs this driver, Nomad does not place the task on this client. `nomad node status -verbose {{
+        if match "^-" $labels.node_id }}-- {{ end }}{{ template "word" $labels.node_id }}` shows the client''s drivers and
+        events. `outrider why` shows an overview of the cluster''s problems.{{ define "word" }}{{ if match "[`\\pC\\pZ]" .
+        }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
+        end }}'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadDriverUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1826,11 +1828,12 @@ groups:
     annotations:
       summary: Several Nomad jobs cannot get their secrets from Vault (cluster {{ $labels.cluster }}, region {{ $labels.region
         }}).
-      description: 'Run `vault status`, and check that the Nomad clients can reach Vault. Tasks of {{ $value }} jobs cannot
-        log in to Vault or read a secret (alert threshold: 3). These tasks do not start. The runbook lists all affected jobs.
-        {{ range query (printf "topk(5, group by (namespace, exported_job) (outrider_job_without_secrets{cluster=%q, region=%q}))"
-        $labels.cluster $labels.region) }}Job {{ .Labels.exported_job | reReplaceAll "[`\\pC]" "?" }} in namespace {{ .Labels.namespace
-        | reReplaceAll "[`\\pC]" "?" }} is affected. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Run `vault status`, and check that the Nomad clients can reach Vault. In {{ $value }} jobs, tasks cannot
+        log in to Vault or cannot read a secret (alert threshold: 3). These tasks cannot start. The runbook lists all affected
+        jobs. {{ range query (printf "topk(5, group by (namespace, exported_job) (outrider_job_without_secrets{cluster=%q,
+        region=%q}))" $labels.cluster $labels.region) }}Job {{ .Labels.exported_job | reReplaceAll "[`\\pC]" "?" }} in namespace
+        {{ .Labels.namespace | reReplaceAll "[`\\pC]" "?" }} is affected. {{ end }} `outrider why` shows an overview of the
+        cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadVaultSecretsUnavailable.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1848,7 +1851,7 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadTestJobFailing'', cluster=%q,
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Outrider's test job is failing or stuck on Nomad (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
+      summary: Outrider's Nomad test job is failing or stuck (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: Look for "the test job failed" in the log of `outrider serve`. {{ if eq $value 1.0 }}An API request for
         the job failed or got no response.{{ end }}{{ if eq $value 2.0 }}The scheduler finds no client for the job.{{ end
         }}{{ if eq $value 3.0 }}Nomad accepts the job, but creates no allocation.{{ end }}{{ if eq $value 4.0 }}Nomad places
@@ -2003,7 +2006,7 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} keeps rejecting plans for client {{ $labels.node_id }}.
       description: 'Drain client {{ $labels.node_id | reReplaceAll "[`\\pC]" "?" }} in region {{ $labels.region }}, and see
         whether the rejections stop. The leader rejected {{ $value | printf "%.0f" }} plans for this client within 10m (alert
-        threshold: 15). Allocations for this client are placed late or not at all. `outrider why` shows an overview of the
+        threshold: 15). Nomad places allocations on this client late or not at all. `outrider why` shows an overview of the
         cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadPlanRejections.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}
@@ -2062,7 +2065,7 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadEvaluationsStuck'', cluster=%q,
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Evaluations of Nomad cluster {{ $labels.cluster }} do not finish in region {{ $labels.region }}.
+      summary: Evaluations are stuck in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
       description: 'Check the servers'' logs for scheduler workers that are stuck. A worker can hang while it processes an
         evaluation, or while it waits for the plan queue or for Raft. No evaluation has finished for 2m, so Nomad is not placing
         new allocations. Evaluations in progress: {{ $value }}. `outrider why` shows an overview of the cluster''s problems.'
@@ -2104,9 +2107,9 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Evaluations are piling up in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
-      description: 'Look for a flood of job registrations, jobs in a crash loop, and slow schedulers. {{ $value }} evaluations
-        are waiting for a worker (alert threshold: 100). Nomad is slow to start, stop and replace allocations. `outrider why`
-        shows an overview of the cluster''s problems.'
+      description: 'Check whether many jobs are being submitted, jobs keep crashing, or the schedulers are slow. {{ $value
+        }} evaluations are waiting for a worker (alert threshold: 100). Nomad is slow to start, stop and replace allocations.
+        `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationBacklog.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2198,7 +2201,7 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadEvaluationsFailing'', cluster=%q,
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Evaluations of Nomad cluster {{ $labels.cluster }} fail in region {{ $labels.region }}.
+      summary: Evaluations are failing in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
       description: Check the servers' logs for scheduler errors. {{ $value | printf "%.0f" }} evaluations failed within 10m.
         Nomad tried each evaluation several times. The affected jobs are not placed until an evaluation succeeds. `outrider
         why` shows an overview of the cluster's problems.
@@ -2255,9 +2258,9 @@ groups:
     annotations:
       summary: Region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} is cut off from the other regions.
       description: 'Check ports 4647 and 4648 between the regions. This region''s servers cannot reach the other regions through
-        gossip (live members: {{ $value }}). At least one other region is running. Each region still runs and accepts jobs.
-        Requests between regions fail, and ACL changes are not replicated. `outrider why` shows an overview of the cluster''s
-        problems.'
+        gossip, although at least one other region is running. Live gossip members that this region sees: {{ $value }}. Each
+        region still runs and accepts jobs. Requests between regions fail, and ACL changes are not replicated. `outrider why`
+        shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadRegionCutOff.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2286,8 +2289,8 @@ groups:
     annotations:
       summary: ACL replication to region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} has stalled.
       description: Read the error in the leader's log. Then check `acl.replication_token`, and check that port 4647 is reachable.
-        The leader last reached the authoritative region {{ $value | humanizeDuration }} ago. Tokens revoked in the authoritative
-        region since then still work in this region. `outrider why` shows an overview of the cluster's problems.
+        The leader has not reached the authoritative region for {{ $value | humanizeDuration }}. If a token was revoked during
+        that time, it still works in this region. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadAclReplicationStalled.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -2307,8 +2310,8 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadConsulSyncFailing'', cluster=%q,
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Agents of Nomad cluster {{ $labels.cluster }} cannot update Consul in region {{ $labels.region }}.
-      description: 'Check Nomad''s Consul token and the Consul agents on the Nomad hosts. Nomad keeps failing to register
+      summary: Nomad agents cannot update Consul (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
+      description: 'Check Nomad''s Consul token. Also check the Consul agent on each Nomad host. Nomad keeps failing to register
         or deregister services. Tasks keep running, but Consul''s catalog may be out of date. Deployments stall while they
         wait for Consul health checks. Agents affected: {{ $value }}. {{ range query (printf "topk(5, changes(nomad_client_consul_sync_failure{cluster=%q,
         region=%q}[1m]) > 0)" $labels.cluster $labels.region) }}Agent {{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }}
@@ -2391,13 +2394,14 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadMemberFlapping'', cluster=%q,
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Servers of Nomad cluster {{ $labels.cluster }} keep failing and coming back in region {{ $labels.region }}.
+      summary: Nomad servers keep dropping out of gossip and coming back (cluster {{ $labels.cluster }}, region {{ $labels.region
+        }}).
       description: Look for UDP packet loss between the servers. Also check whether a server's host freezes from time to time.
-        A server dropped out of gossip and came back {{ $value | printf "%.0f" }} times within 10m. Prometheus scraped the
-        servers successfully during that time. On any server, `journalctl -u nomad | grep EventMemberFailed` names the server
-        that dropped out. {{ range query (printf "group by (member) (last_over_time(outrider_autopilot_member{cluster=%q,
-        region=%q, state='failed'}[10m]))" $labels.cluster $labels.region) }}Gossip marked server {{ .Labels.member | reReplaceAll
-        "[`\\pC]" "?" }} as failed. {{ end }} `outrider why` shows an overview of the cluster's problems.
+        A server dropped out of gossip and came back {{ $value | printf "%.0f" }} times within 10m. Prometheus saw no server
+        outage that would explain this. On any server, `journalctl -u nomad | grep EventMemberFailed` names the server that
+        dropped out. {{ range query (printf "group by (member) (last_over_time(outrider_autopilot_member{cluster=%q, region=%q,
+        state='failed'}[10m]))" $labels.cluster $labels.region) }}Gossip marked server {{ .Labels.member | reReplaceAll "[`\\pC]"
+        "?" }} as failed. {{ end }} `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMemberFlapping.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2488,12 +2492,12 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadMemberFailed'', cluster=%q,
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Gossip marks a running server of Nomad cluster {{ $labels.cluster }} as failed in region {{ $labels.region
-        }}.
-      description: 'Check that TCP and UDP port 4648 is open between the servers. Prometheus reaches every server, but gossip
-        between the servers fails. Autopilot will remove the server that gossip has marked as failed. Gossip failures within
-        10m: {{ $value | printf "%.0f" }}. `nomad server members` names the failed server. {{ range query (printf "group by
-        (member) (last_over_time(outrider_autopilot_member{cluster=%q, region=%q, state=''failed''}[10m]))" $labels.cluster
+      summary: A Nomad server is running, but gossip has marked it as failed (cluster {{ $labels.cluster }}, region {{ $labels.region
+        }}).
+      description: 'Check that port 4648 is open between the servers, for both TCP and UDP. Prometheus reaches every server,
+        but gossip between the servers fails. Autopilot will remove the server that gossip has marked as failed. Gossip failures
+        within 10m: {{ $value | printf "%.0f" }}. `nomad server members` names the failed server. {{ range query (printf "group
+        by (member) (last_over_time(outrider_autopilot_member{cluster=%q, region=%q, state=''failed''}[10m]))" $labels.cluster
         $labels.region) }}Gossip marked server {{ .Labels.member | reReplaceAll "[`\\pC]" "?" }} as failed. {{ end }}{{ range
         query (printf "sort(max by (instance) (last_over_time(nomad_memberlist_node_instances{cluster=%q, region=%q, node_state=''alive''}[3m])))"
         $labels.cluster $labels.region) }}Live members seen by {{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }}: {{ .Value
@@ -2543,12 +2547,13 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: Servers of Nomad cluster {{ $labels.cluster }} see different gossip members in region {{ $labels.region }}.
-      description: 'Compare the output of `nomad server members` on all servers. Where the lists differ, check port 4648 between
-        those servers. The servers have disagreed about the number of live members for longer than 10m (difference: {{ $value
-        }}). {{ range query (printf "sort(max by (instance) (last_over_time(nomad_memberlist_node_instances{cluster=%q, region=%q,
-        node_state=''alive''}[3m])))" $labels.cluster $labels.region) }}Live members seen by {{ .Labels.instance | reReplaceAll
-        "[`\\pC]" "?" }}: {{ .Value }}. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
+      summary: Nomad servers disagree about which gossip members are alive (cluster {{ $labels.cluster }}, region {{ $labels.region
+        }}).
+      description: 'Compare the output of `nomad server members` on all servers. If two servers show different lists, check
+        port 4648 between them. The servers have disagreed about the number of live members for longer than 10m. Their counts
+        differ by {{ $value }}. {{ range query (printf "sort(max by (instance) (last_over_time(nomad_memberlist_node_instances{cluster=%q,
+        region=%q, node_state=''alive''}[3m])))" $labels.cluster $labels.region) }}Live members seen by {{ .Labels.instance
+        | reReplaceAll "[`\\pC]" "?" }}: {{ .Value }}. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMembersDisagree.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2580,11 +2585,11 @@ groups:
         region=%q, instance=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance $labels.exported_job)
         }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Scrapes of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} are slow.
-      description: Drop unneeded metrics with Nomad's `prefix_filter` setting, or scrape less often. A leader exports ten
-        series for each job. Scrapes of this agent in region {{ $labels.region }} take {{ $value | printf "%.1f" }} s, more
-        than 50 % of the scrape interval. If a scrape times out, Prometheus reports the agent as down. `outrider why` shows
-        an overview of the cluster's problems.
+      summary: Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is slow to answer scrapes.
+      description: Drop unneeded metrics with Nomad's `prefix_filter` setting, or scrape less often. Prometheus needs {{ $value
+        | printf "%.1f" }} s to scrape this agent in region {{ $labels.region }}. That is more than 50 % of the scrape interval.
+        A leader can be slow if there are many jobs, because it exports ten series per job. If a scrape times out, Prometheus
+        reports the agent as down. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadScrapeSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2628,10 +2633,10 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadMetricsFrozen'', cluster=%q,
         region=%q, instance=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Metrics of Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} do not change.
-      description: Look for a proxy or cache in front of this server, or restart its agent. Scrapes in region {{ $labels.region
-        }} succeed (`up` is {{ $value }}), but always return the same values. Alerts about this server cannot fire. `outrider
-        why` shows an overview of the cluster's problems.
+      summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} reports frozen metrics.
+      description: Look for a proxy or cache in front of this server, or restart its agent. Prometheus can scrape this server
+        in region {{ $labels.region }} (`up` is {{ $value }}), but every scrape returns the same values. Alerts about this
+        server cannot fire. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMetricsFrozen.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2673,11 +2678,11 @@ groups:
         cluster=%q, region=%q, instance=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end
         }}'
     annotations:
-      summary: A certificate of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is about to expire.
+      summary: Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} has a certificate that is about to expire.
       description: Renew this agent's certificate or its CA certificate now, and reload the agent. The certificate expires
-        in {{ $value | humanizeDuration }}. A negative time means that it has already expired. Servers with expired certificates
-        cannot connect to each other, so region {{ $labels.region }} can lose its quorum. `outrider why` shows an overview
-        of the cluster's problems.
+        in {{ $value | humanizeDuration }}. If that time is negative, the certificate has already expired. Servers with expired
+        certificates cannot connect to each other, so region {{ $labels.region }} can lose its quorum. `outrider why` shows
+        an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCertificateAlmostExpired.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2708,10 +2713,10 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadCertificateExpiring'', cluster=%q,
         region=%q, instance=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: A certificate of Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} expires soon.
+      summary: Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} has a certificate that expires soon.
       description: Renew this agent's certificate or its CA certificate, and reload the agent. The certificate expires in
-        {{ $value | humanizeDuration }}. Once it has expired, TLS connections to this agent in region {{ $labels.region }}
-        fail. `outrider why` shows an overview of the cluster's problems.
+        {{ $value | humanizeDuration }}. After that, TLS connections to this agent in region {{ $labels.region }} will fail.
+        `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCertificateExpiring.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2802,12 +2807,12 @@ groups:
         region=%q, instance=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance $labels.exported_job)
         }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is running out of memory in region {{
-        $labels.region }}.
+      summary: Nomad server {{ $labels.instance }} is running out of memory (cluster {{ $labels.cluster }}, region {{ $labels.region
+        }}).
       description: 'Run `free -m` on this server. The agent uses {{ $value | humanizePercentage }} of its memory limit (alert
-        threshold: 90 %). If the agent sets `GOMEMLIMIT`, that value is the limit. Otherwise the limit is 8 GiB, as set in
-        outrider.yaml. All servers hold the same state, so they can run out of memory together. `outrider why` shows an overview
-        of the cluster''s problems.'
+        threshold: 90 %). If `GOMEMLIMIT` is set for the agent, the alert uses that value as the limit. Otherwise the alert
+        assumes 8 GiB. You can change that number in outrider.yaml. All servers hold the same state, so they can run out of
+        memory together. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerMemoryLow.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2834,7 +2839,7 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''OutriderTestJobDenied'', cluster=%q,
         region=%q, namespace=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Nomad does not allow Outrider's token to run the test job in namespace {{ $labels.namespace }} (cluster {{
+      summary: Outrider's Nomad token is not allowed to run the test job in namespace {{ $labels.namespace }} (cluster {{
         $labels.cluster }}, region {{ $labels.region }}).
       description: Run `outrider build`, then `nomad acl policy apply -description Outrider outrider generated/policy.hcl`.
         The token of `outrider serve` needs the capability `submit-job` in this namespace. Without that capability, the test
@@ -2861,9 +2866,10 @@ groups:
         }}{{ .Value }}{{ end }}'
     annotations:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is down.
-      description: Start the exporter. Prometheus cannot scrape the exporter, or no longer lists it as a target (`up` is {{
-        $value }}). Without a working exporter, you are not paged when a job in region {{ $labels.region }} goes down. Job
-        alerts that are already firing do not resolve. `outrider why` shows an overview of the cluster's problems.
+      description: Start the exporter. Either Prometheus cannot scrape the exporter (`up` is {{ $value }}), or the exporter
+        is missing from Prometheus's targets. Without a working exporter, you are not paged when a job in region {{ $labels.region
+        }} goes down. Job alerts that are already firing do not resolve. `outrider why` shows an overview of the cluster's
+        problems.
       runbook_url: runbooks/OutriderExporterDown.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=256574
@@ -2969,9 +2975,9 @@ groups:
     annotations:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} monitors only some namespaces.
       description: 'Give the exporter a token that has the policy from generated/policy.hcl. Namespaces that the current token
-        can read: {{ $value }}. Jobs in the other namespaces of region {{ $labels.region }} get no alerts. If this is intended,
-        set `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml. `outrider why` shows an overview of the
-        cluster''s problems.'
+        can read: {{ $value }}. No alerts fire for jobs in the other namespaces of region {{ $labels.region }}. If this is
+        intended, set `rules.OutriderNamespacesUnwatched.enabled` to `false` in outrider.yaml. `outrider why` shows an overview
+        of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderNamespacesUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2998,11 +3004,11 @@ groups:
         region=%q, instance=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} has a token with too few permissions.
-      description: 'Give the exporter a token that has the policy from generated/policy.hcl. Nomad denies access to {{ $value
-        }} of the exporter''s data sources. {{ range query (printf "outrider_exporter_source_denied{cluster=%q, region=%q,
-        instance=%q} == 1" $labels.cluster $labels.region $labels.instance) }}Denied: {{ .Labels.source | reReplaceAll "[`\\pC]"
-        "?" }}. {{ end }} Alerts that depend on the denied data fire late or not at all. `outrider why` shows an overview
-        of the cluster''s problems.'
+      description: 'Give the exporter a token that has the policy from generated/policy.hcl. The current token cannot read
+        {{ $value }} of the exporter''s data sources. {{ range query (printf "outrider_exporter_source_denied{cluster=%q,
+        region=%q, instance=%q} == 1" $labels.cluster $labels.region $labels.instance) }}Denied: {{ .Labels.source | reReplaceAll
+        "[`\\pC]" "?" }}. {{ end }} Alerts that depend on the denied data fire late or not at all. `outrider why` shows an
+        overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderExporterDenied.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -3031,9 +3037,9 @@ groups:
     annotations:
       summary: The discovery service {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} cannot list the agents
         of region {{ $labels.region }}.
-      description: Read the log of `outrider serve`, and check its Nomad token. Either the discovery service is down, or no
-        Nomad server has answered it for more than 1m. Prometheus keeps scraping the known agents, but does not discover new
-        clients. `outrider why` shows an overview of the cluster's problems.
+      description: Read the log of `outrider serve`, and check its Nomad token. Either the discovery service is down, or it
+        has had no answer from any Nomad server for more than 1m. Prometheus keeps scraping the known agents, but does not
+        discover new clients. `outrider why` shows an overview of the cluster's problems.
       runbook_url: runbooks/OutriderDiscoveryStale.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
         | urlquery }}&viewPanel=256574
@@ -3050,9 +3056,9 @@ groups:
         region=%q, instance=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} cannot save the history of job failures.
-      description: Check the disk and the log of `outrider serve`. The reason is "{{ $labels.reason | reReplaceAll "[`\\pC]"
-        "?" }}". Alerts are not affected. However, `outrider why` may be unable to explain a failure once Nomad has garbage-collected
-        the allocation. `outrider why` shows an overview of the cluster's problems.
+      description: Check the disk and the log of `outrider serve`. The exporter reports the problem as "{{ $labels.reason
+        | reReplaceAll "[`\\pC]" "?" }}". Alerts are not affected. After Nomad garbage-collects a failed allocation, `outrider
+        why` may be unable to explain the failure. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderHistoryFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -3126,7 +3132,7 @@ groups:
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter can currently read the jobs of this region, so this alert may be out
         of date. The alert keeps firing until an exporter can read the job again.{{ else }}An allocation failed {{ $value
-        }} times in a row, counting both restarts and reschedules. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
+        }} times in a row. That count includes restarts and reschedules. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
         region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
         $labels.task_group) }}Last failure of task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll
         "[`\\pC]" "?" }}.{{ end }} {{ range query (printf "topk(1, outrider_job_deployment_seconds{cluster=%q, region=%q,
@@ -3190,10 +3196,10 @@ groups:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} ran out of memory (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter can currently read the jobs of this region, so this alert may be out
-        of date. The alert keeps firing until an exporter can read the job again.{{ else }}The kernel killed at least {{ $value
-        }} of the group''s tasks in the last hour for reaching their memory limit. `outrider why -namespace {{ template "word"
-        $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}`
-        shows the likely cause. `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
+        of date. The alert keeps firing until an exporter can read the job again.{{ else }}In the last hour, at least {{ $value
+        }} of the group''s tasks reached the memory limit. The kernel killed those tasks. `outrider why -namespace {{ template
+        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` shows the likely cause. `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
         region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
         $labels.task_group) }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace
         }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the
@@ -3376,7 +3382,7 @@ groups:
         cluster=%q, region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace
         $labels.exported_job) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} does not start (namespace {{ $labels.namespace
+      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is not starting (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter can currently read the jobs of this region, so this alert may be out
         of date. The alert keeps firing until an exporter can read the job again.{{ else }}An allocation was placed {{ $value
@@ -3455,7 +3461,7 @@ groups:
         cluster=%q, region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace
         $labels.exported_job) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} runs too few allocations (namespace
+      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has too few running allocations (namespace
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter can currently read the jobs of this region, so this alert may be out
         of date. The alert keeps firing until an exporter can read the job again.{{ else }}Missing allocations: {{ $value
@@ -3646,8 +3652,8 @@ groups:
         region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
         }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} runs without a sidecar (namespace {{
-        $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
+      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has a sidecar that is down (namespace
+        {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ range query (printf "max by (task) (outrider_job_sidecars_down{cluster=%q, region=%q, namespace=%q,
         exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
         }}Sidecar {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }} is not running. {{ end }} The main tasks are still running.
@@ -3689,16 +3695,16 @@ groups:
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ range query (printf "max by (service) (outrider_job_service_failing{cluster=%q, region=%q, namespace=%q,
         exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }}The checks of service {{ .Labels.service | reReplaceAll "[`\\pC]" "?" }} fail on every allocation. {{ end }} The
-        checks have failed for 5m, and Outrider has never seen them pass. Allocations affected: {{ $value }}. `outrider why
-        -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
-        "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
-        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
-        $labels.task_group) }} -task {{ template "word" .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace
-        }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the
-        logs. Make sure that the health check uses the port and path that the task serves.{{ define "word" }}{{ if match "[`\\pC\\pZ]"
-        . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
-        end }}'
+        }}The health checks for service {{ .Labels.service | reReplaceAll "[`\\pC]" "?" }} are failing on every allocation.
+        {{ end }} The checks have failed for 5m, and Outrider has never seen them pass. Allocations affected: {{ $value }}.
+        `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end
+        }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ range query (printf
+        "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster
+        $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task {{ template "word" .Labels.task
+        }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{
+        end }}{{ template "word" $labels.exported_job }}` shows the logs. Make sure that the health check uses the right port
+        and path for the task.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
+        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobServiceFailing.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3722,8 +3728,8 @@ groups:
         cluster=%q, region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace
         $labels.exported_job) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has unknown allocations (namespace {{
-        $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
+      summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has allocations in an unknown state
+        (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: 'Allocations on disconnected clients: {{ $value }}. Nomad cannot tell whether these allocations are still
         running, so they do not trigger NomadJobDown. `outrider why -namespace {{ template "word" $labels.namespace }} {{
         if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause.
@@ -3857,16 +3863,16 @@ groups:
         region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
         }}{{ .Value }}{{ end }}'
     annotations:
-      summary: A run of Nomad job {{ $labels.exported_job }} takes far longer than usual (namespace {{ $labels.namespace }},
-        cluster {{ $labels.cluster }}, region {{ $labels.region }}).
+      summary: A run of Nomad job {{ $labels.exported_job }} is taking far longer than usual (namespace {{ $labels.namespace
+        }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter can currently read the jobs of this region, so this alert may be out
         of date. The alert keeps firing until an exporter can read the job again.{{ else }}This run has taken {{ $value |
-        humanizeDuration }} so far. That is more than 3 times as long as the slowest of the last ten successful runs. `outrider
-        why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
-        "word" $labels.exported_job }}` shows the likely cause. `nomad job status -namespace {{ template "word" $labels.namespace
-        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the runs.{{
-        end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else
-        }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        humanizeDuration }} so far. That is more than 3 times the usual duration. The alert uses the slowest of the last ten
+        successful runs as the usual duration. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match
+        "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad
+        job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{
+        template "word" $labels.exported_job }}` lists the runs.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
+        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobSlow.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -3888,7 +3894,7 @@ groups:
         region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
         }}{{ .Value }}{{ end }}'
     annotations:
-      summary: A run of Nomad job {{ $labels.exported_job }} does not start (namespace {{ $labels.namespace }}, cluster {{
+      summary: A run of Nomad job {{ $labels.exported_job }} has not started (namespace {{ $labels.namespace }}, cluster {{
         $labels.cluster }}, region {{ $labels.region }}).
       description: 'The run has waited for {{ $value | humanizeDuration }}. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q,
         region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
@@ -3922,14 +3928,14 @@ groups:
         region=%q, namespace=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
         }}{{ .Value }}{{ end }}'
     annotations:
-      summary: A run of Nomad job {{ $labels.exported_job }} blocks all later runs (namespace {{ $labels.namespace }}, cluster
-        {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: Nomad has skipped every launch for {{ $value | humanizeDuration }}. An earlier run has not finished, and
-        the job sets `prohibit_overlap`. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-"
-        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad job
-        status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
-        "word" $labels.exported_job }}` lists the runs.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" .
-        | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+      summary: A run of Nomad job {{ $labels.exported_job }} is blocking all later runs (namespace {{ $labels.namespace }},
+        cluster {{ $labels.cluster }}, region {{ $labels.region }}).
+      description: Nomad has skipped every scheduled run for the last {{ $value | humanizeDuration }}. An earlier run has
+        not finished, and the job sets `prohibit_overlap`. `outrider why -namespace {{ template "word" $labels.namespace }}
+        {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause.
+        `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{
+        end }}{{ template "word" $labels.exported_job }}` lists the runs.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{
+        printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadPeriodicJobBlocked.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -4067,13 +4073,13 @@ groups:
     labels:
       severity: warning
     annotations:
-      summary: Nomad cluster {{ $labels.cluster }} has too little spare capacity to tolerate a client failure in region {{
-        $labels.region }}.
+      summary: Nomad does not have enough spare capacity to lose a client (cluster {{ $labels.cluster }}, region {{ $labels.region
+        }}).
       description: Add a client{{ with $labels.node_pool }} to node pool {{ . | reReplaceAll "[`\\pC]" "?" }}{{ end }}, or
         lower the `resources` of jobs. If the largest client fails, the other clients will not have room for all of its allocations.
-        Some jobs would then stay down. Spare capacity has been too low for longer than 15m. The largest client has {{ $value
-        | printf "%.1f" }} times as much memory or CPU as is free on all clients together. `outrider why` shows an overview
-        of the cluster's problems.
+        Some jobs would then stay down. To tolerate that failure, you need {{ $value | printf "%.1f" }} times the memory or
+        CPU that is free now. Spare capacity has been too low for longer than 15m. `outrider why` shows an overview of the
+        cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadNoRoomForLostClient.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&node_pool={{ $labels.node_pool | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -4092,11 +4098,11 @@ groups:
         region=%q, instance=%q, disk=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance $labels.disk) }}{{ .Value
         }}{{ end }}'
     annotations:
-      summary: Disk {{ $labels.disk }} of {{ $labels.instance }} in Nomad cluster {{ $labels.cluster }} will be full within
-        four hours (region {{ $labels.region }}).
+      summary: Disk {{ $labels.disk }} on Nomad client {{ $labels.instance }} will be full within four hours (cluster {{ $labels.cluster
+        }}, region {{ $labels.region }}).
       description: Free up space on this disk. Look for large logs, old allocations and unused images. The disk is {{ $value
-        | printf "%.0f" }} % full. The forecast is based on the growth of disk usage in the last 30 minutes. Allocations fail
-        when the disk is full. `outrider why` shows an overview of the cluster's problems.
+        | printf "%.0f" }} % full. The forecast assumes that the disk keeps filling as fast as in the last 30 minutes. Allocations
+        fail when the disk is full. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDiskFilling.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -4114,10 +4120,10 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadClientExhausted'', cluster=%q,
         region=%q, instance=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Client {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} is running out of memory or inodes in
-        region {{ $labels.region }}.
-      description: 'Run `free -m` and `df -i` on this client, then stop tasks or delete files. {{ $value | printf "%.0f" }}
-        % of the client''s memory or inodes are in use (alert threshold: 95 %). When memory runs out, the kernel kills tasks.
+      summary: Nomad client {{ $labels.instance }} is running out of memory or inodes (cluster {{ $labels.cluster }}, region
+        {{ $labels.region }}).
+      description: 'Run `free -m` and `df -i` on this client, then stop tasks or delete files. The client is using {{ $value
+        | printf "%.0f" }} % of its memory or inodes (alert threshold: 95 %). When memory runs out, the kernel kills tasks.
         When inodes run out, tasks cannot create files. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientExhausted.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
@@ -4141,12 +4147,12 @@ groups:
       summary: Task {{ $labels.task }} of Nomad job {{ $labels.exported_job }} will reach its memory limit within four hours
         (group {{ $labels.task_group }}, namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region
         }}).
-      description: The task uses {{ $value | printf "%.0f" }} % of its memory limit, and its usage has grown for longer than
-        30m. At the limit, the kernel kills the task. `outrider why -namespace {{ template "word" $labels.namespace }} {{
-        if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the state of the
-        job. `nomad alloc status -stats ID` shows the usage of an allocation. Raise the task's `memory`, or restart the task
-        if it leaks memory.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0"
-        }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+      description: The task uses {{ $value | printf "%.0f" }} % of its memory limit. Its memory usage has been growing for
+        longer than 30m. The kernel will kill the task when it reaches the limit. `outrider why -namespace {{ template "word"
+        $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}`
+        shows the state of the job. `nomad alloc status -stats ID` shows the usage of an allocation. Raise the task's `memory`,
+        or restart the task if it leaks memory.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll
+        ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTaskMemoryFilling.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{ $labels.exported_job | urlquery
         }}&task_group={{ $labels.task_group | urlquery }}&task={{ $labels.task | urlquery }}
@@ -4235,12 +4241,12 @@ groups:
       summary: CSI plugin {{ $labels.plugin }} of Nomad cluster {{ $labels.cluster }} is unhealthy in region {{ $labels.region
         }}.
       description: 'Run `nomad plugin status {{ if match "^-" $labels.plugin }}-- {{ end }}{{ template "word" $labels.plugin
-        }}`, and read the logs of the allocations that it lists. The plugin has had too few healthy controllers or nodes for
-        longer than 10m ({{ $value }} missing). {{ range query (printf "topk(1, outrider_csi_volumes_unschedulable{cluster=%q,
-        region=%q, plugin=%q})" $labels.cluster $labels.region $labels.plugin) }}Unusable volumes: {{ .Value }}, such as {{
-        .Labels.volume | reReplaceAll "[`\\pC]" "?" }} in namespace {{ .Labels.namespace | reReplaceAll "[`\\pC]" "?" }}.{{
-        end }} Tasks that need the plugin''s volumes may not start. `outrider why` shows an overview of the cluster''s problems.{{
-        define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
+        }}`, and read the logs of the allocations that it lists. For longer than 10m, the plugin has had too few healthy controllers
+        or nodes ({{ $value }} missing). {{ range query (printf "topk(1, outrider_csi_volumes_unschedulable{cluster=%q, region=%q,
+        plugin=%q})" $labels.cluster $labels.region $labels.plugin) }}Unusable volumes: {{ .Value }}. One example is {{ .Labels.volume
+        | reReplaceAll "[`\\pC]" "?" }} in namespace {{ .Labels.namespace | reReplaceAll "[`\\pC]" "?" }}.{{ end }} Tasks
+        that need the plugin''s volumes may not start. `outrider why` shows an overview of the cluster''s problems.{{ define
+        "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
         "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCsiUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&plugin={{ $labels.plugin | urlquery }}
@@ -4286,10 +4292,10 @@ groups:
         region=%q, instance=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance $labels.exported_job)
         }}{{ .Value }}{{ end }}'
     annotations:
-      summary: 'An Alertmanager is down, or missing from Prometheus: {{ $labels.instance }}.'
-      description: 'Start this Alertmanager, or check `alerting` in the configuration of Prometheus. Either Prometheus cannot
-        scrape the Alertmanager, or Prometheus has discovered too few Alertmanagers (value: {{ $value }}). If no Alertmanager
-        is left, no notification is sent. Only your dead-man''s switch would then warn you.'
+      summary: An Alertmanager is down, or Prometheus has not discovered it (instance {{ $labels.instance }}).
+      description: 'Start the Alertmanager, or check the `alerting` section of Prometheus''s configuration. Either Prometheus
+        cannot scrape the Alertmanager, or Prometheus has discovered too few Alertmanagers (value: {{ $value }}). Without
+        a working Alertmanager, you get no notifications. Only your dead-man''s switch would then warn you.'
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderAlertmanagerDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -4309,7 +4315,7 @@ groups:
         region=%q, instance=%q, exported_job=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance $labels.exported_job)
         }}{{ .Value }}{{ end }}'
     annotations:
-      summary: '{{ $labels.instance }} rejected its new configuration and runs with the old one.'
+      summary: '{{ $labels.instance }} rejected its new configuration and is still using the old one.'
       description: Read the error in this instance's log. You can also find the error with `promtool check config` (for Prometheus)
         or `amtool check-config` (for Alertmanager). The last reload failed (`config_last_reload_successful` is {{ $value
         }}). Recent changes have no effect, and a restart would fail.
@@ -4339,7 +4345,7 @@ groups:
       incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''OutriderRulesFailing'', instance=%q}[4h]))
         > 1" $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
-      summary: Prometheus {{ $labels.instance }} does not evaluate all of its rules.
+      summary: Prometheus {{ $labels.instance }} is failing to evaluate some of its rules.
       description: Open the "Rules" page of this Prometheus to see the rules and their errors. {{ $value | printf "%.0f" }}
         rule evaluations failed or were skipped within 5m. Alerts that depend on these rules fire late or not at all.
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderRulesFailing.md?instance={{ $labels.instance | urlquery }}
