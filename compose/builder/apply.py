@@ -75,8 +75,8 @@ def apply(merged: Merged, urls: Sequence[str], on_wait: Callable[[str], object] 
         if merged.sign not in _ask(merged, "GET", url, status).text:
             raise NotApplied(
                 f"{merged.program} at {url} is not using {merged.theirs}. Copy that file and"
-                f" {', '.join(merged.beside)} to the folder that contains {merged.program}'s --config.file. Then"
-                f" reload {merged.program}"
+                f" {', '.join(merged.beside)} to the folder from which {merged.program} loads its configuration (see"
+                f" its --config.file flag). Then reload {merged.program}"
             )
         yield f"reloaded {merged.program} at {url}"
 
@@ -98,7 +98,7 @@ def wait_for_scrapes(url: str, prefix: str, merged: Merged) -> None:
 def _announcing_wait(merged: Merged, url: str, on_wait: Callable[[str], object]) -> Iterator[None]:
     line = f"waiting up to {RELOAD_SECONDS:g} s for {merged.program} at {url} to reload"
     if merged.program != PROMETHEUS:
-        line += f". If Alertmanager has just started, it does not reload until its {START_DELAY} has passed"
+        line += f". If Alertmanager has just started, it reloads only after the delay set by {START_DELAY}"
     timer = threading.Timer(SLOW_SECONDS, on_wait, [line])
     timer.start()
     try:

@@ -32,9 +32,9 @@ def refusal(settings: Settings) -> str:
     region = unserved[0]
     reason, otherwise = _reason(rules)
     return (
-        f"{reason}, so Nomad's own metrics cannot show an outage reliably. The rules therefore need the metrics of"
-        f" `outrider serve`. However, `outrider serve` is not configured for region {region.name} of cluster"
-        f" {region.cluster or rules.cluster}. To fix this, {_ADD_SERVE}.{otherwise}"
+        f"{reason}, so the rules cannot reliably detect an outage from Nomad's own metrics. The rules need `outrider"
+        f" serve`, but it is not configured for region {region.name} of cluster {region.cluster or rules.cluster}. To"
+        f" fix this, {_ADD_SERVE}.{otherwise}"
     )
 
 
@@ -62,10 +62,10 @@ def form_notes(rules: RuleSettings) -> Iterator[str]:
         for rule in rule_set(rules).alerts
         if rule.alert in _PAGES
     ]
-    promise = f" Pages arrive: {', '.join(times)}." if times else ""
+    promise = f" Time until you are paged: {', '.join(times)}." if times else ""
     yield (
-        f"the rules were built in the `{rules.form.value}` form for {rules.backend.kind.title}.{promise}"
-        " compose/BACKENDS.md lists the limits of this form."
+        f"Outrider built the `{rules.form.value}` form of the rules for {rules.backend.kind.title}.{promise} For the"
+        " limits of this form, see compose/BACKENDS.md."
     )
 
 
@@ -81,7 +81,7 @@ def _reason(rules: RuleSettings) -> tuple[str, str]:
     """Return the setting that calls for verdicts, and the remedy without `serve` if there is one."""
     backend, faster = rules.backend, f" Alternatively, set that interval to {FAST_SECONDS:g}s or less."
     if backend.remote_write:
-        return f"the series reach {backend.kind.title} by remote write", ""
+        return f"{backend.kind.title} receives the metrics by remote write", ""
     if not backend.is_plain_prometheus:
         return f"{backend.kind.title} does not guarantee the order in which rules are evaluated", ""
     if backend.form is not None:

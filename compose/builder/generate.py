@@ -161,8 +161,8 @@ def replaced_receivers(settings: Settings, existing: Path, merged: Mapping[str, 
     if names := replaced(read_text(existing), merged[MERGED_FILE], prefix=prefix):
         yield (
             f"{existing}: the merge replaced Outrider's earlier receivers for cluster {rules.cluster}:"
-            f" {', '.join(names)}. If those receivers came from another outrider.yaml, the two files use the same"
-            " cluster name. In that case, give each file its own `cluster`, or list both regions in one file"
+            f" {', '.join(names)}. This also happens if two outrider.yaml files use the same cluster name. If yours"
+            " do, give each file its own `cluster`, or list both regions in one file"
         )
 
 
@@ -181,10 +181,10 @@ def foreign_inhibitions(settings: Settings, existing: Path) -> Iterator[str]:
         first, *others = found.alerts
         more = f" and {len(others)} more Outrider alerts" if others else ""
         if found.label:
-            why = f"the rule's `equal` condition is also met when both alerts lack the label `{found.label}`"
+            why = f"if both alerts lack the label `{found.label}`, Alertmanager treats that label as equal"
             remedy = f"""add '{found.label}!=""' to the rule's target_matchers"""
         else:
-            why = "any alert in the same cluster can trigger the rule by matching its source_matchers"
+            why = "the rule applies whenever any alert in the same cluster matches source_matchers"
             remedy = """add 'alertname!~"Nomad.+|Outrider.+"' to the rule's target_matchers"""
         yield f"{existing}:{found.line}: this inhibition rule can inhibit {first}{more}: {why}; {remedy}"
 
@@ -269,10 +269,8 @@ def _explained(said: Check) -> Check:
     if missing is None:
         return said
     reason = (
-        "\n"
-        f"this promtool does not support {missing[1]}. Debian's packages are built without that feature. The"
-        " Prometheus from the same package also rejects the file. Install the upstream Prometheus, or set `discovery`"
-        " to http or file"
+        f"\nthis promtool does not support {missing[1]}. Debian builds its packages without that feature, so Debian's"
+        " Prometheus also rejects the file. Install the upstream Prometheus, or set `discovery` to http or file"
     )
     return replace(said, output=f"{said.output}{reason}")
 
@@ -291,8 +289,8 @@ def _too_old(settings: Settings) -> Check | None:
     if version >= wanted:
         return None
     reason = (
-        f"alertmanager.yml was not checked, because {program} (version {version}) is older than alertmanager_version"
-        f" {wanted}"
+        f"alertmanager.yml was not checked, because {program} (version {version}) is older than your"
+        f" `alertmanager_version` setting ({wanted})"
     )
     return Check("alertmanager.yml", None, reason)
 

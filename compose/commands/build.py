@@ -57,8 +57,8 @@ _THEIRS = click.Path(path_type=Path, exists=True, dir_okay=False)
     "prometheus",
     metavar="YOURS.yml",
     type=_THEIRS,
-    help=f"Your Prometheus configuration file. The command copies the file to OUT/{generate.MERGED_PROMETHEUS_FILE}. It"
-    " adds Outrider's rules and any missing scrape jobs to the copy.",
+    help=f"Your Prometheus configuration file. The command copies the file to OUT/{generate.MERGED_PROMETHEUS_FILE}."
+    " In the copy, it adds Outrider's rules and any scrape jobs that are missing.",
 )
 @click.option(
     "--merge-alertmanager",
@@ -69,7 +69,9 @@ _THEIRS = click.Path(path_type=Path, exists=True, dir_okay=False)
     " Outrider's routes, receivers and inhibition rules to the copy.",
 )
 @click.option(
-    "--no-team-routes", is_flag=True, help="Do not send alerts about jobs through your Alertmanager's team routes."
+    "--no-team-routes",
+    is_flag=True,
+    help="Do not send job alerts through your own Alertmanager routes that match on the `team` label.",
 )
 @click.option(
     "--apply",
@@ -159,8 +161,8 @@ def _advice(settings: Settings, out: Path, merges: Sequence[Merged], *, applies:
             )
         if lost_comments(read_text(merged.theirs), merged.text):
             yield (
-                f"note: some comments from {merged.theirs} are missing in {path}. The comments were lost when the"
-                " merge expanded a one-line list or mapping to several lines"
+                f"note: some comments from {merged.theirs} are missing in {path}. The merge had to split a one-line"
+                " list or mapping into several lines, and could not keep its comments"
             )
         yield from (f"note: {note}" for note in merged.notes)
     for severity in generate.unheard(settings):
@@ -205,17 +207,17 @@ def _progress(merged: Merged, *, is_loaded: bool) -> str:
 def _next_step(file: Path, out: Path, merges: Sequence[Merged], kind: Kind, *, applies: bool) -> str:
     check = shlex.join(["outrider", "check", *([] if file == DEFAULT_FILE else ["-f", str(file)])])
     if kind is not Kind.PROMETHEUS:
-        return f"load {out / NOMAD_FILE} into {kind.title}, as compose/BACKENDS.md shows; then {check}"
+        return f"load {out / NOMAD_FILE} into {kind.title}, as described in compose/BACKENDS.md. Then run {check}"
     if applies:
         return check
     if merges:
         return (
-            f"add --apply to load the files in {out / FOLDER}. Alternatively, copy those files next to your own"
-            f" configuration and reload it yourself. Then run {check}"
+            f"run this command again with --apply to load the files from {out / FOLDER}. Alternatively, copy those"
+            f" files next to your own configuration and reload it yourself. Then run {check}"
         )
     return (
-        "add --merge-prometheus YOURS.yml --merge-alertmanager YOURS.yml --apply. If you have no Prometheus and"
-        f" Alertmanager yet, start them with the files in {out} instead. Then run {check}"
+        "run this command again with --merge-prometheus YOURS.yml --merge-alertmanager YOURS.yml --apply. If you do"
+        f" not run Prometheus and Alertmanager yet, start them with the files in {out} instead. Then run {check}"
     )
 
 
@@ -225,8 +227,8 @@ def notes(settings: Settings) -> Iterator[str]:
         _leaves(receiver.channel) for receiver in settings.rules.receivers
     ):
         yield (
-            "each notification links to the alerts page of Prometheus and mentions the command `outrider runbook`. To"
-            " link to your Grafana and your published runbooks instead, add `links` to the settings"
+            "every notification has a link to the alerts page of Prometheus, and mentions the command `outrider"
+            " runbook`. To link to your Grafana and your published runbooks instead, add `links` to the settings"
         )
     instance = settings.rules.label_names.get(INSTANCE, INSTANCE)
     if are_known_by_instance(settings.rules.selectors, instance, settings.description.regions):
@@ -240,9 +242,9 @@ def notes(settings: Settings) -> Iterator[str]:
         if expected <= _SMALL:
             page = rule_set(settings.rules).alert("NomadQuorumLost").promised_seconds(settings.rules.times)
             yield (
-                f"{where} expects only {expected} server{'s' if expected > 1 else ''}, so every restart is an "
-                f"outage. You are paged about an outage within {round(page)} s. Use three servers to survive the "
-                "loss of one."
+                f"{where} expects only {expected} server{'s' if expected > 1 else ''}, so every restart is an outage."
+                f" If an outage occurs, you are paged within {round(page)} s. Use three servers to survive the loss of"
+                " one."
             )
         elif expected % 2 == 0 or expected > _MOST:
             yield (

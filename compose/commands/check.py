@@ -60,7 +60,7 @@ SECOND_LOOK_SECONDS = 5.0
 @click.option(
     "--architecture",
     is_flag=True,
-    help="Compare the cluster with Nomad's reference architecture, instead of the usual checks.",
+    help="Compare the cluster with Nomad's reference architecture. The usual checks are skipped.",
 )
 @asks_agents
 def check_group(

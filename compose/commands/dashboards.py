@@ -91,8 +91,8 @@ def import_command(file: Path, url: str, token_file: Path, folder: str, *, dry_r
             if found is not None and TAG not in (found["dashboard"].get("tags") or []):
                 raise GrafanaError(
                     f"nothing was imported: Grafana at {url} already has a dashboard {uid!r}. That dashboard lacks the"
-                    f" tag {TAG!r}, so it may not belong to Outrider. To keep that dashboard, change its uid. To let"
-                    " Outrider replace the dashboard, add the tag to it"
+                    f" tag {TAG!r}, so it may not belong to Outrider. Change its uid if you want to keep it. Add the"
+                    " tag if you want Outrider to replace it"
                 )
         _place(grafana, folder, dry_run=dry_run)
         counts = {"new": 0, "changed": 0, "unchanged": 0}
@@ -132,7 +132,7 @@ def _told(found: dict[str, Any] | None, document: dict[str, Any]) -> list[str]:
     if found is None:
         return ["is missing in Grafana"]
     if "newer_form" in found:
-        return [f"was saved in Grafana's newer format, {found['newer_form']}; `import` replaces the dashboard"]
+        return [f"was saved in Grafana's newer format ({found['newer_form']}); `import` will replace the dashboard"]
     return list(differences(_comparable(found["dashboard"]), document))
 
 

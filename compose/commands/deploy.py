@@ -71,7 +71,9 @@ def _shared_options(command: Callable[..., None]) -> Callable[..., None]:
 )
 @click.option("--image", metavar="NAME", help="Outrider's image, for the docker driver. [default: outrider:local]")
 @click.option(
-    "--program", metavar="PATH", help="Outrider's executable on the client, for the exec driver. [default: outrider]"
+    "--program",
+    metavar="PATH",
+    help="Path of the Outrider binary on the client. Used only with the exec driver. [default: outrider]",
 )
 @click.option(
     "--volume",
@@ -80,7 +82,9 @@ def _shared_options(command: Callable[..., None]) -> Callable[..., None]:
 )
 @click.option("--grafana/--no-grafana", default=None, help="Whether the job includes Grafana. [default: grafana]")
 @click.option(
-    "--destroy", is_flag=True, help="Remove the job and its variable, ACL policy and token. The data is kept."
+    "--destroy",
+    is_flag=True,
+    help="Remove the job, its Nomad variable, its ACL policy and its token. The data is kept.",
 )
 @click.option("--delete-data", is_flag=True, help="With --destroy: also delete the metrics and silences.")
 @click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")

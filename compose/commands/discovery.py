@@ -32,7 +32,9 @@ DEFAULT_LISTEN = "127.0.0.1:4651"
 
 def _not_too_often(_context: click.Context, option: click.Parameter, seconds: float) -> float:
     if seconds < 1:
-        raise click.BadParameter(f"{format_duration(seconds)} is too short an interval; write 1s or more", param=option)
+        raise click.BadParameter(
+            f"the interval {format_duration(seconds)} is too short; write 1s or more", param=option
+        )
     return seconds
 
 

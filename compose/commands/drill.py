@@ -80,8 +80,8 @@ _INTERRUPTED = 130
 @click.option(
     "--fast/--shipped",
     default=False,
-    help="Choose between short intervals (a few seconds) and the default intervals. The choice applies to scrapes, rule"
-    " evaluation and notifications. The alert thresholds are the same in both cases.",
+    help="--fast shortens the scrape, evaluation and notification intervals to a few seconds. --shipped uses the"
+    " default intervals. The alert thresholds are the same in both cases.",
     show_default="shipped",
 )
 @click.option("--repeat", type=click.IntRange(1), default=1, help="How many times to run each fault.")
@@ -89,14 +89,15 @@ _INTERRUPTED = 130
     "--churn",
     type=click.FloatRange(min=0.0, min_open=True),
     metavar="MINUTES",
-    help="Make harmless changes instead of faults. No alert may fire during these changes.",
+    help="Make harmless changes to the cluster instead of causing faults. The drill fails if an alert fires.",
 )
 @click.option(
     "--random",
     "random_seed",
     type=int,
     metavar="SEED",
-    help="Run a random mix of overlapping jobs, operations and faults. Check that the alerts about jobs fire at the right times.",
+    help="Run random jobs, operations and faults at the same time. The drill checks that the job alerts fire when they"
+    " should.",
 )
 @click.option(
     "--minutes",
@@ -109,7 +110,7 @@ _INTERRUPTED = 130
     "--judge",
     "record",
     type=click.Path(path_type=Path, dir_okay=False, exists=True),
-    help="Evaluate an earlier --random drill again, from its record.json.",
+    help="Read the record.json of an earlier --random drill, and evaluate that drill again.",
 )
 @click.option(
     "--seed",
@@ -134,8 +135,8 @@ _INTERRUPTED = 130
     "--into",
     "earlier",
     type=click.Path(path_type=Path, dir_okay=False, exists=True),
-    help="An earlier scoreboard.json to update. If this drill does not run a fault, the earlier results of that fault"
-    " are kept.",
+    help="An earlier scoreboard.json to update. Only the faults that run in this drill get new results. The other"
+    " results are kept.",
 )
 @click.option(
     "--add",
@@ -171,7 +172,7 @@ _INTERRUPTED = 130
     type=click.Choice(list(STACKS)),
     multiple=True,
     callback=lambda _context, _option, names: tuple(STACKS[name] for name in dict.fromkeys(names)),
-    help="Monitor the clusters with this monitoring stack. Can be repeated. Each stack gets its own results.",
+    help="The monitoring stack to test. Can be repeated. Each stack gets its own results.",
 )
 @click.option("--keep", is_flag=True, help="Keep each cluster's directory, which contains the logs and notifications.")
 @click.option("--port-base", default=PORT_BASE, show_default=True, help="First port to use.")
@@ -200,7 +201,7 @@ def drill_command(
         _refuse_others("--random", _OF_RANDOM)
         sys.exit(_random(options))
     if "minutes" in _given():
-        raise click.UsageError("--minutes needs --random SEED; for changes without faults, use --churn MINUTES")
+        raise click.UsageError("--minutes needs --random SEED; to run a drill without faults, use --churn MINUTES")
     faults = _faults(names, via=options["via"])
     if options["stacks"]:
         faults = _on_stacks(faults, options, churn=churn)
@@ -397,7 +398,8 @@ def _random(options: dict[str, Any]) -> int:
     folder = options["out"].absolute() / f"random-{seed}"
     seconds = options["minutes"] * 60
     click.echo(
-        f"{options['minutes']:g} minutes, seed {seed}; the record, logs and Prometheus' data will be in {folder}"
+        f"{options['minutes']:g} minutes, seed {seed}; record.json, the logs and the Prometheus data will be in"
+        f" {folder}"
     )
     with _interruptible(pause, click.echo), _explained():
         ports = PortBlocks(options["port_base"])

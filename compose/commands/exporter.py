@@ -101,11 +101,11 @@ class _Choice:
         if len(found) == 1:
             return found[0]
         names = ", ".join(f"{region.cluster}/{region.name}" for region in regions)
-        which = "none" if not found else "more than one"
+        which = "no" if not found else "more than one"
         raise click.ClickException(
-            f"{self.file}: {which} of the regions {names} matches cluster {self.cluster or 'any'!r} and region"
-            f" {self.region or 'any'!r}. An exporter watches exactly one region. Choose the region with -cluster and"
-            " -region"
+            f"{self.file}: {which} region matches cluster {self.cluster or 'any'!r} and region"
+            f" {self.region or 'any'!r}. The file has these regions: {names}. An exporter watches exactly one region."
+            " Choose the region with -cluster and -region"
         )
 
 
@@ -140,7 +140,7 @@ def with_credentials(command: Callable[..., None]) -> Callable[..., None]:
     type=Duration(),
     default="30s",
     show_default=True,
-    help="Minimum time between two reads of a list, such as the list of nodes or jobs.",
+    help="How long to wait, at least, before reading a list from Nomad again, such as the list of nodes or jobs.",
 )
 @click.option("--timeout", type=Duration(), default="2s", show_default=True, help="How long to wait for an answer.")
 @click.option(
@@ -148,18 +148,19 @@ def with_credentials(command: Callable[..., None]) -> Callable[..., None]:
     type=float,
     default=CHECKS_PER_SECOND,
     show_default=True,
-    help="Rate limit for reading the results of Nomad service checks, in allocations per second.",
+    help="Read the Nomad service checks of at most this many allocations per second.",
 )
 @click.option(
     "--state-file",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="Directory for the exporter's state. The exporter remembers there which task groups and checks have been"
-    " healthy. This prevents missed pages after a restart.",
+    help="File in which the exporter records which task groups and checks have been healthy. Without this file, you"
+    " can miss a page after the exporter restarts.",
 )
 @click.option(
     "--tls",
     is_flag=True,
-    help="Use TLS. TLS is also used if you give any TLS option below, or if NOMAD_ADDR starts with https://.",
+    help="Connect to Nomad with TLS. You do not need this option if you give another TLS option, or if NOMAD_ADDR"
+    " starts with https://.",
 )
 @with_credentials
 @click.option(

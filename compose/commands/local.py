@@ -59,8 +59,8 @@ def _interval(name: str, seconds: float, text: str) -> Callable[[_F], _F]:
 @click.option(
     "--exporter-port",
     type=int,
-    help="Port of `outrider serve`, which watches the jobs. If the port is 0, `outrider serve` is not started. "
-    " [default: 4 above --port-base]",
+    help="Port of `outrider serve`, which watches the jobs. If the port is 0, `outrider serve` is not started."
+    "  [default: --port-base plus 4]",
 )
 @click.option("--tls", is_flag=True, help="Use mutual TLS between agents. The command creates the certificates.")
 @_interval("--scrape-interval", _SHIPPED.scrape_interval_seconds, "How often Prometheus scrapes each agent.")
@@ -69,7 +69,7 @@ def _interval(name: str, seconds: float, text: str) -> Callable[[_F], _F]:
 @_interval(
     "--group-interval",
     _SHIPPED.group_interval_seconds,
-    "How long Alertmanager waits before it sends a notification about changes.",
+    "How long Alertmanager waits before it notifies you of changes to a group of alerts.",
 )
 @tools_folder
 def up_command(
@@ -158,7 +158,7 @@ def screen(cluster: LocalCluster) -> str:
             ),
             *_attempt(
                 f"{outrider} ps{elsewhere}",
-                "shows the new leader. If you kill that server too, the page NomadQuorumLost arrives.",
+                "shows the new leader. If you kill that server too, NomadQuorumLost pages you.",
             ),
             *_attempt(
                 f"{outrider} up{elsewhere}",

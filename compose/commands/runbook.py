@@ -49,7 +49,10 @@ def runbook_command(
     _check_name(alert)
     chosen = given_labels(labels)
     for name in sorted(chosen.keys() - own_labels(alert)):
-        fail(f"Error: the runbook of {alert} has no label {name!r}; use {', '.join(sorted(own_labels(alert)))}")
+        fail(
+            f"Error: the runbook of {alert} has no label {name!r}; use one of these labels:"
+            f" {', '.join(sorted(own_labels(alert)))}"
+        )
     try:
         url = watcher(prometheus).url if prometheus else ""
     except ValueError as error:
@@ -85,13 +88,15 @@ def _settings(file: Path, notes: list[str]) -> Settings | None:
     """Return the settings, or None. A missing or broken file must not keep anyone from a runbook."""
     if file == DEFAULT_FILE and not file.exists():
         notes.append(
-            f"There is no {file} here, so this page has the default thresholds. Give your settings file with -f."
+            f"There is no {file} here, so this runbook shows the default thresholds. Give your settings file with -f."
         )
         return None
     try:
         return load_settings(file)
     except SettingsError as error:
-        notes.append(f"Warning: this page has the default thresholds, because of an error: {error}")
+        notes.append(
+            f"Warning: this runbook shows the default thresholds, because the settings cannot be loaded: {error}"
+        )
         return None
 
 
@@ -129,7 +134,10 @@ def _summary(alert: str, found: list[dict[str, str]]) -> str:
         " ".join(f"{name}={each[name]}" for name in differing if name in each) for each in found[:OTHERS_MAX]
     )
     more = f" and {len(found) - OTHERS_MAX} more" if len(found) > OTHERS_MAX else ""
-    return f"This page is for {first}. {alert} also fires for {', '.join(others)}{more}. Choose with --label."
+    return (
+        f"This runbook is for {first}. {alert} is also firing for {', '.join(others)}{more}. To see another alert, use"
+        " --label."
+    )
 
 
 def _others(found: list[dict[str, str]]) -> Iterator[str]:
@@ -138,8 +146,8 @@ def _others(found: list[dict[str, str]]) -> Iterator[str]:
         return
     differing = _differing(found)
     yield (
-        f"{len(found)} alerts with this name are firing. This page is for the first alert. To see another alert, add"
-        " the options from one of these lines:"
+        f"{len(found)} alerts with this name are firing. This runbook is for the first alert. To see another alert,"
+        " add the options from one of these lines:"
     )
     for each in found[:OTHERS_MAX]:
         yield "  " + " ".join(f"--label {shell_word(f'{name}={each[name]}')}" for name in differing if name in each)

@@ -40,20 +40,21 @@ log = logging.getLogger("outrider.serve")
 @click.option(
     "--listen",
     metavar="HOST:PORT",
-    help="Address to listen on.  [default: the port of serve.address on all interfaces; if serve.address is a "
-    "loopback address, only that address]",
+    help="Address to listen on. By default, the command listens on all interfaces, on the port from serve.address. If"
+    " serve.address is a loopback address, the command listens only there.",
 )
 @click.option(
     "--state-dir",
     type=click.Path(path_type=Path, file_okay=False),
-    help="Directory for the state. The state lists the known agents and the services that have passed their checks."
-    " This prevents lost alerts after a restart. The directory also holds the history for `outrider why`. "
-    " [default: the folder that systemd or Nomad provides, else ~/.local/state/outrider/PORT]",
+    help="Directory for the data that must survive a restart, so that no alert is lost. The command records which"
+    " agents it knows and which services have passed their checks. The directory also holds the history for `outrider"
+    " why`.  [default: the folder that systemd or Nomad provides, otherwise ~/.local/state/outrider/PORT]",
 )
 @click.option(
     "--token-file",
     type=click.Path(path_type=Path),
-    help="Read the token from this file instead of --token. A new token in the file is used within seconds.",
+    help="Read the token from this file instead of --token. If you change the file, the new token takes effect within"
+    " seconds.",
 )
 @with_credentials
 @click.option(
@@ -61,7 +62,7 @@ log = logging.getLogger("outrider.serve")
     type=click.FloatRange(1, 500),
     default=CHECKS_PER_SECOND,
     show_default=True,
-    help="Rate limit for reading the results of Nomad service checks, in allocations per second for each region.",
+    help="In each region, read the Nomad service checks of at most this many allocations per second.",
 )
 @click.option(
     "--log-level", type=click.Choice(["DEBUG", "INFO", "WARNING", "ERROR"]), default="INFO", show_default=True

@@ -78,7 +78,9 @@ def silence_group() -> None:
 @silence_group.command("add")
 @click.argument("name", required=False)
 @click.option("--for", "duration", required=True, help="How long the silence lasts, such as 30m or 2h.")
-@click.option("--region", help="The region of NAME. Without NAME, silence the whole region.")
+@click.option(
+    "--region", help="The region that the server or client is in. If you give no NAME, the whole region is silenced."
+)
 @click.option("--cluster", help="The cluster, if the settings have several clusters.")
 @click.option("--with-risk", is_flag=True, help="Also silence NomadQuorumAtRisk in the server's region.")
 @click.option("--comment", help="The reason, shown in Alertmanager.")
@@ -198,9 +200,9 @@ def _fit(settings: Settings, plan: Plan, clock: Clock) -> Iterator[str]:
             )
         case 0:
             yield (
-                f"WARNING: this silence matches no target of Prometheus at {url}, so you will still be notified. "
-                f"The query {selector} returns nothing. Compare your targets' labels with `labels` in the "
-                "settings. For NAME, use the value of the target's `instance` label."
+                f"WARNING: Prometheus at {url} has no target that matches this silence, so you will still be notified."
+                f" The query {selector} returns nothing. Compare your targets' labels with `labels` in the settings."
+                " The NAME argument must equal the target's `instance` label."
             )
         case number:
             yield f"The silence matches {number} target{'s' if number > 1 else ''} of Prometheus."

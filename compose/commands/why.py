@@ -79,7 +79,8 @@ def _with_credentials(command: Any) -> Any:
     "--file",
     "file",
     type=click.Path(path_type=Path),
-    help="Settings file with the addresses of the history and the alerts. [default: outrider.yaml, if it exists]",
+    help="The settings file. It gives the addresses of `outrider serve`, Alertmanager and Prometheus. [default:"
+    " outrider.yaml, if it exists]",
 )
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @_with_credentials
@@ -100,7 +101,9 @@ def why_command(*, job: str | None, file: Path | None, cluster: str, as_json: bo
     except ValueError as error:
         raise click.UsageError(str(error)) from None
     if job is not None and api.namespace == "*":
-        raise click.UsageError("the namespace is *; name the job's namespace with --namespace")
+        raise click.UsageError(
+            "a job cannot be looked up in the namespace `*`; give the job's namespace with --namespace"
+        )
     notes: list[str] = []
     # Loading the settings takes longer than all reads together, so they are loaded only where they add something.
     settings = None if job is not None and options["history"] and not file else _settings(file, api.address, notes)

@@ -53,8 +53,8 @@ def plan(cluster: Cluster, settings: Settings, file: str, secrets: Mapping[str, 
             return Plan(settings=chosen, steps=planner.deploying(wish, trial, items), warnings=warnings)
         refusals.append(f"on {node['Name']}, {reason}")
     raise DeployError(
-        f"the job does not fit: {'; '.join(dict.fromkeys(refusals))}. Choose another client with --client, or adjust"
-        f" the job's ports or resources under `deploy` in {file}"
+        f"Nomad cannot place the job: {'; '.join(dict.fromkeys(refusals))}. Choose another client with --client, or"
+        f" adjust the job's ports or resources under `deploy` in {file}"
     )
 
 

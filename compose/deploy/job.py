@@ -119,8 +119,8 @@ def _instructions(name: str, inside: Carried, deploy: DeploySettings) -> Iterato
     yield f"  nomad job run -var client=NAME {name}.nomad.hcl"
     yield ""
     yield (
-        "Do not add services, checks or templates that depend on the Nomad servers. They can block or kill the tasks"
-        " while the cluster has no leader."
+        "Do not add services, checks or templates that depend on the Nomad servers. If you do, Nomad can block or kill"
+        " the tasks while the cluster has no leader."
     )
 
 
@@ -129,9 +129,14 @@ def _variables(deploy: DeploySettings) -> Iterator[Block]:
     yield _variable(
         "volume",
         deploy.volume,
-        "A host volume writable by the user `nobody`. If empty, the job uses a sticky ephemeral disk.",
+        "A host volume that the user `nobody` can write to. If you name no volume, the job uses a sticky ephemeral"
+        " disk.",
     )
-    yield _variable("host_network", deploy.host_network, "The client's host network on which the ports are opened.")
+    yield _variable(
+        "host_network",
+        deploy.host_network,
+        "The name of a host network on the client. The job opens its ports on this network.",
+    )
     yield _variable("revision", "", "Change this value to make the job read the secrets again.")
     for each in deploy.programs:
         if deploy.driver is Driver.DOCKER:
@@ -226,8 +231,8 @@ def _prepare(job: str, inside: Carried, deploy: DeploySettings) -> Block:
         )
         values = {"destination": f"secrets/{RENDERED}", "change_mode": "noop", "data": items}
         why = (
-            "Outrider's agent needs this template, because it has no Task API. On Nomad, the template renders an empty"
-            " file. The task then reads the variables from the Task API."
+            "Outrider's agent has no Task API, so this template passes the variables to the task. On Nomad, the"
+            " template renders an empty file, and the task reads the variables from the Task API instead."
         )
         blocks += [Block("identity", {"file": True}), Block("template", values, comment=why)]
     task = _task(PREPARE, deploy, SERVE, words, *blocks)

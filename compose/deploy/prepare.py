@@ -111,8 +111,8 @@ def _values(task: Task, items: Sequence[str]) -> dict[str, str]:
     values = {name: found.get(name, "").removeprefix("\ufeff").strip() for name in items}
     if missing := [name for name, text in values.items() if not text]:
         raise DeployError(
-            f"the variable {paths[1]} is missing these items: {', '.join(missing)}; add each missing item with `nomad"
-            " var put`"
+            f"these items are missing from the variable {paths[1]}: {', '.join(missing)}; add each missing item with"
+            " `nomad var put`"
         )
     return values
 

@@ -93,7 +93,7 @@ def _failure(cluster: Cluster, allocation: str, task: str, reason: str, *, versi
     if deployment.get("Status") == "running":
         answer = cluster.put(f"/v1/deployment/fail/{deployment['ID']}", {"DeploymentID": deployment["ID"]})
         if answer.get("RevertedJobVersion") is not None:
-            after = f"Nomad reverts the job to the last version that worked. {after}"
+            after = f"Nomad is reverting the job to the last version that worked. {after}"
     return f"the task {task} keeps failing: {reason}{log}\n{after}"
 
 

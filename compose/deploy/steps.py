@@ -58,8 +58,8 @@ def uploads(inside: Carried, given: Mapping[str, str], deployed: Deployed) -> di
             )
         if name not in inside.items:
             raise DeployError(
-                f"{option} would have no effect, because the settings already have a different receiver with the same"
-                " name as the option. Rename that receiver"
+                f"{option} would have no effect, because the settings already have a different receiver named"
+                f" {option.removeprefix('--')}. Rename that receiver"
             )
     found = {}
     for name, path in inside.items.items():
@@ -167,7 +167,8 @@ class Planner:
             return
         if not deployed.has_acl:
             raise DeployError(
-                "`deploy.identity: false` needs an ACL token, but ACLs are disabled in this cluster; remove the setting"
+                "with `deploy.identity: false`, the job needs an ACL token, but ACLs are disabled in this cluster;"
+                " remove the setting"
             )
 
         def create() -> None:

@@ -128,15 +128,15 @@ def build_warnings(settings: Settings) -> Iterator[str]:
         elif closed := _closed_to_prometheus(Path(path)):
             yield (
                 f"Prometheus probably cannot read {path}: {closed}. Make the file readable by Prometheus's user or"
-                " group. Prometheus does not need a token to scrape Nomad. If the token is meant for `outrider serve`,"
-                " set serve.token_file instead"
+                " group. If only `outrider serve` needs the token, set serve.token_file instead. Prometheus can scrape"
+                " Nomad without a token"
             )
     links = settings.rules.links
     if links.runbook_takes_labels and is_loopback(urlsplit(links.runbook_base_url).hostname or ""):
         channels = (receiver.channel for receiver in settings.rules.receivers)
         if not all(isinstance(each, Webhook) for each in channels):
             yield (
-                f"the runbook links point to {links.runbook_base_url}, which opens only on this machine. Set"
+                f"the runbook links point to {links.runbook_base_url}, which works only on this machine. Set"
                 " serve.address or serve.url to an address that people can reach"
             )
 

@@ -73,7 +73,7 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
     if (own.api.client_cert or own.api.http_auth) and not chosen.anonymous and not ask(theirs, _token_type):
         raise _Refused(
             HTTPStatus.FORBIDDEN,
-            "Nomad requires a client certificate or a login, but `outrider serve` cannot verify those credentials. Use"
+            "Nomad requires a client certificate or a login, but `outrider serve` cannot check that you have one. Use"
             " an ACL token, or set serve.history.anonymous in outrider.yaml",
         )
     history = keeper.read(namespace, job)
@@ -93,7 +93,9 @@ def _region(service: Service, query: Mapping[str, str]) -> tuple[Keeper, Exporte
     ]
     if len(found) != 1:
         names = ", ".join("/".join(key) for key in plan.regions)
-        raise _Refused(HTTPStatus.BAD_REQUEST, f"`outrider serve` watches {names}; choose with --cluster and --region")
+        raise _Refused(
+            HTTPStatus.BAD_REQUEST, f"`outrider serve` watches {names}; choose one region with --cluster and --region"
+        )
     return regions[found[0]].history, plan.regions[found[0]].exporter
 
 
@@ -115,8 +117,9 @@ def _why_no_logs(theirs: ExporterSettings, namespace: str) -> str:
         if is_refusal(error):
             return f'The history has log lines, but your token does not have `read-logs` in namespace "{namespace}".'
     return (
-        "The history has log lines, but they are hidden. To verify your token's `read-logs` permission, Outrider needs"
-        f' an existing task log, and no task in namespace "{namespace}" has a log. Use a management token.'
+        "The history has log lines, but Outrider cannot check that your token has `read-logs`. The check needs an"
+        f' existing task log, and no task in namespace "{namespace}" has a log. To see the lines, use a management'
+        " token."
     )
 
 

@@ -78,7 +78,7 @@ class _Handler(BoundedHandler):
         if len(found) != 1:
             paths = "".join(f"  /metrics?{urlencode({'cluster': each[0], 'region': each[1]})}\n" for each in regions)
             status = HTTPStatus.BAD_REQUEST if found else HTTPStatus.NOT_FOUND
-            self.answer(status, f"ask for one of the regions of outrider.yaml:\n{paths}".encode())
+            self.answer(status, f"choose a region by requesting one of these paths:\n{paths}".encode())
             return
         discovery = found[0].discovery
         more = found[0].history.metrics() + (discovery.metrics() if discovery else b"")

@@ -54,7 +54,7 @@ class Following:
                 has_failed = False
             except NotWritten as error:
                 if not has_failed:
-                    log.warning("the agents are not saved error=%r", str(error))
+                    log.warning("the list of agents cannot be saved error=%r", str(error))
                 has_failed = True
                 self._unsaved()
             except Exception:

@@ -130,8 +130,8 @@ def _times(top: Section, backend: Backend, delay_seconds: float) -> Times:
         raise top.error(
             "scrape_interval",
             f"is {format_duration(times.scrape_interval_seconds)}; the rules need {format_duration(SLOWEST_SECONDS)}"
-            " or less. This setting applies only to the generated scrape jobs, so your Prometheus can keep its global"
-            " interval",
+            " or less. This setting applies only to Outrider's scrape jobs. You do not have to change the global"
+            " interval of your Prometheus",
         )
     if is_grafana and times.evaluation_interval_seconds % GRAFANA_STEP_SECONDS:
         raise top.error(

@@ -231,7 +231,9 @@ def _times(section: Section) -> Iterator[tuple[str, str]]:
                 raise entry.error(key, f'is {value!r}; write hours and minutes, such as "08:30"')
         if start >= end:
             raise entry.error(
-                "end_time", f"is {end}, not after {start}; if the time range crosses midnight, split it into two ranges"
+                "end_time",
+                f"is {end}, but it must be later than the start time, {start}; if the time range crosses midnight,"
+                " split it into two ranges",
             )
         yield start, end
 

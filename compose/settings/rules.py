@@ -138,7 +138,7 @@ def _number(section: Section, number: Number) -> float:
     if not number.least <= value <= number.most:
         raise section.error(
             number.name,
-            f"is {text!r}; it must be {number.shown(number.least)} to {number.shown(number.most)}",
+            f"is {text!r}; it must be between {number.shown(number.least)} and {number.shown(number.most)}",
         )
     return value
 

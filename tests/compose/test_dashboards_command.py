@@ -131,7 +131,7 @@ def test_what_was_saved_in_the_newer_form_is_brought_back(run, grafana):
     again = run("import")
 
     assert 1 == told.exit_code
-    assert "outrider-raft: was saved in Grafana's newer format, dashboard.grafana.app/v2; `import`" in told.output
+    assert "outrider-raft: was saved in Grafana's newer format (dashboard.grafana.app/v2); `import`" in told.output
     assert "1 of 9 dashboards differ" in told.output
     assert "changed: outrider-raft, now version 2" in again.output
     assert "0 of 9 dashboards differ\n" == run("diff").output

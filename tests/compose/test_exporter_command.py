@@ -209,14 +209,15 @@ def test_an_empty_token_file_is_refused(tmp_path):
 
 @pytest.mark.parametrize(
     ("choice", "which"),
-    [([], "more than one"), (["-cluster", "production"], "more than one"), (["-region", "n"], "none")],
+    [([], "more than one"), (["-cluster", "production"], "more than one"), (["-region", "n"], "no")],
 )
 def test_several_regions_need_a_choice(file, choice, which):
     """The error lists what there is to choose from."""
     code, output = refused("-f", str(file), *choice)
 
     assert 1 == code
-    assert f"{which} of the regions production/east, production/west, staging/global" in " ".join(output.split())
+    assert f": {which} region matches" in " ".join(output.split())
+    assert "these regions: production/east, production/west, staging/global" in " ".join(output.split())
 
 
 def test_a_port_in_use_is_one_error():

@@ -92,7 +92,10 @@ def test_the_build_names_the_rule_and_takes_its_own_remedy(tmp_path):
     said = built(tmp_path, THEIRS.format(more=""))
 
     assert re.search(r"mine\.yml:6: this inhibition rule can inhibit Nomad\w+ and \d+ more", said)
-    assert "when both alerts lack the label `instance`; add 'instance!=\"\"' to the rule's target_matchers" in said
+    assert (
+        "`instance`, Alertmanager treats that label as equal; add 'instance!=\"\"' to the rule's target_matchers"
+        in said
+    )
     assert "this inhibition" not in built(tmp_path, THEIRS.format(more=""", 'instance!=""'"""))
 
 

@@ -171,7 +171,7 @@ def test_links_that_could_lead_further_are_noted(extra, is_noted):
     """Where a receiver is on another machine, and the settings do not say where the pages are."""
     said = list(notes(parse_settings(TEXT + extra)))
 
-    assert is_noted == any(note.startswith("each notification links to the alerts page of Prometheus") for note in said)
+    assert is_noted == any(note.startswith("every notification has a link to the alerts page") for note in said)
 
 
 def test_a_mistake_ends_the_command_with_one_sentence(tmp_path):
@@ -298,14 +298,14 @@ def test_an_amtool_that_is_older_than_the_alertmanager_does_not_judge(file, tmp_
     result = CliRunner().invoke(build_command, ["-f", str(file), "-o", str(tmp_path / "out")])
 
     assert exit_code == result.exit_code, result.output
-    is_said = "amtool (version 0.25) is older than alertmanager_version 0.28" in result.output
+    is_said = "amtool (version 0.25) is older than your `alertmanager_version` setting (0.28)" in result.output
     assert (exit_code == 0) == is_said
 
 
 @pytest.mark.parametrize(
     ("expected", "said"),
     [
-        (1, "every restart is an outage. You are paged about an outage within"),
+        (1, "every restart is an outage. If an outage occurs, you are paged within"),
         (2, "every restart is an outage"),
         (4, "An even number of servers does not improve fault tolerance"),
         (9, "With more than 7 servers, writes are slower"),

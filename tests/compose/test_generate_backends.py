@@ -27,8 +27,8 @@ scrape_configs:
 @pytest.mark.parametrize(
     ("text", "reason"),
     [
-        ("backend: victoriametrics", "the series reach VictoriaMetrics by remote write"),
-        ("backend: {remote_write: true}", "the series reach Prometheus by remote write"),
+        ("backend: victoriametrics", "VictoriaMetrics receives the metrics by remote write"),
+        ("backend: {remote_write: true}", "Prometheus receives the metrics by remote write"),
         (
             "backend: {kind: grafana, remote_write: false}",
             "Grafana does not guarantee the order in which rules are evaluated",

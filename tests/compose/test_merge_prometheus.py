@@ -221,7 +221,7 @@ def test_the_command_prints_a_summary_and_keeps_secrets_closed(built):
     folder, said = built
 
     assert len(said.splitlines()) <= 10, said
-    assert said.splitlines()[-1].startswith("next: add --apply")
+    assert said.splitlines()[-1].startswith("next: run this command again with --apply")
     assert THEIRS == (folder / "theirs.yml").read_text()
     assert 0o640 == stat.S_IMODE((folder / "out" / generate.MERGED_PROMETHEUS_FILE).stat().st_mode)
 

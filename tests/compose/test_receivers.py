@@ -198,7 +198,7 @@ def test_what_is_newer_than_the_alertmanager_is_refused_with_its_version(text, v
         ("mute_times: {a: {times: [{start_time: 7:00, end_time: 08:00}]}}\n", "start_time is '7:00'; write hours and"),
         (
             "mute_times: {a: {times: [{start_time: 22:00, end_time: 07:00}]}}\n",
-            "end_time is 07:00, not after 22:00; if the time range crosses midnight, split",
+            "end_time is 07:00, but it must be later than the start time, 22:00; if the time range crosses midnight, split",
         ),
         ("alertmanager: [a]\n", "alertmanager is 'a'; write host:port"),
         ('alertmanager: ["a:1", "a:1"]\n', "list each address only once"),

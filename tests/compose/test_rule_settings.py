@@ -52,7 +52,10 @@ rules:
             "rules: {NomadCommitSlow: {limit: fast}}",
             """rules.NomadCommitSlow.limit is 'fast'; write a duration such as "100ms\"""",
         ),
-        ("rules: {NomadCommitSlow: {limit: 0.5}}", "rules.NomadCommitSlow.limit is '0.5'; it must be 1 ms to 60000 ms"),
+        (
+            "rules: {NomadCommitSlow: {limit: 0.5}}",
+            "rules.NomadCommitSlow.limit is '0.5'; it must be between 1 ms and 60000 ms",
+        ),
         (
             "rules: {NomadServerDown: {for: 5s}}",
             "`for` is 5s, but NomadMetricsMissing inhibits this alert and may take longer to fire",

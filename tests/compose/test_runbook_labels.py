@@ -164,7 +164,7 @@ def test_the_command_fills_in_a_firing_alert_and_lists_the_others(tmp_path, prom
 
     assert "ADDRESS=http://production.invalid:4646" in first.stdout
     assert first.stdout.startswith(
-        "This page is for cluster=production. NomadClientDown also fires for cluster=staging."
+        "This runbook is for cluster=production. NomadClientDown is also firing for cluster=staging."
     )
     assert ["  --label cluster=production", "  --label cluster=staging"] == first.stderr.splitlines()[1:]
     assert 'outrider:evaluations_blocked{cluster="staging", region="global"}' in second.stdout
@@ -180,7 +180,9 @@ def test_the_page_of_one_job_names_the_other_job_that_is_down(tmp_path):
     with serving({"/api/v1/query": Answer(json.dumps(body))}) as url:
         done = run(tmp_path, url, "NomadJobDown")
 
-    assert done.stdout.startswith("This page is for exported_job=api. NomadJobDown also fires for exported_job=web.")
+    assert done.stdout.startswith(
+        "This runbook is for exported_job=api. NomadJobDown is also firing for exported_job=web."
+    )
     assert "--label exported_job=web" in done.stderr
 
 
@@ -192,7 +194,7 @@ def test_the_page_of_one_job_names_the_other_job_that_is_down(tmp_path):
             ["NomadLeaseLost", "--prometheus", "127.0.0.1:1"],
             "Warning: cannot look up the alert's labels: no Prometheus",
         ),
-        (["NomadLeaseLost", "-f", "missing.yaml"], "Warning: this page has the default thresholds"),
+        (["NomadLeaseLost", "-f", "missing.yaml"], "Warning: this runbook shows the default thresholds"),
     ],
 )
 def test_the_command_prints_the_page_whatever_else_is_broken(tmp_path, prometheus, arguments, note):
@@ -208,4 +210,7 @@ def test_the_command_refuses_a_label_that_the_page_does_not_have(tmp_path, prome
     result = run(tmp_path, prometheus, "NomadJobDown", "--label", "job=web")
 
     assert 1 == result.exit_code
-    assert "has no label 'job'; use cluster, exported_job, namespace, region, task_group" in result.stderr
+    assert (
+        "has no label 'job'; use one of these labels: cluster, exported_job, namespace, region, task_group"
+        in result.stderr
+    )

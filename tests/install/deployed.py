@@ -239,7 +239,7 @@ def prove_changes(cluster, operator, hook):
     good = file.read_text()
     wrong = "--image busybox:1.36" if "driver: docker" in good else "--program /bin/false"
     assert (
-        "Nomad reverts the job to the last version"
+        "Nomad is reverting the job to the last version"
         in operator.run(f"outrider deploy -y {wrong}", must_succeed=False).stderr
     )
     file.write_text(good)

@@ -174,7 +174,7 @@ def test_serve_does_not_lend_its_login_to_callers_without_a_token(serving, histo
 def test_log_lines_need_the_setting_and_the_callers_right(serving):
     """They are in no series, and turning the setting off removes them from the file."""
     serving.start("{logs: true}")
-    serving.until("To verify your token's `read-logs` permission")
+    serving.until("cannot check that your token has `read-logs`")
     running = msgspec.to_builtins(allocation(5, [event("Started", 4)], "running", job="other"))
     serving.nomad.lists["/v1/allocations"] = [running]
     for answer, said in (

@@ -95,7 +95,7 @@ def test_the_job_goes_to_a_client_with_room_that_is_no_server():
     assert any("s1 is also a server" in each for each in planned(nomad).warnings)
 
     nomad.full = {"t1", "t2", "s1", "a"}
-    with pytest.raises(DeployError, match="does not fit: on t1, memory is exhausted"):
+    with pytest.raises(DeployError, match="cannot place the job: on t1, memory is exhausted"):
         planned(nomad)
 
 
