@@ -26,8 +26,8 @@ LIST_SECONDS = 45.0
 
 _Key = tuple[str, str]
 _NOT_WATCHED = (
-    "No alerts were read, so this answer is based only on Nomad's API. Failing health checks and slow servers are"
-    " therefore not shown."
+    "No alerts were read, so this answer is based only on Nomad's API. The answer does not cover failing health checks"
+    " or slow servers."
 )
 
 

@@ -86,7 +86,7 @@ class Reader:
         # An outrider.yaml that happens to be in the directory must not decide where the token goes.
         self._history = history if history and (history.is_named or not api.token) else None
         self._to_read_history = (
-            f"add `-f outrider.yaml`, which sends your token to {history.url}" if history else "add --history URL"
+            f"add `-f outrider.yaml`. Your token is then sent to {history.url}" if history else "add --history URL"
         )
 
     def get(self, path: str, kind: type[T], params: Mapping[str, str] | None = None, seconds: float = 0.0) -> T | None:
@@ -202,7 +202,7 @@ class Reader:
                 return msgspec.convert(api.put(f"{path}/plan", body, params).value, _Plan).tried, ""
         except (ApiFailure, msgspec.ValidationError) as error:
             if isinstance(error, ApiFailure) and is_refusal(error):
-                return {}, "With a token that has `submit-job`, `why` shows the current reason."
+                return {}, "To see the current reason, use a token that has `submit-job`."
             return {}, f"Cannot ask Nomad for the current reason: {error}"
 
     def _kept(self, namespace: str, name: str) -> History:
@@ -286,7 +286,10 @@ class Reader:
                 + "?"
             )
         elif self._history is None:
-            text += "; if the job was purged, `outrider serve` may still have its failures: " + self._to_read_history
+            text += (
+                ". If the job was purged, `outrider serve` may still have a record of its failures. To read that"
+                " record, "
+            ) + self._to_read_history
         return "\n".join(map(printable, (text, *history.notes)))
 
 
@@ -297,7 +300,7 @@ def _about_old_reason(evidence: Evidence, planned: Mapping[str, object], problem
     if not times:
         return []
     when = moment(max(times) / NANOSECONDS, evidence.now)
-    return [f"The scheduler's reason is from {when}, and may be outdated. {problem}".strip()]
+    return [f"The scheduler reported this reason at {when}, so the reason may be outdated. {problem}".strip()]
 
 
 def _has_failed(run: JobStub) -> bool:

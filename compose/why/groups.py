@@ -298,7 +298,7 @@ def unplaced(group: str, failure: PlacementFailure) -> Fault:
     if filtered := sorted(failure.ConstraintFiltered or failure.ClassFiltered or ()):
         return Fault(
             kind=Kind.CONSTRAINT,
-            text=f'No client matches group "{group}". Clients are excluded by: {"; ".join(filtered)}.',
+            text=f'No client matches group "{group}". These filters exclude the clients: {"; ".join(filtered)}.',
         )
     text = f'Group "{group}" has no ready and eligible client in its datacenters and node pool.'
     return Fault(kind=Kind.CONSTRAINT, text=text)

@@ -82,7 +82,7 @@ def _state(evidence: Evidence, verdicts: list[Verdict]) -> Answer:
         state = f"{name} has been stopped since {moment(job.SubmitTime / NANOSECONDS, now)}."
         return Answer(state=state, is_well=False, kind=Kind.STOPPED.value, cause=cause)
     if (job.Periodic or job.ParameterizedJob) and not evidence.run:
-        return Answer(state=f"{name} has no runs, either in Nomad or in Outrider's history.", is_well=True)
+        return Answer(state=f"{name} has no runs in Nomad or in Outrider's history.", is_well=True)
     if evidence.later_runs:
         state = (
             f'{name} is healthy. The last failed run was "{evidence.run}". Runs finished since then:'
@@ -150,14 +150,15 @@ def _with_cause(answer: Answer, evidence: Evidence, verdict: Verdict) -> Answer:
         answer = replace(answer, also=(f"The last failure was at {moment(fault.at, evidence.now)}. {fault.text}",))
     if evidence.queued.get(verdict.group):
         known = "although a client has room now" if verdict.group in evidence.planned else "but no evaluation says why"
-        cause = f"An allocation waits to be placed, {known}. {_NOT_SCHEDULING}"
+        cause = f"An allocation is waiting to be placed, {known}. {_NOT_SCHEDULING}"
     elif _starting(evidence):
         cause = "An allocation has not started yet, and none of its tasks has failed."
     elif any(each.Status == "pending" and each.TriggeredBy in _AT_ONCE for each in evidence.evaluations):
         cause = f"No scheduler has processed the job's evaluation yet. {_NOT_SCHEDULING}"
     else:
         cause = (
-            "No failed allocation explains the job's state. Garbage collection may have removed the failed allocations."
+            "Outrider found no failed allocation that explains the job's state. Garbage collection may have removed"
+            " the failed allocations."
         )
     return replace(answer, kind=Kind.UNKNOWN.value, cause=cause)
 
