@@ -21,7 +21,7 @@ _SIGNS_OF_TLS = ("tls: ", "client certificate", "HTTPS server", ": EOF", "connec
 """Parts of errors about an untrusted certificate, or about plain HTTP sent to a TLS port."""
 _REACH_BY_TLS = (
     "If the agent uses TLS, set `scheme`, `ca_file`, `cert_file`, `key_file` and `server_name` under `scrape` in"
-    " outrider.yaml. If you pass `--address`, use an https URL. Also add `--ca-cert`, `--client-cert`, `--client-key`"
+    " outrider.yaml. If you pass `--address`, use an https URL and add `--ca-cert`, `--client-cert`, `--client-key`"
     " and `--tls-server-name`."
 )
 
@@ -56,7 +56,7 @@ def _answers(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
             Weight.WARNING,
             agent.place,
             f"/v1/agent/self was refused: {agent.self_error}",
-            why="Without this endpoint, the agent's settings and role cannot be checked.",
+            why="Outrider needs this endpoint to check the agent's settings and role.",
             remedy="Put a valid token in NOMAD_TOKEN or in the token file (`serve.token_file` in outrider.yaml).",
         )
 
@@ -148,7 +148,7 @@ def _filters(agent: AgentFacts, facts: Facts) -> Iterator[Seen]:
     )
     if lost:
         field = "prefix_filter" if rules else "filter_default"
-        seen = f"`{field}` drops metrics that are needed by rules or panels: {some(lost)}"
+        seen = f"`{field}` drops metrics that the rules or panels need: {some(lost)}"
         yield Seen(Weight.ERROR, f"{agent.place}, telemetry.{field}", seen)
 
 
@@ -214,7 +214,7 @@ def _versions(region: str, facts: Facts) -> Iterator[Seen]:
 AGENT_CHECKS = (
     Check(
         name="answers",
-        what="Each configured agent answers.",
+        what="Each configured agent must answer.",
         why="Prometheus cannot scrape an agent that does not answer.",
         remedy="Start the agent, or correct its address in outrider.yaml or in `--address`.",
         subjects=_asked,
@@ -222,7 +222,7 @@ AGENT_CHECKS = (
     ),
     Check(
         name="prometheus-metrics",
-        what="Each agent has `prometheus_metrics` enabled and can be scraped.",
+        what="Each agent must have `prometheus_metrics` enabled and must answer scrapes.",
         why="Every scrape of this agent fails, so Prometheus reports it as down.",
         remedy="Set `telemetry { prometheus_metrics = true }` in the agent's configuration and restart it.",
         subjects=_asked,
@@ -230,7 +230,7 @@ AGENT_CHECKS = (
     ),
     Check(
         name="collection-interval",
-        what="Each agent's `collection_interval` is no longer than its scrape interval.",
+        what="An agent's `collection_interval` must not exceed its scrape interval.",
         why="Gauges update less often than they are scraped, so alerts fire later.",
         remedy='Set `telemetry { collection_interval = "1s" }`, which is the default.',
         subjects=_configured,
@@ -238,7 +238,7 @@ AGENT_CHECKS = (
     ),
     Check(
         name="publish-metrics",
-        what="Clients publish the node and allocation metrics that rules or panels need.",
+        what="Clients should publish the node metrics and allocation metrics that the rules or panels need.",
         why="Without these metrics, some alerts can never fire and some panels stay empty.",
         remedy="Set `publish_node_metrics` and `publish_allocation_metrics` to true.",
         subjects=_configured,
@@ -246,7 +246,7 @@ AGENT_CHECKS = (
     ),
     Check(
         name="hostname",
-        what="Each agent has `disable_hostname` enabled.",
+        what="Each agent should have `disable_hostname` enabled.",
         why="Without `disable_hostname`, every series has the label `host`. Renaming a host then creates new series.",
         remedy="Set `telemetry { disable_hostname = true }`.",
         subjects=_configured,
@@ -254,7 +254,7 @@ AGENT_CHECKS = (
     ),
     Check(
         name="filters",
-        what="`prefix_filter` and `filter_default` allow every metric that is needed by rules and panels.",
+        what="`prefix_filter` and `filter_default` must allow every metric that the rules and panels need.",
         why="An alert cannot fire if its metrics are filtered out.",
         remedy="Remove the `prefix_filter` entry that blocks these metrics. Alternatively, add a more specific entry that"
         " allows them.",
@@ -263,8 +263,8 @@ AGENT_CHECKS = (
     ),
     Check(
         name="needed-metrics",
-        what="Each agent exports the metrics that rules and panels need. The required metrics depend on the agent's"
-        " role and state.",
+        what="Each agent must export the metrics that the rules and panels need. The required metrics depend on the"
+        " agent's role and state.",
         why="Without this metric, some alerts can never fire or some panels stay empty.",
         remedy="Check the agent's `telemetry` block. `outrider check catalogue` lists every missing metric.",
         subjects=_scraped,
@@ -272,15 +272,16 @@ AGENT_CHECKS = (
     ),
     Check(
         name="jobs-with-series",
-        what="The agent exports series for every job.",
+        what="The agent should export series for every job.",
         why="An agent keeps at most 100,000 series. When the agent reaches that limit, it drops job metrics first.",
-        remedy="Set `disable_dispatched_job_summary_metrics`, or use the exporter. The exporter covers up to 10,000 task groups.",
+        remedy="Set `disable_dispatched_job_summary_metrics`, or get the job metrics from Outrider's exporter. The"
+        " exporter can monitor up to 10,000 task groups.",
         subjects=_scraped,
         look=_room,
     ),
     Check(
         name="clocks",
-        what="The clock of each agent is within 2 s of this machine's clock.",
+        what="Each agent's clock should be within 2 s of this machine's clock.",
         why="A wrong clock breaks certificate checks, token expiry and the times in alerts.",
         remedy="Sync the host's clock with NTP or chrony. If all agents are off by the same amount, check this machine's clock.",
         subjects=_timed,
@@ -288,8 +289,9 @@ AGENT_CHECKS = (
     ),
     Check(
         name="versions",
-        what="All servers of a region run the same version, and no client runs a newer version.",
-        why="Older servers may not understand what newer servers write.",
+        what="All servers of a region should run the same version. No client should run a newer version than the"
+        " servers.",
+        why="An older server may be unable to read data from a newer server.",
         remedy="Finish the upgrade in this order: the followers, then the leader, then the clients.",
         subjects=_answering_regions,
         look=_versions,

@@ -18,7 +18,7 @@ from compose.check.targets import answering, selector_of, takes
 from telemetry.catalogue import CATALOGUE, Metric, Presence, Role
 from telemetry.catalogue.comparison import is_made_by, required
 
-_RULED_OUT = "the alert's condition is never true with the settings in outrider.yaml"
+_RULED_OUT = "with the settings in outrider.yaml, the alert's condition can never be true"
 _NOT_RECEIVED, _NOT_EXPORTED = "the rules do not receive ", "nothing exports "
 _EXPORTER = "the exporter "
 

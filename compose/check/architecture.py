@@ -157,8 +157,8 @@ def unmeasured(facts: Facts) -> Iterator[str]:
         for what, least in SMALL_SERVER.items():
             if silent := [each.name for each in servers if not _size_of(each)[what]]:
                 yield (
-                    f"{some(silent)}: the API does not report the size of the machine; check that the machine has at "
-                    f"least {least} {what}"
+                    f"{some(silent)}: the API does not report the machine's size, so check by hand that the machine"
+                    f" has at least {least} {what}"
                 )
 
 
@@ -167,7 +167,8 @@ ARCHITECTURE_CHECKS = (
     _SHARED["leader"],
     Check(
         name="ports",
-        what="The leader and gossip can reach every running server. Every running client can reach a server.",
+        what="Every running server must be reachable from the leader and on its gossip port. Every running client"
+        " must be able to reach a server.",
         why="Nomad treats an unreachable agent as failed.",
         remedy="Open that port between the agents, in both directions, and check the `advertise` block.",
         subjects=_regions,
@@ -177,7 +178,7 @@ ARCHITECTURE_CHECKS = (
     replace(_SHARED["size"], look=_number),
     Check(
         name="mutual-tls",
-        what="RPC and HTTP use TLS, and `verify_server_hostname` is enabled.",
+        what="RPC and HTTP must use TLS, and `verify_server_hostname` must be enabled.",
         why="Without TLS, anyone with access to the ports can read tokens and join as an agent. ACLs do not prevent this.",
         remedy="Create certificates with `nomad tls`, and set the `tls` block on every agent.",
         subjects=_regions,
@@ -185,7 +186,7 @@ ARCHITECTURE_CHECKS = (
     ),
     Check(
         name="acl",
-        what="ACLs are enabled on every agent.",
+        what="ACLs must be enabled on every agent.",
         why="Without ACLs, anyone with access to the API can run any command on every client.",
         remedy="Set `acl { enabled = true }` on every agent, then run `acl bootstrap`.",
         subjects=_regions,
@@ -193,7 +194,7 @@ ARCHITECTURE_CHECKS = (
     ),
     Check(
         name="gossip-key",
-        what="The servers encrypt their gossip.",
+        what="The servers must encrypt their gossip.",
         why="Without encryption, anyone with access to the gossip port can pose as a server or mark a server as failed.",
         remedy="Create a key with `operator gossip keyring generate`. Set `server.encrypt` to that key on all servers "
         "of all regions.",
@@ -202,7 +203,8 @@ ARCHITECTURE_CHECKS = (
     ),
     Check(
         name="zones",
-        what="Every datacenter has fewer than half of the servers, and the clients are in more than one datacenter.",
+        what="No datacenter should hold half or more of the servers. The clients should be spread over at least two"
+        " datacenters.",
         why="If that datacenter fails, the region loses its quorum.",
         remedy="Spread the servers over three availability zones, and set each server's `datacenter` to its zone.",
         subjects=_regions,
@@ -210,7 +212,7 @@ ARCHITECTURE_CHECKS = (
     ),
     Check(
         name="addresses",
-        what="Agents advertise addresses that other machines can reach.",
+        what="Agents should advertise addresses that other machines can reach.",
         why="Loopback addresses work only if the agents share one machine. If that machine fails, all of these agents fail.",
         remedy="Run each agent on its own machine, and set `bind_addr` or the `advertise` block to that machine's address.",
         subjects=_regions,
@@ -220,15 +222,16 @@ ARCHITECTURE_CHECKS = (
     _SHARED["disk"],
     Check(
         name="server-size",
-        what=f"Each server has at least {', '.join(f'{least} {what}' for what, least in SMALL_SERVER.items())}.",
-        why="A server keeps the whole cluster state in memory. It stores snapshots of the state on disk.",
+        what=f"Each server should have at least {', '.join(f'{least} {what}' for what, least in SMALL_SERVER.items())}.",
+        why="A server needs enough memory for the whole cluster state, and enough disk space for snapshots of that"
+        " state.",
         remedy="Move the servers to larger machines, one at a time.",
         subjects=_regions,
         look=_of_agents(Weight.WARNING, _too_small),
     ),
     Check(
         name="dedicated",
-        what="No server is also a client.",
+        what="A server should not also run as a client.",
         why="A busy task can slow the server down, and a slow server can lose leadership.",
         remedy="Drain each server that is also a client. Then set `client { enabled = false }` in its configuration.",
         subjects=_regions,

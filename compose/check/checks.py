@@ -74,7 +74,7 @@ def _lines() -> Iterator[str]:
     yield _HEAD
     for title, checks in (*SUBJECTS, ("With `--architecture`, the most urgent first", ARCHITECTURE_CHECKS)):
         yield f"## {title}\n"
-        yield "| Check | Passes when | Why it matters | What to do |"
+        yield "| Check | Requirement | Why it matters | What to do |"
         yield "|---|---|---|---|"
         for check in checks:
             yield f"| {check.name} | {check.what} | {check.why} | {check.remedy} |"

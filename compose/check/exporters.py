@@ -71,7 +71,7 @@ _BLIND_REMEDIES = {
     "denied": _TOKEN,
     "unreachable": "start the servers, or correct their addresses and the TLS files in outrider.yaml",
     "no leader": "read the runbook: `outrider runbook NomadNoLeader`",
-    "unreadable": f"{_LOG} to see which response cannot be parsed",
+    "unreadable": "the exporter cannot parse a response; read the exporter's log to find out which response",
     "too many jobs": "purge the jobs that you do not need",
     "checks": f"make sure that the servers can reach the clients, and {_LOG}",
     "consul": _CONSUL,
@@ -82,7 +82,7 @@ _UNWATCHED = {
         "Consul is not configured in outrider.yaml",
         "add `consul_checks` to outrider.yaml, then send the exporter SIGHUP",
     ),
-    "unreadable": ("the check results cannot be read", f"{_LOG}; for services in Consul, {_CONSUL}"),
+    "unreadable": ("the results of those checks cannot be read", f"{_LOG}; for services in Consul, {_CONSUL}"),
 }
 
 
@@ -199,8 +199,9 @@ def _round(watched: Watched) -> Iterator[Gap]:
         if each.last > ROUND_SECONDS_MAX:
             yield Gap(
                 Weight.WARNING,
-                f"reads the service checks of each task group only every {round(each.last, 1):g} s",
-                f"multiply the exporter's `-checks-per-second` option by {each.last / ROUND_SECONDS_MAX + 0.05:.1f}",
+                f"reads each task group's service checks only once every {round(each.last, 1):g} s",
+                "raise the exporter's `-checks-per-second` option by a factor of"
+                f" {each.last / ROUND_SECONDS_MAX + 0.05:.1f}",
                 _OF_CHECKS,
                 why=f"If this interval is longer than {ROUND_SECONDS_MAX:g} s, you may be paged more than 60 s after a"
                 " check starts failing.",
@@ -215,8 +216,8 @@ def _state(watched: Watched) -> Iterator[Gap]:
             "make the state directory writable, or choose another directory with `-state-dir`. The exporter's log"
             " shows the path of the state file",
             (),
-            why="After the exporter restarts, a failing check may cause only a warning instead of a page. The exporter"
-            " may also fail to report clients that are down.",
+            why="After the exporter restarts, you may get a warning instead of a page for a failing service check."
+            " The exporter may also fail to report clients that are down.",
         )
 
 
@@ -259,7 +260,7 @@ def _sees(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
 EXPORTER_CHECKS = (
     Check(
         name="exporter",
-        what="Each exporter is running and is scraped.",
+        what="Each exporter must be running, and Prometheus must scrape it.",
         why="Without the exporter, most alerts about jobs cannot fire.",
         remedy="Start `outrider serve`, or correct its address under `serve` or `exporters` in outrider.yaml.",
         subjects=answering,
@@ -267,8 +268,8 @@ EXPORTER_CHECKS = (
     ),
     Check(
         name="exporter-sees",
-        what="Each exporter has full read access, and watches all namespaces and service checks. Each exporter reads "
-        f"the checks of every task group at least every {ROUND_SECONDS_MAX:g} s.",
+        what="Each exporter must have full read access. It should watch all namespaces and all service checks. It"
+        f" should read each task group's checks at least once every {ROUND_SECONDS_MAX:g} s.",
         why="Alerts cannot fire for jobs, checks or nodes that the exporter cannot read.",
         remedy="The finding says what to change: the token, `consul_checks` or `-checks-per-second`.",
         subjects=answering,

@@ -41,7 +41,7 @@ def _sends(url: str, facts: Facts) -> Iterator[Seen]:
         if prometheus.url != url or prometheus.alertmanagers != 0 or facts.backend.kind is Kind.GRAFANA:
             continue
         if prometheus.kind is Kind.VICTORIAMETRICS:
-            remedy = "Start vmalert with `-notifier.url`, set to the URL of your Alertmanager."
+            remedy = "Start vmalert with `-notifier.url=URL`, where URL is the address of your Alertmanager."
             yield Seen(Weight.ERROR, url, "no Alertmanager is configured in vmalert", remedy=remedy)
         else:
             yield Seen(Weight.ERROR, url, "no Alertmanager is configured in this Prometheus")
@@ -58,7 +58,7 @@ def _expiry(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
 NOTIFICATION_CHECKS = (
     Check(
         name="receivers",
-        what="Critical alerts reach a receiver.",
+        what="Critical alerts must reach a receiver.",
         why="Nobody is paged when a critical alert fires.",
         remedy="Add a receiver to outrider.yaml, run `outrider build`, and load alertmanager.yml into Alertmanager.",
         subjects=_asked,
@@ -66,7 +66,7 @@ NOTIFICATION_CHECKS = (
     ),
     Check(
         name="alertmanagers",
-        what="Each Prometheus sends its alerts to an Alertmanager.",
+        what="Each Prometheus must send its alerts to an Alertmanager.",
         why="Without Alertmanager, no notification is sent.",
         remedy="Add Alertmanager under `alerting` in the Prometheus configuration. See generated/prometheus.yml for an example.",
         subjects=_senders,
@@ -74,7 +74,7 @@ NOTIFICATION_CHECKS = (
     ),
     Check(
         name="alert-expiry",
-        what="Alertmanager keeps the alerts of vmalert for two minutes or longer.",
+        what="An alert from vmalert should stay valid in Alertmanager for at least two minutes.",
         why="The alerts can expire during a short outage of vmalert or VictoriaMetrics. Alertmanager then wrongly"
         " reports every firing alert as resolved.",
         remedy="Start vmalert with `-rule.resendDelay=1m`.",

@@ -59,18 +59,20 @@ def _routes(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
 OUTDATED_CHECKS = (
     Check(
         name="loaded-alerts",
-        what="The loaded alerts have the same `for` duration, labels and texts as in outrider.yaml. Disabled alerts "
-        "are not loaded.",
+        what="The loaded alerts must match outrider.yaml in their `for` duration, labels and annotations. Disabled"
+        " alerts must not be loaded.",
         why="A change in outrider.yaml has no effect until you build and load the new rules.",
-        remedy="Run `outrider deploy` or `outrider build --merge-prometheus YOURS.yml --apply`, or load generated/rules/nomad.yml again.",
+        remedy="Run `outrider deploy` or `outrider build --merge-prometheus YOURS.yml --apply`. Alternatively, load"
+        " generated/rules/nomad.yml again.",
         subjects=with_settings,
         look=_alerts,
     ),
     Check(
         name="loaded-routes",
-        what="Alertmanager's configuration was built from the current outrider.yaml.",
+        what="Alertmanager's configuration must be built from the current outrider.yaml.",
         why="Notifications go to the old receivers until you build and load the new configuration.",
-        remedy="Run `outrider deploy` or `outrider build --merge-alertmanager YOURS.yml --apply`, or load generated/alertmanager.yml again.",
+        remedy="Run `outrider deploy` or `outrider build --merge-alertmanager YOURS.yml --apply`. Alternatively, load"
+        " generated/alertmanager.yml again.",
         subjects=_with_routing,
         look=_routes,
     ),

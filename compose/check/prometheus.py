@@ -27,9 +27,9 @@ _RULERS: dict[Kind | None, tuple[str, str]] = {
     Kind.VICTORIAMETRICS: (
         "vmalert",
         (
-            "Start vmalert with `-rule=generated/rules/nomad.yml`. If vmalert already has these rules, this command"
-            " needs a way to query vmalert. Set `backend.ruler` in outrider.yaml to the address of vmalert, or start"
-            " VictoriaMetrics with `-vmalert.proxyURL`."
+            "Start vmalert with `-rule=generated/rules/nomad.yml`. If vmalert already has these rules, `outrider"
+            " check` cannot see them. In that case, set `backend.ruler` in outrider.yaml to the address of vmalert,"
+            " or start VictoriaMetrics with `-vmalert.proxyURL`."
         ),
     ),
     Kind.MIMIR: ("Mimir's ruler", "Run `mimirtool rules load generated/rules/nomad.yml` for this tenant."),
@@ -50,7 +50,7 @@ def _backend(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     built, found = facts.backend, prometheus.kind
     # Grafana-managed alerting queries any of the others.
     if found is not None and found is not Kind.PROMETHEUS and built.kind not in {found, Kind.GRAFANA}:
-        seen = f"this is {found.title}, but the rules were built for {built.kind.title}"
+        seen = f"the back end is {found.title}, but the rules were built for {built.kind.title}"
         yield Seen(Weight.ERROR, prometheus.url, seen, remedy=f"Set `backend: {found.value}` in outrider.yaml. {_LOAD}")
     elif prometheus.lists_targets and not built.remote_write:
         agents = agents_among(prometheus, facts.clusters, facts.dialect)
@@ -60,7 +60,8 @@ def _backend(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
                 prometheus.url,
                 "the agents' metrics arrive from another scraper, but the rules assume that this Prometheus scrapes"
                 " the agents itself",
-                why="If a host and its scraper fail at the same time, the alert fires late or not at all.",
+                why="If a host and its scraper fail at the same time, the alert about that host fires late or not at"
+                " all.",
                 remedy=f"Set `backend: {{remote_write: true}}` in outrider.yaml. {_LOAD}",
             )
 
@@ -83,26 +84,29 @@ def _interval(seconds: float, place: str, facts: Facts) -> Iterator[Seen]:
     has_verdicts = facts.settings is not None and facts.settings.needs_verdicts
     if seconds >= PROMETHEUS_EXPIRY_SECONDS / SCRAPES_OF_AN_EVENT and not has_verdicts:
         seen = (
-            f"the interval is {said}, but Nomad stops exporting a counter {PROMETHEUS_EXPIRY_SECONDS:g} s after its"
-            " last increase"
+            f"the scrape interval is {said}, which is too long. Nomad stops exporting a counter"
+            f" {PROMETHEUS_EXPIRY_SECONDS:g} s after its last increase"
         )
         yield Seen(
-            Weight.ERROR, place, seen, why="Prometheus can miss an event. The alert for that event then never fires."
+            Weight.ERROR,
+            place,
+            seen,
+            why="Prometheus can miss an increase of a counter. The alert that depends on that increase then never fires.",
         )
     elif seconds > expected:
         window = format_duration(facts.shortest_window_seconds)
         yield Seen(
             Weight.ERROR,
             place,
-            f"the interval is {said}, but the rules were built for {format_duration(expected)}. The rules need at"
-            f" least {WINDOW_SCRAPES:g} scrapes within {window}",
+            f"the scrape interval is {said}, but the rules were built for {format_duration(expected)}. The rules need"
+            f" at least {WINDOW_SCRAPES:g} scrapes within {window}",
         )
     elif 0 < seconds < expected and facts.settings is not None:
         yield Seen(
             Weight.WARNING,
             place,
-            f"the interval is {said}, but outrider.yaml says {format_duration(expected)}",
-            why="Alerts fire later than necessary, because the rules are built for the `scrape_interval` in outrider.yaml.",
+            f"the scrape interval is {said}, but outrider.yaml says {format_duration(expected)}",
+            why="The rules assume the longer interval from outrider.yaml, so alerts fire later than necessary.",
             remedy=f"Set `scrape_interval: {said}` in outrider.yaml. Then run `outrider build` and reload Prometheus.",
         )
 
@@ -146,9 +150,10 @@ def _as_built(prometheus: PrometheusFacts, settings: RuleSettings, lacking: Sequ
         yield Seen(
             Weight.ERROR,
             prometheus.url,
-            f"Prometheus has an outdated version of {len(old)} of {len(written)} rules, such as {old[0]}",
+            f"{len(old)} of {len(written)} rules in Prometheus are outdated, such as {old[0]}",
             why="The loaded rules were built from other settings, or by another version of Outrider.",
-            remedy="Run `outrider build --apply --merge-prometheus YOURS.yml` or `outrider deploy`, or load generated/rules/nomad.yml again.",
+            remedy="Run `outrider build --apply --merge-prometheus YOURS.yml` or `outrider deploy`. Alternatively,"
+            " load generated/rules/nomad.yml again.",
         )
     expected = settings.times.evaluation_interval_seconds
     # Some recording rules, whose names have a colon, are evaluated once a minute.
@@ -157,7 +162,8 @@ def _as_built(prometheus: PrometheusFacts, settings: RuleSettings, lacking: Sequ
         yield Seen(
             Weight.ERROR if seconds > expected else Weight.WARNING,
             f"{prometheus.url}, interval of the rule group",
-            f"the interval is {format_duration(seconds)}, but outrider.yaml says {format_duration(expected)}",
+            f"the evaluation interval is {format_duration(seconds)}, but outrider.yaml says"
+            f" {format_duration(expected)}",
             why="This interval affects how quickly alerts fire.",
             remedy="Load generated/rules/nomad.yml unchanged, or set `evaluation_interval` in outrider.yaml to this interval.",
         )
@@ -197,7 +203,7 @@ def _head(prometheus: PrometheusFacts, _: Facts) -> Iterator[Seen]:
 PROMETHEUS_CHECKS = (
     Check(
         name="prometheus",
-        what="Each configured Prometheus answers.",
+        what="Each configured Prometheus must answer.",
         why="Without Prometheus, no alert fires.",
         remedy="Start Prometheus, or correct its address in outrider.yaml or in `--prometheus`.",
         subjects=_asked,
@@ -205,7 +211,7 @@ PROMETHEUS_CHECKS = (
     ),
     Check(
         name="backend",
-        what="The rules were built for the back end that runs them.",
+        what="The rules must be built for the back end that you use, such as Prometheus or VictoriaMetrics.",
         why="Rules that were built for another back end can send false pages or miss an outage.",
         remedy=f"Correct `backend` in outrider.yaml. {_LOAD}",
         subjects=with_settings,
@@ -213,8 +219,8 @@ PROMETHEUS_CHECKS = (
     ),
     Check(
         name="token-files",
-        what="Each token file for Prometheus contains only the token. The check skips files that cannot be read on this"
-        " machine.",
+        what="Prometheus's token files must contain nothing but the token. This check skips files that cannot be read"
+        " on this machine.",
         why="Prometheus sends the whole file as the token. Any extra content makes scrapes or service discovery fail.",
         remedy="Save only the token in the file, as UTF-8 without a byte order mark.",
         subjects=lambda facts: tuple(facts.token_files),
@@ -222,15 +228,16 @@ PROMETHEUS_CHECKS = (
     ),
     Check(
         name="scrape-intervals",
-        what="The rules were built for the interval at which the agents are scraped.",
-        why="With too few samples in a range, rates are wrong or missing.",
+        what="The rules must be built for the agents' actual scrape interval.",
+        why="If a query's time range has too few samples, `rate()` returns a wrong result or no result.",
         remedy="Use the same `scrape_interval` in Prometheus and in outrider.yaml. If you change outrider.yaml, run `outrider build`.",
         subjects=answering,
         look=_intervals,
     ),
     Check(
         name="rules",
-        what="Prometheus has loaded the current rules, and evaluates them at `evaluation_interval` without errors.",
+        what="Prometheus must have the current rules loaded. It must evaluate them without errors, once every"
+        " `evaluation_interval`.",
         why="An alert cannot fire if its rules are not loaded.",
         remedy="Run `outrider build --apply --merge-prometheus YOURS.yml`, or add generated/rules/nomad.yml to `rule_files` and reload Prometheus.",
         subjects=answering,
@@ -238,7 +245,7 @@ PROMETHEUS_CHECKS = (
     ),
     Check(
         name="prometheus-clock",
-        what="The clock of each Prometheus is within 1 s of this machine's clock.",
+        what="The clock of each Prometheus should be within 1 s of this machine's clock.",
         why="The rules use Prometheus's clock to tell when certificates expire and when heartbeats are late.",
         remedy="Sync the host's clock with NTP or chrony.",
         subjects=answering,
@@ -246,7 +253,7 @@ PROMETHEUS_CHECKS = (
     ),
     Check(
         name="samples",
-        what="A scrape of an agent has 25,000 samples or fewer.",
+        what="One scrape of an agent should return at most 25,000 samples.",
         why="Large scrapes are slow and can time out. A leader exports 37 samples for each job.",
         remedy="Purge dead jobs with `nomad system gc`. You can also set `disable_dispatched_job_summary_metrics`, or"
         " block `nomad.nomad.broker` with `prefix_filter`. If the cluster has ACLs and many clients, also set"
@@ -256,7 +263,7 @@ PROMETHEUS_CHECKS = (
     ),
     Check(
         name="head-series",
-        what="Prometheus holds 2,000,000 series or fewer.",
+        what="Prometheus should hold at most 2,000,000 series.",
         why="Every series uses memory. If Prometheus runs out of memory, no alert fires.",
         remedy="Find the largest targets with `topk(10, scrape_samples_scraped)`, and drop series that you do not need.",
         subjects=answering,

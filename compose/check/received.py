@@ -87,10 +87,10 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
         said = [f"drop {some(dropped)}"] * bool(dropped) + [f"rename {some(renamed)}"] * bool(renamed)
         yield _seen(
             f"{prometheus.url}, metric_relabel_configs of job {pool}",
-            f"the relabelling steps {' and '.join(said)}, but the rules need these metrics",
+            f"your relabelling steps {' and '.join(said)}. The alert rules need these metrics",
             names,
             facts,
-            "Exclude these metrics from every `drop` and `replace` action. Include them in every `keep` action.",
+            "Make sure that no `drop` or `replace` action matches these metrics. Every `keep` action must match them.",
         )
     explained = {name for names in relabelled.values() for name in names}
     missing = {name: targets for name, targets in _missing(prometheus, facts).items() if name not in explained}
@@ -98,8 +98,8 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     if strays:
         yield _seen(
             f"{prometheus.url}, job {_pools(missing[name] for name in strays)}",
-            f"the rules do not receive {some(strays)}. These series have the labels"
-            f" {_labels(prometheus.strays[strays[0]], prometheus, facts)}, but no target has those labels",
+            f"the rules do not receive {some(strays)}, because the labels of these series match no target. The series"
+            f" are labelled {_labels(prometheus.strays[strays[0]], prometheus, facts)}",
             strays,
             facts,
             "Remove `honor_labels: true` from the scrape job. Also remove any `metric_relabel_configs` that "
@@ -115,7 +115,8 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             + (f"; these metrics are also incomplete: {some(gone[1:])}" if gone[1:] else ""),
             [name for name in gone if not received.get(name)],
             facts,
-            "Check that the scrape job's `metric_relabel_configs`, `params` and `metrics_path` do not drop or change these series.",
+            "Check `metric_relabel_configs`, `params` and `metrics_path` in the scrape job. One of these settings may"
+            " drop or change the series.",
         )
 
 
@@ -159,8 +160,10 @@ def _labels(stray: Mapping[str, str], prometheus: PrometheusFacts, facts: Facts)
 RECEIVED_CHECKS = (
     Check(
         name="series",
-        what="Prometheus stores all required series from every agent, and each series has the labels of its target.",
-        why="The rules join series with `up` on the labels `cluster`, `region` and `instance`.",
+        what="Prometheus must store all required series from every agent. Each series must have the labels of its"
+        " target.",
+        why="The rules match each series to its target's `up` series. They match by the labels `cluster`, `region`"
+        " and `instance`.",
         remedy="Remove `honor_labels`. Also remove any `metric_relabel_configs` that drop, rename or relabel these"
         " series.",
         subjects=with_settings,

@@ -127,7 +127,8 @@ def _autopilot(region: RegionFacts, _: Facts) -> Iterator[Seen]:
         yield Seen(
             Weight.ERROR,
             _named(region),
-            f"the region's {voters} voters tolerate {counted(tolerance, 'failure')}, but should tolerate {expected}",
+            f"the region tolerates {counted(tolerance, 'failure')}; with {voters} voters, it should tolerate"
+            f" {expected}",
         )
     others = [server.get("Name") for server in health.get("Servers") or () if not server.get("Voter", True)]
     if others:
@@ -145,7 +146,7 @@ def _leader(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
     if not region.leader and not leaders:
         yield Seen(Weight.ERROR, _named(region), "the region has no leader")
     if len(leaders) > 1:
-        yield Seen(Weight.ERROR, _named(region), f"{', '.join(leaders)} each claim to be the leader")
+        yield Seen(Weight.ERROR, _named(region), f"more than one server claims to be the leader: {', '.join(leaders)}")
 
 
 def _raft_servers(facts: Facts) -> Sequence[AgentFacts]:
@@ -220,7 +221,7 @@ def _log(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
         yield Seen(
             Weight.WARNING,
             f"{agent.place}, raft.last_snapshot_index",
-            f"{entries} entries since the last snapshot (threshold: {ENTRIES_MAX})",
+            f"the Raft log has grown by {entries} entries since the last snapshot (threshold: {ENTRIES_MAX})",
         )
     else:
         yield from _snapshot(agent, entries)
@@ -231,10 +232,10 @@ def _log(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
             Weight.ERROR,
             agent.place,
             f"the server's Raft log covers only the last {age / 1000:.0f} s",
-            why="A follower that is down for longer than this must load a full snapshot. Such a follower may never"
-            " catch up.",
-            remedy="Find the source of the writes, such as jobs in a crash loop. On Nomad, you can also raise "
-            "`server.raft_trailing_logs`.",
+            why="If a follower is down for longer than that, it must load a full snapshot. It may then never catch up"
+            " with the leader.",
+            remedy="Find out what causes so many Raft writes, such as jobs in a crash loop. On Nomad, you can also"
+            " raise `server.raft_trailing_logs`.",
             metric=raft.LEADER_OLDEST_LOG_AGE.name,
         )
 
@@ -256,15 +257,15 @@ def _snapshot(agent: AgentFacts, entries: int) -> Iterator[Seen]:
 REGION_CHECKS = (
     Check(
         name="size",
-        what="The region has three, five or seven servers.",
-        why="Every write waits for a majority, so extra servers make writes slower.",
+        what="The region should have three, five or seven servers.",
+        why="Every write waits for a majority of the servers, so extra servers make writes slower.",
         remedy="Run three or five servers, and list them in outrider.yaml.",
         subjects=_regions,
         look=_size,
     ),
     Check(
         name="members",
-        what="All servers are alive, and their number matches outrider.yaml.",
+        what="All servers must be alive. The number of servers must match outrider.yaml.",
         why="While a server is down, the region tolerates fewer failures.",
         remedy="Start the server. If you cannot, remove it with `server force-leave` and add a new server.",
         subjects=_regions,
@@ -272,8 +273,8 @@ REGION_CHECKS = (
     ),
     Check(
         name="autopilot",
-        what="Autopilot reports every server as healthy. The region tolerates as many failures as its number of voters"
-        " should allow.",
+        what="Autopilot must report every server as healthy. The region must have its full failure tolerance, such as"
+        " two failures with five voters.",
         why="The region tolerates fewer failures than expected for its number of servers.",
         remedy="Run `operator autopilot health`, and read the log of the unhealthy server.",
         subjects=_regions,
@@ -281,7 +282,7 @@ REGION_CHECKS = (
     ),
     Check(
         name="leader",
-        what="The region has exactly one leader.",
+        what="The region must have exactly one leader.",
         why="Without a leader, nothing is scheduled and no write succeeds.",
         remedy="Read the runbook: `outrider runbook NomadNoLeader`.",
         subjects=_regions,
@@ -289,8 +290,9 @@ REGION_CHECKS = (
     ),
     Check(
         name="round-trip",
-        what="The heartbeat round trip from the leader to each follower takes 10 ms or less.",
-        why="Every write waits for this round trip. A slow network also causes leader elections.",
+        what="The leader should get a reply to each heartbeat within 10 ms.",
+        why="Every write waits for a round trip between the leader and its followers. A slow network also causes"
+        " leader elections.",
         remedy="Check the load on the servers and the network between them. If the servers are far apart, move them"
         " closer together.",
         subjects=_leading,
@@ -298,7 +300,7 @@ REGION_CHECKS = (
     ),
     Check(
         name="commit-time",
-        what="A Raft commit takes 50 ms or less.",
+        what="A Raft commit should take at most 50 ms.",
         why="Placing an allocation takes several Raft commits.",
         remedy="Check the servers' disks, then the network between them.",
         subjects=_leading,
@@ -306,7 +308,7 @@ REGION_CHECKS = (
     ),
     Check(
         name="disk",
-        what="Writing to the Raft log takes 25 ms or less.",
+        what="Writing to the Raft log should take at most 25 ms.",
         why="Every write to the cluster waits for this disk.",
         remedy="Put `data_dir` on a dedicated SSD that has power-loss protection.",
         subjects=_raft_servers,
@@ -314,7 +316,8 @@ REGION_CHECKS = (
     ),
     Check(
         name="raft-log",
-        what="Snapshots are taken on time, so the Raft log stays short. The Raft log covers at least the last minute.",
+        what="Each server should take snapshots on time, to keep its Raft log short. The leader's log must still"
+        " cover at least the last minute.",
         why="A long Raft log fills the disk and slows down restarts of the server.",
         remedy="Check the free space in `data_dir`, and look for snapshot errors in the server's log.",
         subjects=_raft_servers,

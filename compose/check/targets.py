@@ -190,8 +190,8 @@ def _remedy(role: str, of_agents: Sequence[ScrapeTarget], facts: Facts) -> str:
         return f"Add the scrape jobs {from_build(facts)}."
     if role == CLIENT_ROLE and facts.has_http_discovery:
         return (
-            "Start the service that Prometheus uses to discover the clients. That service is `outrider serve`, unless"
-            " `http.url` in outrider.yaml points to another service."
+            "Start `outrider serve`, because Prometheus gets the list of clients from it. If `http.url` in"
+            " outrider.yaml points to another service, start that service instead."
         )
     jobs = sorted({target.labels.get("job", "") for target in of_agents} - {""})
     if role not in _ROLES or len(jobs) != 1:
@@ -220,8 +220,8 @@ def _same_targets(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             Weight.ERROR,
             f"outrider.yaml, selectors.servers ({selector_of(SERVER_ROLE, facts.dialect)}) and selectors.clients "
             f"({selector_of(CLIENT_ROLE, facts.dialect)})",
-            f"both selectors match the same targets of {prometheus.url}. The rules therefore count these targets as"
-            f" servers and as clients: {some([agent.name for agent in halves])}",
+            f"both selectors match the same targets of {prometheus.url}. The rules therefore count each of these"
+            f" targets as both a server and a client: {some([agent.name for agent in halves])}",
             why="Clients are counted as servers, so a lost quorum is not detected.",
             remedy=f"List all servers in outrider.yaml, or use selectors that separate servers from clients. {_RELOAD}",
         )
@@ -249,8 +249,8 @@ def _labels(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             Weight.ERROR,
             f"{prometheus.url}, job {pool}",
             f'the targets {some(agents)} {has}, but the rules select {label}="{value}"',
-            remedy=f"Give these targets the label `{label}: {value}`. If your targets use a different label for the"
-            f" {name}, set `labels.{name}` in outrider.yaml to the name of that label. If you have only one {name}"
+            remedy=f"Give these targets the label `{label}: {value}`. If another label already holds the {name}, set"
+            f" `labels.{name}` in outrider.yaml to that label's name. If you have only one {name}"
             f' and do not label it, set `labels.{name}` to "". {_RELOAD}',
         )
 
@@ -339,7 +339,7 @@ def _role(target: ScrapeTarget, agent: AgentFacts, place: str, facts: Facts, sai
             Weight.WARNING,
             place,
             f"the agent is both server and client, but the rules treat it only as a {word}",
-            why="As a result, the rules either ignore the agent's other role or count the agent twice.",
+            why="The rules either ignore the agent's other role or count the agent twice.",
             remedy=f"List the agent under both `servers` and `clients` in outrider.yaml. {_RELOAD}",
         )
     else:
@@ -362,14 +362,15 @@ def _not_asked(prometheus: PrometheusFacts, facts: Facts, asked: Sequence[Scrape
                 Weight.ERROR,
                 f"{prometheus.url}, target {target.shown}",
                 f"the target is down: {target.error}",
-                remedy="Start the program at this address, or remove the address from the targets of Prometheus.",
+                remedy="Start the program that should listen at this address, or remove the target from Prometheus.",
             )
 
 
 TARGET_CHECKS = (
     Check(
         name="selectors",
-        what="The server selector matches the servers, and the client selector matches the clients.",
+        what="In outrider.yaml, `selectors.servers` must match the servers, and `selectors.clients` must match the"
+        " clients.",
         why="The rules ignore a target unless a selector matches it.",
         remedy=f"Set `selectors` in outrider.yaml to match the labels of the targets. {_RELOAD}",
         subjects=with_settings,
@@ -377,15 +378,17 @@ TARGET_CHECKS = (
     ),
     Check(
         name="labels",
-        what="The `cluster` and `region` labels of each target match outrider.yaml.",
+        what="The `cluster` and `region` labels of each target must match outrider.yaml.",
         why="The rules use these labels to count the servers of each region.",
-        remedy="Give the targets these labels, or set your own label names under `labels` in outrider.yaml.",
+        remedy="Add these labels to the targets. If your labels have other names, enter those names under `labels` in"
+        " outrider.yaml.",
         subjects=with_settings,
         look=_labels,
     ),
     Check(
         name="targets",
-        what="Prometheus scrapes every live server and every ready client. Each target is up and has the right role.",
+        what="Prometheus must scrape every live server and every ready client. Each target must be up and have the"
+        " right role.",
         why="No alert can fire for an agent that is not scraped.",
         remedy=f"Add the agent to outrider.yaml. {_RELOAD}",
         subjects=answering,

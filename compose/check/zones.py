@@ -18,15 +18,16 @@ def _merged_zones(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             covered.setdefault((agent.region, label), set()).add(zone)
     for (region, label), zones in sorted(covered.items()):
         if len(zones) > 1:
-            seen = f'the targets with datacenter="{label}" are in Nomad\'s datacenters {some(sorted(zones))}'
+            seen = f'the targets with datacenter="{label}" are in several Nomad datacenters: {some(sorted(zones))}'
             yield Seen(Weight.WARNING, f"{prometheus.url}, region {region}", seen)
 
 
 ZONE_CHECKS = (
     Check(
         name="zone-labels",
-        what="Targets in different Nomad datacenters have different `datacenter` labels.",
-        why="If two zones have the same label, NomadZoneDown does not fire when only one of them fails.",
+        what="Targets in different Nomad datacenters should have different `datacenter` labels.",
+        why="NomadZoneDown treats datacenters with the same label as one zone. If only one of those datacenters"
+        " fails, the alert does not fire.",
         remedy=(
             'With Consul discovery, add `tags = ["datacenter=ZONE"]` to the `consul` block of each Nomad agent. '
             "For agents that are listed in outrider.yaml, correct `datacenter` in that file."

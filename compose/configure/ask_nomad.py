@@ -110,8 +110,8 @@ def _access(api: ApiSettings, agent: AgentFacts) -> Access:
         return Access()
     if api.tls_skip_verify or api.ca_path:
         raise ConfigureError(
-            f"you connect to {api.address} with {'--tls-skip-verify' if api.tls_skip_verify else '--ca-path'}. The"
-            " generated Prometheus configuration needs a CA file instead. Pass the CA file with --ca-cert"
+            f"you connect to {api.address} with {'--tls-skip-verify' if api.tls_skip_verify else '--ca-path'}, but the"
+            " generated Prometheus configuration needs a CA file. Pass the CA file with --ca-cert"
         )
     role = "server" if Role.SERVER in agent.roles else "client"
     usual = Access(is_https=True, server_name=_USUAL_NAME).server_name_of(role, agent.region)
@@ -182,7 +182,7 @@ def _problem(api: ApiSettings) -> str:
         )
     except ApiFailure as error:
         return explained(api.address, error)
-    return "" if SERIES_OF_SERVERS in text else f"the agent at {api.address} exports no metrics of a server"
+    return "" if SERIES_OF_SERVERS in text else f"the agent at {api.address} does not export any server metrics"
 
 
 def _ask(session: NomadApi, path: str, region: str = "") -> Any:

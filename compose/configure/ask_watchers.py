@@ -171,7 +171,9 @@ def ask_grafana(url: str) -> str:
                 f"Grafana does not answer at {place} ({type(error).__name__}); check that Grafana is running there"
             ) from None
     if not isinstance(body, Mapping) or "database" not in body:
-        raise ConfigureError(f"{place} is not Grafana; give the URL that you open in a browser, including the path")
+        raise ConfigureError(
+            f"{place} is not Grafana; give the URL at which you open Grafana in a browser, including any path"
+        )
     return place
 
 

@@ -32,7 +32,7 @@ _OF_LOGIN = {
     "username": "The user for basic authentication.",
     "password_file": "The file with the password for basic authentication.",
     "token_file": "The file with a bearer token.",
-    "ca_file": "The CA certificate for verifying the server given in --prometheus.",
+    "ca_file": "The CA certificate that is used to verify the --prometheus server.",
 }
 """Fields of `Login`. Each has an option that begins with `--prometheus-`."""
 
@@ -53,7 +53,7 @@ _OPTIONS = (
     click.option(
         "--receiver",
         metavar="NAME",
-        help="The Alertmanager receiver to notify. [default: the receiver that Alertmanager's routes select]",
+        help="The Alertmanager receiver to notify. [default: chosen by your Alertmanager's routes]",
     ),
     click.option("--grafana", metavar="URL", help="URL of your Grafana. Notifications link to it."),
     click.option(
@@ -148,7 +148,7 @@ def _login(given: Mapping[str, str], prometheus: str) -> Login:
         }
     )
     if login != Login() and not prometheus:
-        raise click.UsageError("the options that begin with --prometheus- need --prometheus URL")
+        raise click.UsageError("the --prometheus-* options work only together with --prometheus URL")
     if bool(login.username) != bool(login.password_file):
         raise click.UsageError("give both --prometheus-username and --prometheus-password-file, or neither")
     if login.username and login.token_file:

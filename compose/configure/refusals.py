@@ -14,7 +14,10 @@ _OF_UNREACHABLE = (
         "certificate is not valid for",
         "set --tls-server-name to a name in the agent's certificate, such as server.REGION.nomad",
     ),
-    ("failed to verify certificate", "set --ca-cert to the file of the CA that signed the agent's certificate"),
+    (
+        "failed to verify certificate",
+        "set --ca-cert to the certificate file of the CA that signed the agent's certificate",
+    ),
     ("CERTIFICATE_REQUIRED", "give a client certificate with --client-cert and --client-key"),
     ("no client certificate was shown", "give a client certificate with --client-cert and --client-key"),
     ("WRONG_VERSION_NUMBER", "the agent does not use TLS, so start the address with http://"),

@@ -38,7 +38,7 @@ def notes(found: Found, *, has_receivers: bool = False) -> Iterator[str]:
     for region in found.cluster.denied:
         yield (
             f"note: the region {region} is not monitored, because it refused the token. To add the region, run this"
-            " command again with a token that was created with -global"
+            " command again with a global token (`nomad acl token create -global`)"
         )
     for server in found.cluster.servers:
         if server.problem:
@@ -82,13 +82,13 @@ def _about_prometheus(found: Found) -> Iterator[str]:
         )
     if not scraping.interval_seconds:
         yield (
-            f"note: the scrape job {jobs} has too few samples for Outrider to detect the scrape interval; run this"
-            " command again in two minutes"
+            f"note: Outrider cannot detect the scrape interval yet, because the scrape job {jobs} has too few samples;"
+            " run this command again in two minutes"
         )
     adds = (
         "`outrider build --merge-prometheus` adds"
         if prometheus.takes_merged_file
-        else "generated/fragments/scrape_configs.yml has"
+        else "generated/fragments/scrape_configs.yml contains"
     )
     for name in prometheus.unscraped:
         yield f"note: {prometheus.url} does not scrape {name.capitalize()}; {adds} the scrape job"
@@ -110,5 +110,5 @@ def next_steps(found: Found, file: Path) -> Iterator[str]:
     yield f"  outrider build -f {named}{merges}{' --apply' if merges else ''}"
     if by_hand:
         yield "  # load generated/rules/nomad.yml into your ruler"
-        yield "  # add the jobs of generated/fragments/scrape_configs.yml that your scraper does not have yet"
+        yield "  # add any missing jobs from generated/fragments/scrape_configs.yml to your scraper"
     yield f"  outrider check -f {named}"

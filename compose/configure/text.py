@@ -85,9 +85,7 @@ def cluster_name(found: Found) -> str:
 def _about_cluster(scraping: Scraping | None) -> str:
     if scraping is not None and scraping.cluster:
         label = scraping.labels.get("cluster", "cluster")
-        return (
-            f"The name of this cluster. It must equal the `{label}` label of the cluster's targets in your Prometheus."
-        )
+        return f"The name of this cluster. It must match the `{label}` label on this cluster's Prometheus targets."
     return (
         "The name of this cluster in alerts and dashboards. Nomad itself does not name clusters, so you can choose any"
         " name."
@@ -102,7 +100,7 @@ def _topology(cluster: FoundCluster, scraping: Scraping | None) -> Iterator[Bloc
         else ""
     )
     program = "Outrider's agent" if cluster.is_outrider else "Nomad"
-    about = f"{program} {cluster.version}. The alerts assume that all of these servers should be running.{token}"
+    about = f"{program} {cluster.version}. The alerts expect all of these servers to be running.{token}"
     if len(cluster.regions) > 1:
         regions = [{"name": region.name, **_agents(region, scraping)} for region in cluster.regions]
         yield Block("regions", regions, about)
@@ -115,7 +113,7 @@ def _topology(cluster: FoundCluster, scraping: Scraping | None) -> Iterator[Bloc
         yield Block(
             "clients",
             agents["clients"],
-            "Servers that also run as clients. All other clients are discovered automatically.",
+            "The servers that also run as clients. All other clients are discovered automatically.",
         )
 
 
@@ -176,7 +174,7 @@ def _words_of(scraping: Scraping) -> Iterator[Block]:
         yield Block(
             "labels",
             dict(scraping.labels),
-            "For each label that Outrider uses, this is the name of that label on your targets. An empty value means"
+            "Maps Outrider's label names to the label names on your targets. An empty value means"
             " that your targets do not have the label.",
         )
     if not scraping.interval_seconds:
@@ -196,7 +194,8 @@ def _watchers(found: Found) -> Iterator[Block]:
         yield _watcher("prometheus", found.prometheus.url, "The Prometheus that `outrider check` queries")
         if found.prometheus.backend:
             about = (
-                "The back end that runs the rules, and how Outrider logs in to it. The rules depend on the back end."
+                "The back end that evaluates the rules, and Outrider's login for it. Outrider builds different rules"
+                " for different back ends."
             )
             yield Block("backend", dict(found.prometheus.backend), about)
     if found.alertmanager is not None:
@@ -206,7 +205,7 @@ def _watchers(found: Found) -> Iterator[Block]:
             yield Block(
                 "alertmanager_version",
                 version,
-                "The generated files may use every feature of this Alertmanager version.",
+                "Your Alertmanager's version. Outrider uses only features that this version supports.",
             )
     elif found.prometheus is not None and found.prometheus.alertmanagers:
         addresses = list(found.prometheus.alertmanagers)
@@ -242,8 +241,8 @@ def _receivers(alertmanager: FoundAlertmanager | None) -> Block:
         about = "Nobody is notified yet. Your Alertmanager's receivers are listed below. Replace the [] with one or more of them."
         return Block("receivers", [], about, others)
     about = (
-        "The receivers to notify in your Alertmanager. Alerts about a job are also sent through your Alertmanager's"
-        " routes for the team that owns the job."
+        "The receivers to notify in your Alertmanager. If your Alertmanager has routes for a team, alerts about that"
+        " team's jobs also follow those routes."
     ) + (" Alertmanager's other receivers are listed below. Uncomment a receiver to notify it too." if others else "")
     return Block("receivers", chosen, about, others)
 

@@ -142,13 +142,13 @@ def test_a_healthy_cluster_brings_no_finding(check, name):
     [
         ("nothing-matches", "selectors", "so no alert can fire. No target matches selectors.servers "),
         ("same-targets", "selectors", ": s1, s2, s3 and 2 more"),
-        ("dropped", "series", "the relabelling steps drop nomad_nomad_heartbeat_active"),
+        ("dropped", "series", "your relabelling steps drop nomad_nomad_heartbeat_active"),
         (
             "honoured",
             "series",
-            'the rules do not receive nomad_raft_appliedIndex. These series have the labels instance="elsewhere"',
+            'the rules do not receive nomad_raft_appliedIndex, because the labels of these series match no target. The series are labelled instance="elsewhere"',
         ),
-        ("slow", "scrape-intervals", "the interval is 6s, but the rules were built for 3s"),
+        ("slow", "scrape-intervals", "the scrape interval is 6s, but the rules were built for 3s"),
     ],
 )
 def test_what_keeps_series_from_the_rules_is_one_finding(check, name, check_name, said):

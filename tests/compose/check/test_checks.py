@@ -195,7 +195,7 @@ def test_what_autopilot_finds_unhealthy_is_an_error(facts):
 
     assert [
         ("autopilot", Weight.ERROR, "server s1.global", Says("unhealthy", "8s")),
-        ("autopilot", Weight.ERROR, "region demo/global", Says("3 voters", 0, 1)),
+        ("autopilot", Weight.ERROR, "region demo/global", Says(0, "3 voters", 1)),
     ] == found(sick)
 
 

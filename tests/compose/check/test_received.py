@@ -143,7 +143,7 @@ def test_relabelling_is_told_before_its_first_event(facts):
             "series",
             Weight.ERROR,
             place,
-            "the relabelling steps drop nomad_nomad_plan_node_rejected, but the rules need these metrics",
+            "your relabelling steps drop nomad_nomad_plan_node_rejected. The alert rules need these metrics",
         )
     ] == found(dropped)
 
@@ -168,7 +168,7 @@ def test_rules_of_other_settings_and_another_interval_are_errors(facts):
     )
     slow = with_prometheus(facts, rules=tuple(replace(rule, interval_seconds=60.0) for rule in loaded))
 
-    assert [Says("outdated", f"1 of {len(loaded)}", "outrider:servers_expected")] == [e[3] for e in found(old)]
+    assert [Says(f"1 of {len(loaded)}", "outdated", "outrider:servers_expected")] == [e[3] for e in found(old)]
     assert [Says("1m", "outrider.yaml", "5s")] == [each[3] for each in found(slow)]
 
 

@@ -10,7 +10,7 @@ from tests.compose.check.world import healthy, target, with_body, with_target
 @pytest.mark.parametrize(
     ("zones", "labels", "expected"),
     [
-        ("ab", ("consul", "consul"), ['the targets with datacenter="consul" are in Nomad\'s datacenters a, b']),
+        ("ab", ("consul", "consul"), ['the targets with datacenter="consul" are in several Nomad datacenters: a, b']),
         ("ab", ("a", "b"), []),
         ("aa", ("rack-1", "rack-2"), []),
         ("aa", ("consul", "consul"), []),

@@ -177,7 +177,7 @@ def test_an_unknown_authority_is_named_by_its_remedy(nomad, tmp_path):
 
     done = configure(tmp_path, "--nomad", nomad(context))
 
-    assert "set --ca-cert to the file of the CA that signed the agent's certificate" in done.output
+    assert "set --ca-cert to the certificate file of the CA that signed the agent's certificate" in done.output
 
 
 def test_a_file_written_by_hand_stays(nomad, tmp_path):
