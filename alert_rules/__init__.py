@@ -5,6 +5,7 @@
     recording/     the series that several alerts and dashboards need
     alertmanager/  who is notified, and which alert silences which
     output/        what is written beside the rules: pages for people, the manifest for Kubernetes
+    former/        the names of earlier releases
 
 An `AlertSpec` (spec.py) and the operator's choices (settings.py) make an `AlertRule` (rule_types.py). `rule_set.py` puts
 all of them into the groups of the rule file (groups.py), and `printing.py` lays out their expressions.
