@@ -115,7 +115,7 @@ class JobGauges:
         if entry is None or (entry.dispatched and not self._dispatched):
             return 0
         for group, counts in summary.summary.items():
-            labels = (entry.id, entry.namespace, group, entry.parent_id, "")
+            labels = (entry.id, entry.namespace, group, *entry.child_labels)
             for metric, count in zip(_SUMMARIES.values(), _counts_of(counts), strict=True):
                 self._recorder.set(metric, float(count), labels)
         return len(summary.summary)

@@ -202,7 +202,8 @@ class ClientAgent:
         """Return the current resource use of the host, or None if *node_id* names another node."""
         if self._node is None or node_id not in {"", self._node.id}:
             return None
-        return await host_stats(self._node, str(self._settings.alloc_dir), self._clock)
+        with timed(self._recorder, catalogue.CLIENT_STATS_STATS, self._clock):
+            return await host_stats(self._node, str(self._settings.alloc_dir), self._clock)
 
     def stats(self) -> dict[str, str]:
         """Return what `GET /v1/agent/self` shows under stats.client, under Nomad's words."""
@@ -283,6 +284,7 @@ class ClientAgent:
             caller=self.own_caller,
             volumes=Volumes(self._settings, self.own_caller, self._logger),
             consul=self._consul,
+            recorder=self._recorder,
             on_change=self._changed,
             on_tally=self._telemetry.tally,
             on_hook=lambda alloc, hook, seconds: self._telemetry.hook(self.node(), alloc, hook, seconds),

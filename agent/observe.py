@@ -72,6 +72,9 @@ class ServerObserver:
             self._heartbeat_due = now + HEARTBEAT_SECONDS
             self._recorder.set(heartbeat.ACTIVE, float(len(self._observed.duties.heartbeats)))
         if self._observed.duties.established:
+            held, delayed = self._observed.duties.locks.counts()
+            self._recorder.set(state_metrics.VARIABLES_LOCKS_TTL_TIMER_NUM, held)
+            self._recorder.set(state_metrics.VARIABLES_LOCKS_DELAY_TIMER_NUM, delayed)
             await self._jobs.collect(self._observed.state())
 
     def sample(self) -> Iterator[Sampled]:

@@ -6,6 +6,7 @@ nomad/worker.go.
 
 import asyncio
 import functools
+import itertools
 import logging
 import random
 from collections.abc import Awaitable, Callable, Iterator, Sequence
@@ -21,8 +22,10 @@ from agent.model.evaluation import EvalStatus, Evaluation
 from agent.model.plan import Plan, PlanResult
 from agent.rpc import methods as m
 from agent.rpc.caller import Caller
-from agent.scheduler.process import Outcome, process
+from agent.scheduler import reschedule
+from agent.scheduler.process import LATER_DESCRIPTION, Outcome, process
 from agent.state.store import State
+from telemetry.catalogue import job as job_metrics
 from telemetry.catalogue import outrider
 from telemetry.catalogue import worker as metrics
 from telemetry.catalogue.metric import Metric
@@ -177,10 +180,26 @@ class Worker:
                 return outcome.evals
             result = await self._submit(outcome.plan, evaluation, token)
             if not result.refresh_index:
+                self._record_delays(outcome)
                 return outcome.evals
             if last_attempt:
                 return outcome.evals_if_refused
             await self._catch_up(result.refresh_index)
+
+    def _record_delays(self, outcome: Outcome) -> None:
+        """Record when the failed allocations of a committed plan will be replaced."""
+        waiting = {str(each.id): each for each in outcome.evals if each.status_description == LATER_DESCRIPTION}
+        for alloc in itertools.chain(*outcome.plan.node_allocation.values()) if waiting else ():
+            job = self._around.state().job(alloc.namespace, alloc.job_id)
+            group = job.group(alloc.task_group) if job else None
+            if group and (policy := group.reschedule_policy) and (later := waiting.get(alloc.followup_eval_id)):
+                labels, record = (
+                    (alloc.id, later.id, alloc.job_id, alloc.namespace, group.name),
+                    self._around.recorder.set,
+                )
+                record(job_metrics.RESCHEDULE_ATTEMPTED, reschedule.attempted(alloc, policy), labels)
+                record(job_metrics.RESCHEDULE_LIMIT, policy.attempts, labels)
+                record(job_metrics.RESCHEDULE_WAIT_UNTIL, later.wait_until / 1e9, labels)
 
     async def _schedule(self, evaluation: Evaluation, *, last_attempt: bool) -> Outcome:
         state, now_ns = self._around.state(), int(self._around.clock.wall() * 1e9)

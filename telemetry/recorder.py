@@ -26,13 +26,13 @@ class Recorder(Protocol):
 
 
 @contextmanager
-def timed(recorder: Recorder, metric: Metric, clock: Clock) -> Iterator[None]:
+def timed(recorder: Recorder, metric: Metric, clock: Clock, expansion: str = "") -> Iterator[None]:
     """Observe how many milliseconds the block takes, be it that it raises."""
     began = clock.monotonic()
     try:
         yield
     finally:
-        recorder.observe(metric, (clock.monotonic() - began) * 1000)
+        recorder.observe(metric, (clock.monotonic() - began) * 1000, expansion=expansion)
 
 
 class NullRecorder:

@@ -37,6 +37,9 @@ name with words in braces stands for one metric a word.
 
 {reasons}
 
+Nomad also has timers and counters for the routes that the agent refuses, such as those of CSI. They are not listed here.
+`make families` compares the families of the agent and of a real Nomad in the same situations.
+
 When a series is there:
 
 {presences}

@@ -204,14 +204,16 @@ Series = Gauge | Counter | Sample | Histogram
 def named_labels(metric: Metric, values: tuple[str, ...], host: str | None) -> Labels:
     """Return the labels of a series by name, in the order they are printed; *host* is a label of its own when given.
 
-    Optional labels without a value are left out, as a Nomad does. A metric that is `labelled_by_job` may be given more:
+    Optional labels without a value are left out, as a Nomad does; at the end they need not be given. A metric that is `labelled_by_job` may be given more:
     name and value in turn.
 
     Raises ValueError when there are not as many values as the metric has labels.
     """
     own = len(metric.labels)
     more = values[own:]
-    if len(values) < own or (more and (not metric.labelled_by_job or len(more) % 2)):
+    if not OPTIONAL_LABELS.issuperset(metric.labels[len(values) :]) or (
+        more and (not metric.labelled_by_job or len(more) % 2)
+    ):
         raise ValueError(f"metric {metric.name!r} has the labels {metric.labels}, but was given the values {values}")
     return _named(metric.labels, values, host)
 

@@ -57,7 +57,7 @@ class AllocFiles:
 
     def stat(self, path: str) -> dict[str, Any]:
         """Return one file or directory as a list shows it."""
-        with self._opened(path) as descriptor:
+        with timed(self._recorder, catalogue.FILE_SYSTEM_READ, self._clock, "stat"), self._opened(path) as descriptor:
             return _info(Path(path).name or "/", os.fstat(descriptor))
 
     def size(self, path: str) -> int:
@@ -88,7 +88,8 @@ class AllocFiles:
             raise RequestRefused('Must provide log type parameter: "stdout" or "stderr"', 400)
         if "/" in task or not (self._root / task).is_dir() or task in {"", ".", "..", SHARED_DIR}:
             raise RequestRefused(f'task "{task}" not found in the allocation, or not started yet', 404)
-        return TaskOutput(self, f"/{SHARED_DIR}/logs/{task}.{stream}")
+        with timed(self._recorder, catalogue.FILE_SYSTEM_READ, self._clock, "logs"):
+            return TaskOutput(self, f"/{SHARED_DIR}/logs/{task}.{stream}")
 
     @contextmanager
     def _opened(self, path: str) -> Iterator[int]:

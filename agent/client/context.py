@@ -21,11 +21,12 @@ from agent.model.node import Node
 from agent.rpc.caller import Caller
 from agent.tasks import Tasks
 from telemetry.clock import Clock
+from telemetry.recorder import NullRecorder, Recorder
 
 
 @dataclass(frozen=True, slots=True)
 class RunnerContext:
-    """`on_change`, `on_tally` and `on_hook` are called on the event loop; the last gets the seconds of a successful hook."""
+    """`on_change`, `on_tally` and `on_hook` are called on the event loop; the last gets a hook's seconds, None if it failed."""
 
     settings: ClientSettings
     drivers: Mapping[str, Driver]
@@ -37,7 +38,7 @@ class RunnerContext:
     background: Tasks
     on_change: Callable[[Allocation], None]
     on_tally: Callable[[Allocation, str, Tally], None]
-    on_hook: Callable[[Allocation, Hook, float], None]
+    on_hook: Callable[[Allocation, Hook, float | None], None]
     caller: Caller
     volumes: Volumes
     bridge: Bridge = field(default_factory=Bridge)
@@ -45,3 +46,4 @@ class RunnerContext:
     downloads: Downloads = field(default_factory=Downloads)
     renderers: Renderers = field(default_factory=Renderers)
     watches: ClientWatches = field(default_factory=ClientWatches)
+    recorder: Recorder = field(default_factory=NullRecorder)

@@ -227,4 +227,9 @@ class Preparation:
             run()
             return clock.monotonic() - began
 
-        self._context.on_hook(self._alloc, hook, await asyncio.to_thread(timed))
+        try:
+            seconds = await asyncio.to_thread(timed)
+        except (OSError, ValueError, KeyError):
+            self._context.on_hook(self._alloc, hook, None)
+            raise
+        self._context.on_hook(self._alloc, hook, seconds)

@@ -48,6 +48,8 @@ from agent.model.health import verdict
 from agent.model.job import SECOND_NS, LogConfig, Task, TaskGroup
 from agent.model.times import unix_nanoseconds
 from agent.scheduler.ports import held_by
+from telemetry.catalogue import client as catalogue
+from telemetry.recorder import timed
 
 HEALTH_LOOK_SECONDS = 0.25
 
@@ -100,7 +102,8 @@ class AllocRunner:
     @property
     def checks(self) -> Mapping[str, Any]:
         """The last result of each check."""
-        return self._checks.results
+        with timed(self._context.recorder, catalogue.ALLOCATIONS_CHECKS, self._context.clock):
+            return self._checks.results
 
     def is_in_the_way_of(self, new: Allocation) -> bool:
         """Return whether *new* replaces this allocation, or needs its ports or its resources."""
@@ -213,16 +216,18 @@ class AllocRunner:
 
     def restart(self, task: str = "") -> None:
         """Restart *task*, or every running task; raises RequestRefused if none runs."""
-        for name in self._running(task):
-            self.post(name, Restart())
+        with timed(self._context.recorder, catalogue.ALLOCATIONS_CHANGE, self._context.clock, "restart"):
+            for name in self._running(task):
+                self.post(name, Restart())
 
     def signal(self, name: str, task: str = "") -> None:
         """Send the signal *name* to *task*, or to every running task; raises RequestRefused."""
         known = {each.name for each in signal.Signals}
         if f"SIG{name.upper().removeprefix('SIG')}" not in known:
             raise RequestRefused(f'unknown signal "{name}"; there are {", ".join(sorted(known))}', 400)
-        for each in self._running(task):
-            self.post(each, Notify(name, f"Task being sent signal {name}"))
+        with timed(self._context.recorder, catalogue.ALLOCATIONS_CHANGE, self._context.clock, "signal"):
+            for each in self._running(task):
+                self.post(each, Notify(name, f"Task being sent signal {name}"))
 
     def _running(self, task: str) -> list[str]:
         if task and task not in self._lives:

@@ -120,14 +120,17 @@ class ClientTelemetry:
         """Count an event in a task's life."""
         self._recorder.add(_TALLIES[tally], labels=self._task_labels(alloc, task))
 
-    def hook(self, node: Node, alloc: Allocation, hook: Hook, seconds: float) -> None:
-        """Record the duration of a successful part of a start."""
+    def hook(self, node: Node, alloc: Allocation, hook: Hook, seconds: float | None) -> None:
+        """Record the duration of a part of a start; None if that part failed."""
         if self._settings.disable_hook_metrics:
             return
         elapsed, succeeded = _HOOKS[hook]
         labels = (node.datacenter, hook.value, alloc.namespace, node.node_class or "none", node.id, node.node_pool)
-        self._recorder.observe(elapsed, seconds * 1000, labels)
-        self._recorder.add(succeeded, labels=labels)
+        if seconds is not None:
+            self._recorder.observe(elapsed, seconds * 1000, labels)
+            self._recorder.add(succeeded, labels=labels)
+        elif hook is Hook.TASK_DIR:
+            self._recorder.add(catalogue.TASK_HOOK_PRESTART_FAILED, labels=labels)
 
     async def collect(self, node: Node, runners: Mapping[AllocID, AllocRunner]) -> None:
         """Measure the host and the tasks, off the event loop, and record what is published."""
@@ -248,6 +251,8 @@ class ClientTelemetry:
             emit(catalogue.ALLOCS_MEMORY_SWAP, usage.swap_bytes, labels)
             if usage.counted_bytes is not None:
                 emit(catalogue.ALLOCS_MEMORY_USAGE, usage.counted_bytes, labels)
+            for word, value in usage.memory_details:
+                emit(catalogue.ALLOCS_MEMORY_DETAILS, value, labels, word)
 
     def _task_labels(self, alloc: Allocation, task: str) -> tuple[str, ...]:
         labels = _task_labels(alloc, task)
@@ -282,9 +287,7 @@ def _node_labels(node: Node) -> tuple[str, ...]:
 def _task_labels(alloc: Allocation, task: str) -> tuple[str, ...]:
     job = alloc.job
     name = job.name if job is not None else alloc.job_id
-    parent = job.parent_id if job is not None else ""
-    periodic = alloc.job_id.removeprefix(f"{parent}/") if parent else ""
-    return (alloc.id, name, alloc.namespace, task, alloc.task_group, parent, periodic)
+    return (alloc.id, name, alloc.namespace, task, alloc.task_group, *(job.child_labels if job else ("", "", "")))
 
 
 def host_sample(clock: Clock) -> Sample:

@@ -30,6 +30,7 @@ class CheckState(Model, frozen=True):
 
     status: str
     output: str = ""
+    service_id: str = ""
 
 
 class _Service(Model, frozen=True):
@@ -121,6 +122,11 @@ class Registrar:
             if not error.status:
                 raise
             return f"service {key}: {error}"
+        done = "registrations" if body else "deregistrations"
+        checks = len(body["Checks"]) if body else sum(each.service_id == key for each in self.checks.values())
+        self._recorder.add(catalogue.CHANGES, expansion=f"service_{done}")
+        if checks:
+            self._recorder.add(catalogue.CHANGES, checks, expansion=f"check_{done}")
         return ""
 
     def _marks(self, service: Registration) -> dict[str, str]:

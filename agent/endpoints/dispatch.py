@@ -24,6 +24,8 @@ from agent.errors import (
 from agent.rpc import methods as m
 from agent.rpc.caller import Caller, Remote
 from agent.rpc.methods import Access, Method, Request, Response
+from agent.rpc.service import count_call
+from telemetry.catalogue import acl, calls
 from telemetry.catalogue.rpc import LATENCIES
 
 HOLD_SECONDS = 5.0
@@ -43,6 +45,12 @@ RPC_TIMEOUT_SECONDS = 10.0
 
 Q = TypeVar("Q", bound=Request)
 R = TypeVar("R", bound=Response)
+
+_TIMERS = {
+    **{call: (metric, "") for call, metric in LATENCIES.items()},
+    **{call: (acl.CALLS, word) for call, word in acl.WORDS.items()},
+    **calls.TIMERS,
+}
 
 _REPEATED = frozenset({m.JOB_REGISTER.name, m.JOB_DEREGISTER.name})
 """Writes that are repeated if their outcome is unknown. They derive all ids that they create from the request's id, so
@@ -64,11 +72,15 @@ class Dispatch:
     async def dispatch(self, method: Method[Any, Any], request: Request, peer: str) -> Response:
         """Answer a request that came over the network from *peer*."""
         del peer
-        answer: Response = await self.call(method, request, RPC_TIMEOUT_SECONDS)
+        answer: Response = await self._route(method, request, RPC_TIMEOUT_SECONDS)
         return answer
 
     async def call(self, method: Method[Q, R], request: Q, timeout_seconds: float) -> R:
         """Answer *request*, or forward it to the leader; raises as `rpc.caller.Caller.call`."""
+        count_call(self._context.recorder, method, request)
+        return await self._route(method, request, timeout_seconds)
+
+    async def _route(self, method: Method[Q, R], request: Q, timeout_seconds: float) -> R:
         if request.region != self._context.region:
             return await self._regions.call(method, request, timeout_seconds)
         if not _wants_leader(method, request):
@@ -157,14 +169,15 @@ class Dispatch:
             answer.cancel()
 
     async def _here(self, method: Method[Q, R], request: Q) -> R:
-        metric = LATENCIES.get(method.name)
+        variant = getattr(request, "operation", "one" if getattr(request, "key", "") else "all")
+        timer = _TIMERS.get(f"{method.name}/{variant}") or _TIMERS.get(method.name)
         started = self._context.clock.monotonic()
         try:
             answer = await self._handler(method)(request)
         finally:
-            if metric is not None:
+            if timer is not None:
                 elapsed = self._context.clock.monotonic() - started
-                self._context.recorder.observe(metric, elapsed * 1000)
+                self._context.recorder.observe(timer[0], elapsed * 1000, expansion=timer[1])
         return answer
 
     def _handler(self, method: Method[Q, R]) -> Callable[[Q], Awaitable[R]]:

@@ -9,12 +9,22 @@ from weakref import WeakValueDictionary
 from agent import pauses
 from agent.endpoints.preparation import Preparation
 from agent.model.base import NodeID
-from agent.model.command import RestoreSnapshot, decode, encode_result
+from agent.model.command import (
+    AnyCommand,
+    ChangeRecords,
+    DeleteRecord,
+    PutRecord,
+    RestoreSnapshot,
+    UpdateDeployment,
+    decode,
+    encode_result,
+)
 from agent.model.records import HostVolume
 from agent.state import fsm
 from agent.state.snapshot import Chunks
 from agent.state.store import Changes, State, Table
 from agent.wakeups import wakeups_of
+from telemetry.catalogue import acl, calls
 from telemetry.catalogue import fsm as fsm_metrics
 from telemetry.catalogue.metric import Metric
 from telemetry.clock import Clock
@@ -24,9 +34,26 @@ K = TypeVar("K")
 
 _PREFIX = "nomad_nomad_fsm_"
 
-_APPLY_METRICS: dict[str, Metric] = {
-    metric.name.removeprefix(_PREFIX): metric for metric in vars(fsm_metrics).values() if isinstance(metric, Metric)
+_TIMERS: dict[str, tuple[Metric, str]] = {
+    **{each.name.removeprefix(_PREFIX): (each, "") for each in vars(fsm_metrics).values() if isinstance(each, Metric)},
+    **{kind: (acl.APPLY, word) for kind, word in acl.APPLY_WORDS.items()},
+    **calls.APPLY_TIMERS,
+    "put root_keys": (fsm_metrics.APPLY_WRAPPED_ROOT_KEY_UPSERT, ""),
+    "put scheduler_config": (fsm_metrics.APPLY_SCHEDULER_CONFIG, ""),
 }
+
+
+def _kind_of(command: AnyCommand) -> str:
+    """Return what *command* does. Nomad has a command for each table, and a timer for each command."""
+    match command:
+        case PutRecord(record=(table, _)) | ChangeRecords(put=[*_, (table, _)]):
+            return f"put {table}"
+        case DeleteRecord(table=table) | ChangeRecords(remove=[(table, _), *_]):
+            return f"delete {table}"
+        case UpdateDeployment() if command.promote or command.health:
+            return "deployment_promotion" if command.promote else "deployment_health"
+        case _:
+            return command.kind
 
 
 class ReplicatedState:
@@ -72,12 +99,11 @@ class ReplicatedState:
         else:
             if isinstance(decoded, RestoreSnapshot):
                 prepared = self._preparation.take(self._state.staged)
-            applied, kind = fsm.apply(self._state, index, decoded, prepared), decoded.kind
+            applied, kind = fsm.apply(self._state, index, decoded, prepared), _kind_of(decoded)
         self._state = applied.state
         self._preparation.see(applied.state.staged)
-        metric = _APPLY_METRICS.get(kind)
-        if metric is not None:
-            self._recorder.observe(metric, (self._clock.monotonic() - started) * 1000)
+        if timer := _TIMERS.get(kind):
+            self._recorder.observe(timer[0], (self._clock.monotonic() - started) * 1000, expansion=timer[1])
         self._announce(applied.changes)
         return encode_result(applied.result)
 

@@ -35,6 +35,13 @@ class Locks:
         self._renewed[variable.key] = variable.lock.id, self._around.clock.monotonic()
         return True
 
+    def counts(self) -> tuple[int, int]:
+        """Return how many locks are held, and how many have expired and wait for their delay."""
+        state = self._around.state()
+        locked = [each for key in self._renewed if (each := state.get(Variable, key)) and each.lock]
+        held = sum(self._age(each) <= parse_duration(each.lock.ttl) for each in locked if each.lock)
+        return held, len(locked) - held
+
     async def run(self) -> None:
         """Release expired locks after their delay, until cancelled."""
         self._renewed = {}

@@ -217,6 +217,13 @@ class Job(Model, frozen=True):
         """Whether it has one allocation of each group on every suitable node, instead of a count."""
         return self.type in {JobType.SYSTEM, JobType.SYSBATCH}
 
+    @property
+    def child_labels(self) -> tuple[str, str, str]:
+        """The values of `parent_id`, `periodic_id` and `dispatch_id` in metrics; empty where one does not apply."""
+        own = self.id.removeprefix(self.parent_id) if self.parent_id else ""
+        periodic, dispatch = (own.partition(f"/{kind}-")[2].partition("/")[0] for kind in ("periodic", "dispatch"))
+        return self.parent_id, periodic, dispatch
+
     def only(self, name: str) -> "Job":
         """Return the job without its other groups: all that an allocation of the group *name* needs."""
         return msgspec.structs.replace(self, task_groups=[group for group in self.task_groups if group.name == name])

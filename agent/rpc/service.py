@@ -17,7 +17,7 @@ from agent.errors import ConfigError, OutriderError, Overloaded, RequestRefused
 from agent.rpc import acl, events, job_changes, records, trunk, wire
 from agent.rpc.caller import Dispatcher
 from agent.rpc.credentials import names_of_peer, refusal, server_credentials
-from agent.rpc.methods import METHODS, Access, Method
+from agent.rpc.methods import METHODS, Access, Method, Request
 from agent.tls.contexts import TlsKeeper
 from agent.tls.identity import is_server
 from agent.tls.refusals import Refusals
@@ -57,6 +57,15 @@ _LISTS = frozenset({
 _COUNTED_AS_WRITES = frozenset({"Alloc.GetAllocs", "Job.Plan"})
 """They only read, but Nomad counts them as writes: its recorded scrapes have as many writes as calls."""
 
+_COUNTED_ELSEWHERE = {"Job.ForcePeriodic": "periodic", "Job.GetJobSubmission": "job_submission"}
+
+_SINGLE_READS = {
+    "HostVolume.List": catalogue.RPC_HOST_VOLUME_READ,
+    "Namespace.ListNamespaces": catalogue.RPC_NAMESPACE_READ,
+    "NodePool.List": catalogue.RPC_NODE_POOL_READ,
+}
+"""Lists that return one record if the request has a key."""
+
 EVERY_METHOD: dict[str, Method[Any, Any]] = {
     **METHODS,
     **job_changes.METHODS,
@@ -72,12 +81,22 @@ _Handler = Callable[[bytes, Any], Awaitable[bytes]]
 def rate_of(method: Method[Any, Any]) -> Metric:
     """Return the counter for calls of *method*: writes, lists or single reads of its endpoint."""
     endpoint = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", method.name.partition(".")[0]).lower()
+    endpoint = _COUNTED_ELSEWHERE.get(method.name, endpoint)
     if method.access in {Access.WRITE, Access.LEADER_LOCAL} or method.name in _COUNTED_AS_WRITES:
         return catalogue.RATES[endpoint, "write"]
     return catalogue.RATES[endpoint, "list" if method.name in _LISTS else "read"]
 
 
 _RATES = {name: rate_of(method) for name, method in EVERY_METHOD.items()}
+
+
+def count_call(recorder: Recorder, method: Method[Any, Any], request: Request) -> None:
+    """Count a call, which came over the network or from this agent itself."""
+    if method.access is Access.READ:
+        recorder.add(catalogue.RPC_QUERY)
+    is_single = method.name in _SINGLE_READS and bool(getattr(request, "key", None))
+    if rate := (_SINGLE_READS if is_single else _RATES).get(method.name):
+        recorder.add(rate)
 
 
 def _named(name: str) -> Method[Any, Any]:
@@ -173,15 +192,13 @@ class RpcServer:
 
     async def _answer(self, method: Method[Any, Any], data: bytes, names: tuple[str, ...], peer: str) -> bytes:
         self._recorder.add(catalogue.RPC_REQUEST)
-        if method.access is Access.READ:
-            self._recorder.add(catalogue.RPC_QUERY)
-        self._recorder.add(_RATES[method.name])
         if self._running >= CALLS_MAX:
             raise Overloaded(f"the server is busy with {CALLS_MAX} calls")
         self._running += 1
         try:
             self._admit(method, names, peer)
             request = wire.decode(method.request, data)
+            count_call(self._recorder, method, request)
             if request.forwarded:
                 self._admit_forwarded(names, peer)
             return wire.encode(await self._dispatcher.dispatch(method, request, peer_of(peer)))

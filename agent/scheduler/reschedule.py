@@ -31,12 +31,16 @@ def next_attempt(alloc: Allocation, policy: ReschedulePolicy | None) -> Attempt 
         return None
     failed_at = ended_at(alloc)
     events = past_events(alloc)
-    if not _is_unlimited(policy):
-        recent = [event for event in events if failed_at - event["RescheduleTime"] < policy.interval]
-        if len(recent) >= policy.attempts:
-            return None
+    if not _is_unlimited(policy) and attempted(alloc, policy) >= policy.attempts:
+        return None
     delay = min(max(_delay(policy, events, failed_at), RESCHEDULE_DELAY_MIN), _DELAY_MAX)
     return Attempt(failed_at + delay, delay)
+
+
+def attempted(alloc: Allocation, policy: ReschedulePolicy) -> int:
+    """Return how many earlier attempts count against `policy.attempts`."""
+    failed_at, events = ended_at(alloc), past_events(alloc) if policy.attempts else []
+    return sum(failed_at - event["RescheduleTime"] < policy.interval for event in events)
 
 
 def tracker_after(alloc: Allocation, attempt: Attempt, now_ns: int, policy: ReschedulePolicy) -> dict[str, Any]:

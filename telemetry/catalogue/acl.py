@@ -1,43 +1,46 @@
-"""Access control of a Nomad: calls about tokens, policies and roles, and the commands that change them.
+"""Access control: calls about tokens, policies and roles, and the commands that change them.
 
 Recorded where a test server of a Nomad 2.0.5 had ACLs on; the words that were not called there are of its source.
 """
 
 from telemetry.catalogue.metric import Absent, server_event, server_timer
 
+WORDS = {
+    "ACL.Bootstrap": "bootstrap", "ACL.Login": "login", "ACL.WhoAmI": "whoami",
+    "ACL.OIDCAuthURL": "oidc_auth_url", "ACL.OIDCCompleteAuth": "oidc_complete_auth",
+    "ACL.GetPolicy": "get_policy", "ACL.GetRole": "get_role_id", "ACL.GetRoleByName": "get_role_name",
+    "ACL.GetToken": "get_token", "ACL.GetAuthMethod": "get_auth_method_name", "ACL.GetBindingRule": "get_binding_rule",
+    "ACL.ListPolicies": "list_policies", "ACL.ListRoles": "list_roles", "ACL.ListTokens": "list_tokens",
+    "ACL.ListAuthMethods": "list_auth_methods", "ACL.ListBindingRules": "list_binding_rules",
+    "ACL.UpsertPolicies": "upsert_policies", "ACL.UpsertRoles": "upsert_roles", "ACL.UpsertTokens": "upsert_tokens",
+    "ACL.UpsertAuthMethods": "upsert_auth_methods", "ACL.UpsertBindingRules": "upsert_binding_rules",
+    "ACL.DeletePolicies": "delete_policies", "ACL.DeleteRoles": "delete_roles", "ACL.DeleteTokens": "delete_tokens",
+    "ACL.DeleteAuthMethods": "delete_auth_methods_by_name", "ACL.DeleteBindingRules": "delete_binding_rules",
+}  # fmt: skip
+"""The word of each call in `CALLS`."""
+APPLY_WORDS = {
+    "put acl_policy": "policy_upsert",
+    "put acl_bootstrap": "token_bootstrap",
+    "put acl_token": "token_upsert",
+}
+"""The word in `APPLY`, by what a command does."""
+_FOR_CLIENTS = ("get_policies", "get_roles_id", "resolve_token")
+
 CALLS = server_timer(
     "nomad_nomad_acl_{}",
-    "Time this server took to carry out the call of that name about access control.",
+    "Time this server took to carry out the call of that name about access control. The agent's clients ask only "
+    f"`whoami`, so {', '.join(f'`{word}`' for word in _FOR_CLIENTS)} are Nomad's alone.",
     source="nomad/acl_endpoint.go",
-    expansions=(
-        "bootstrap",
-        "delete_policies",
-        "delete_roles",
-        "delete_tokens",
-        "get_policies",
-        "get_policy",
-        "get_role_id",
-        "get_role_name",
-        "get_roles_id",
-        "get_token",
-        "list_policies",
-        "list_roles",
-        "list_tokens",
-        "login",
-        "resolve_token",
-        "upsert_policies",
-        "upsert_tokens",
-        "whoami",
-    ),
-    absent=Absent.OUTSIDE,
+    dots=3,
+    expansions=tuple(sorted((*WORDS.values(), *_FOR_CLIENTS))),
+    unused=_FOR_CLIENTS,
 )
 APPLY = server_timer(
     "nomad_nomad_fsm_apply_acl_{}",
     "Applying a command that changes policies or tokens.",
     source="nomad/fsm.go",
     dots=3,
-    expansions=("policy_upsert", "token_bootstrap", "token_upsert"),
-    absent=Absent.OUTSIDE,
+    expansions=tuple(APPLY_WORDS.values()),
 )
 INTRODUCTION_VIOLATION_NUM = server_event(
     "nomad_nomad_client_introduction_violation_num",

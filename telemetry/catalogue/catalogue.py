@@ -18,8 +18,8 @@ Nomad's own `job` label becomes `exported_job` unless the scrape honours labels.
 MODULES = {
     name: import_module(f"telemetry.catalogue.{name}")
     for name in (
-        "acl", "autopilot", "broker", "client", "conditions", "consul", "discovery", "exporter", "external", "fsm", "go_runtime",
-        "heartbeat", "http", "job", "leader", "memberlist", "older", "outrider", "plan", "raft", "rpc", "runtime",
+        "acl", "autopilot", "broker", "calls", "client", "conditions", "consul", "discovery", "exporter", "external", "fsm",
+        "go_runtime", "heartbeat", "http", "job", "leader", "memberlist", "older", "outrider", "plan", "raft", "rpc", "runtime",
         "serf", "state", "tls", "verdicts", "worker", "workload",
     )
 }  # fmt: skip

@@ -10,8 +10,8 @@ from telemetry.catalogue.metric import Absent, Kind, Metric, Presence, Role, Uni
 NODE_LABELS = ("datacenter", "node_class", "node_id", "node_pool", "node_scheduling_eligibility", "node_status")
 """On every series of a node; a node without a class says `none`."""
 
-ALLOC_LABELS = ("alloc_id", "job", "namespace", "task", "task_group", "parent_id", "periodic_id")
-"""On every series of a task; the last two are empty, so not printed, unless a periodic or dispatched job made it."""
+ALLOC_LABELS = ("alloc_id", "job", "namespace", "task", "task_group", "parent_id", "periodic_id", "dispatch_id")
+"""On every series of a task; the last three are printed only for the child of a periodic or parameterized job."""
 
 _HOOK_LABELS = ("datacenter", "hook_name", "namespace", "node_class", "node_id", "node_pool")
 _CLIENT_GO = "client/client.go"
@@ -165,9 +165,17 @@ ALLOCS_MEMORY_USAGE = _task_use(
     "Memory the kernel counts for a task, files it has cached included. Only of drivers that limit tasks by cgroups.",
     Unit.BYTES,
 )
+ALLOCS_MEMORY_DETAILS = _task_use(
+    "nomad_client_allocs_memory_{}",
+    "Files that a task has cached or mapped, the peak of its memory, and the kernel's memory for it. Only of drivers that "
+    "limit tasks by cgroups, and only what the kernel counts.",
+    Unit.BYTES,
+    dots=4,
+    expansions=("cache", "kernel_max_usage", "kernel_usage", "mapped_file", "max_usage"),
+)
 ALLOCS_MEMORY_SWAP = _task_use("nomad_client_allocs_memory_swap", "Swap a task holds.", Unit.BYTES)
 
-# Hooks around allocations and tasks; and, of a real Nomad only, the calls a client answers.
+# Hooks around allocations and tasks, and the calls a client answers.
 
 ALLOC_HOOK_PRERUN_ELAPSED = _timer(
     "nomad_client_alloc_hook_prerun_elapsed",
@@ -197,11 +205,23 @@ TASK_HOOK_PRESTART_SUCCESS = _count(
     source="client/allocrunner/taskrunner/task_runner_hooks.go",
     key="nomad.client.task_hook.prestart.success",
 )
+TASK_HOOK_PRESTART_FAILED = _count(
+    "nomad_client_task_hook_prestart_failed",
+    "Times a hook before a task failed.",
+    labels=_HOOK_LABELS,
+    source="client/allocrunner/taskrunner/task_runner_hooks.go",
+    key="nomad.client.task_hook.prestart.failed",
+)
 ALLOCATIONS_CHECKS = _timer(
     "nomad_client_allocations_checks",
     "Answering a question for the checks of an allocation.",
     source="client/alloc_endpoint.go",
-    absent=Absent.CALL,
+)
+ALLOCATIONS_CHANGE = _timer(
+    "nomad_client_allocations_{}",
+    "Carrying out a request to restart or signal tasks.",
+    source="client/alloc_endpoint.go",
+    expansions=("restart", "signal"),
 )
 ALLOCATIONS_STATS = _timer(
     "nomad_client_allocations_stats",
@@ -213,7 +233,6 @@ CLIENT_STATS_STATS = _timer(
     "Answering a question for the resources of the host.",
     source="client/client_stats_endpoint.go",
     key="nomad.client.client_stats.stats",
-    absent=Absent.CALL,
 )
 FILE_SYSTEM_LIST = _timer(
     "nomad_client_file_system_list",
@@ -221,13 +240,20 @@ FILE_SYSTEM_LIST = _timer(
     source="client/fs_endpoint.go",
     key="nomad.client.file_system.list",
 )
+FILE_SYSTEM_READ = _timer(
+    "nomad_client_file_system_{}",
+    "Opening the log of a task, or answering a question about a file of an allocation.",
+    source="client/fs_endpoint.go",
+    key="nomad.client.file_system.{}",
+    expansions=("logs", "stat"),
+)
 RPC_ACCEPT_CONN = _count(
     "nomad_client_rpc_accept_conn",
     "Connections that servers opened to this client.",
     source="client/rpc.go",
     dots=3,
-    absent=Absent.CALL,
+    absent=Absent.RELAYED,
 )
 RPC_REQUEST = _count(
-    "nomad_client_rpc_request", "Calls of servers to this client.", source="client/rpc.go", absent=Absent.CALL
+    "nomad_client_rpc_request", "Calls of servers to this client.", source="client/rpc.go", absent=Absent.RELAYED
 )

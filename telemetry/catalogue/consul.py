@@ -24,3 +24,10 @@ SYNC_FAILURE = _kept(
     kind=Kind.COUNTER,
     dots=3,
 )
+CHANGES = _kept(
+    "nomad_client_consul_{}",
+    "Services and checks that this agent registered in Consul, or removed from it.",
+    kind=Kind.COUNTER,
+    dots=3,
+    expansions=("check_deregistrations", "check_registrations", "service_deregistrations", "service_registrations"),
+)

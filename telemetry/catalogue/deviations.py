@@ -3,7 +3,7 @@
 import math
 from dataclasses import dataclass
 
-from telemetry.catalogue import broker, client, heartbeat, leader, memberlist, raft, rpc, serf, state, worker
+from telemetry.catalogue import broker, calls, client, heartbeat, leader, memberlist, raft, rpc, serf, state, worker
 from telemetry.catalogue.metric import Metric
 
 
@@ -95,6 +95,11 @@ DEVIATIONS = (
         (client.ALLOCATIONS_STATS,),
         "answers with what it measured last, at once",
         "measures the tasks when it is asked, over a quarter of a second",
+    ),
+    Deviation(
+        (calls.APPLY,),
+        "gives the timer for variables, `sv_operation`, the label `op`",
+        "has one series for all operations on variables",
     ),
 )
 """All that are known, in the order of the document."""

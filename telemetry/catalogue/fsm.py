@@ -26,15 +26,11 @@ ALLOC_UPDATE_DESIRED_TRANSITION = _apply(
 APPLY_DEPLOYMENT_STATUS_UPDATE = _apply(
     "nomad_nomad_fsm_apply_deployment_status_update", "changes the status of a deployment"
 )
-APPLY_SCHEDULER_CONFIG = _apply(
-    "nomad_nomad_fsm_apply_scheduler_config", "changes the configuration of the schedulers", Absent.CALL
-)
+APPLY_SCHEDULER_CONFIG = _apply("nomad_nomad_fsm_apply_scheduler_config", "changes the configuration of the schedulers")
 APPLY_ROOT_KEY_META_UPSERT = _apply(
     "nomad_nomad_fsm_apply_root_key_meta_upsert", "announces an encryption key, before Nomad 1.9", Absent.OUTSIDE
 )
-APPLY_WRAPPED_ROOT_KEY_UPSERT = _apply(
-    "nomad_nomad_fsm_apply_wrapped_root_key_upsert", "writes an encryption key", Absent.OUTSIDE
-)
+APPLY_WRAPPED_ROOT_KEY_UPSERT = _apply("nomad_nomad_fsm_apply_wrapped_root_key_upsert", "writes an encryption key")
 AUTOPILOT = _apply("nomad_nomad_fsm_autopilot", "changes the configuration of autopilot")
 CLUSTER_META = _apply("nomad_nomad_fsm_cluster_meta", "writes the identity of the cluster", Absent.CALL)
 PERSIST = server_timer(

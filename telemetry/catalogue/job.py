@@ -7,9 +7,9 @@ import re
 from functools import partial
 from typing import Any
 
-from telemetry.catalogue.metric import Absent, Metric, Presence, Unit, server_gauge
+from telemetry.catalogue.metric import Metric, Presence, Unit, server_gauge
 
-_SUMMARY_LABELS = ("job", "namespace", "task_group", "parent_id", "periodic_id")
+_SUMMARY_LABELS = ("job", "namespace", "task_group", "parent_id", "periodic_id", "dispatch_id")
 
 
 def _sum(name: str, meaning: str, **further: Any) -> Metric:
@@ -24,7 +24,6 @@ _reschedule = partial(
     labels=("alloc_id", "followup_eval_id", "job", "namespace", "task_group"),
     present=Presence.AFTER_FIRST_EVENT,
     source="scheduler/reconciler",
-    absent=Absent.SCHEDULING,
 )
 
 STATUS_PENDING = _status("nomad_nomad_job_status_pending", "Jobs that have not started yet; on the leader.")
@@ -51,10 +50,12 @@ SUMMARY_UNKNOWN = _summary(
 )
 
 RESCHEDULE_ATTEMPTED = _reschedule(
-    "nomad_scheduler_allocs_reschedule_attempted", "How often a failed allocation was rescheduled so far."
+    "nomad_scheduler_allocs_reschedule_attempted",
+    "Attempts to reschedule a failed allocation within `reschedule.interval`; 0 if they are unlimited.",
 )
 RESCHEDULE_LIMIT = _reschedule(
-    "nomad_scheduler_allocs_reschedule_limit", "How often a failed allocation may be rescheduled; -1 is without limit."
+    "nomad_scheduler_allocs_reschedule_limit",
+    "How often a failed allocation may be rescheduled; 0 if there is no limit.",
 )
 RESCHEDULE_WAIT_UNTIL = _reschedule(
     "nomad_scheduler_allocs_reschedule_wait_until",

@@ -18,7 +18,7 @@ _NAME = re.compile(r"[a-zA-Z_:][a-zA-Z0-9_:]*\Z")
 _NOT_IN_A_NAME = re.compile(r"[.\-/ =]")
 _LABEL = re.compile(r"[a-zA-Z_][a-zA-Z0-9_]*\Z")
 
-OPTIONAL_LABELS = frozenset({"parent_id", "periodic_id"})
+OPTIONAL_LABELS = frozenset({"parent_id", "periodic_id", "dispatch_id"})
 """Labels that are left out of a series for which they have no value; every other label is printed empty, as by Nomad."""
 
 
@@ -87,10 +87,13 @@ class Absent(Enum):
 
     GOSSIP = "the agent's gossip has no user events, queries or coordinates"
     SNAPSHOT = "the agent begins and writes the file of a snapshot in one step"
-    SCHEDULING = "the agent's scheduling does not do, or not count, what is measured here yet"
+    SCHEDULING = "the agent has no memory oversubscription"
     PLANS = "the agent's leader applies one plan after the other, without what is measured here"
-    CALL = "the agent does not have, or not measure, such a call or command"
-    OUTSIDE = "of a part of Nomad that Outrider leaves out or does otherwise: ACL, Consul, locks, keys, enterprise"
+    CALL = "the agent has no such call or command"
+    INSIDE = "the agent does this work inside another call or command, and measures only that one"
+    RELAYED = "agents reach a client over HTTP and not over RPC; the client measures the request"
+    GRPC = "gRPC accepts the connections, and does not report them to the agent"
+    OUTSIDE = "the agent lacks this feature, or only an older Nomad has it"
     GO = "of the Go runtime; the agent runs in Python"
     TRANSPORT = "of the transport of hashicorp/raft; the agent has another one"
     BOLTDB = "of BoltDB; the agent keeps its log in another way"

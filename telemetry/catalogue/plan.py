@@ -55,5 +55,5 @@ REJECTION_TRACKER_NODE_SCORE = server_gauge(
 SIGN_IDENTITIES = _timer(
     "nomad_nomad_plan_sign_identities",
     "Signing the identities of a plan's workloads; on the leader.",
-    absent=Absent.OUTSIDE,
+    absent=Absent.PLANS,
 )

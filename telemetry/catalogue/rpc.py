@@ -83,22 +83,22 @@ DEPLOYMENT_LIST = _latency("nomad_nomad_deployment_list", "Deployment.List")
 CLIENT_ALLOCATIONS_CHECKS = _latency(
     "nomad_nomad_client_allocations_checks",
     "ClientAllocations.Checks",
-    Absent.CALL,
+    Absent.RELAYED,
     key="nomad.nomad.client_allocations.checks",
 )
 CLIENT_ALLOCATIONS_STATS = _latency(
     "nomad_nomad_client_allocations_stats",
     "ClientAllocations.Stats",
-    Absent.CALL,
+    Absent.RELAYED,
     key="nomad.nomad.client_allocations.stats",
 )
 CLIENT_STATS_STATS = _latency(
-    "nomad_nomad_client_stats_stats", "ClientStats.Stats", Absent.CALL, key="nomad.nomad.client_stats.stats"
+    "nomad_nomad_client_stats_stats", "ClientStats.Stats", Absent.RELAYED, key="nomad.nomad.client_stats.stats"
 )
 FILE_SYSTEM_LIST = _latency(
-    "nomad_nomad_file_system_list", "FileSystem.List", Absent.CALL, key="nomad.nomad.file_system.list"
+    "nomad_nomad_file_system_list", "FileSystem.List", Absent.RELAYED, key="nomad.nomad.file_system.list"
 )
-KEYRING_GET = _latency("nomad_nomad_keyring_get", "Keyring.Get", Absent.OUTSIDE)
+KEYRING_GET = _latency("nomad_nomad_keyring_get", "Keyring.Get", Absent.CALL)
 KEYRING_LIST = _latency("nomad_nomad_keyring_list", "Keyring.List")
 NAMESPACE_LIST_NAMESPACE = _latency("nomad_nomad_namespace_list_namespace", "Namespace.ListNamespaces")
 NODE_POOL_LIST = _latency("nomad_nomad_node_pool_list", "NodePool.List", key="nomad.nomad.node_pool.list")
@@ -113,7 +113,7 @@ VARIABLES_LIST = _latency("nomad_nomad_variables_list", "Variables.List")
 
 RPC_REQUEST = _arrived("nomad_nomad_rpc_request", "Calls that arrived over the network.")
 RPC_QUERY = _arrived("nomad_nomad_rpc_query", "Reads that this server answered.")
-RPC_ACCEPT_CONN = _arrived("nomad_nomad_rpc_accept_conn", "Connections that were accepted.", dots=3, absent=Absent.CALL)
+RPC_ACCEPT_CONN = _arrived("nomad_nomad_rpc_accept_conn", "Connections that were accepted.", dots=3, absent=Absent.GRPC)
 RPC_RAFT_HANDOFF = _arrived(
     "nomad_nomad_rpc_raft_handoff", "Connections of other servers that were taken for Raft.", dots=3
 )
@@ -124,8 +124,8 @@ RPC_ACL_WRITE = _asked("nomad_nomad_rpc_acl_write")
 RPC_ALLOC_LIST = _asked("nomad_nomad_rpc_alloc_list")
 RPC_ALLOC_READ = _asked("nomad_nomad_rpc_alloc_read")
 RPC_ALLOC_WRITE = _asked("nomad_nomad_rpc_alloc_write", further=", and each time that a client fetched its allocations")
-RPC_CLIENT_ALLOCATIONS_READ = _asked("nomad_nomad_rpc_client_allocations_read", Absent.CALL)
-RPC_CLIENT_STATS_READ = _asked("nomad_nomad_rpc_client_stats_read", Absent.CALL)
+RPC_CLIENT_ALLOCATIONS_READ = _asked("nomad_nomad_rpc_client_allocations_read", Absent.RELAYED)
+RPC_CLIENT_STATS_READ = _asked("nomad_nomad_rpc_client_stats_read", Absent.RELAYED)
 RPC_DEPLOYMENT_LIST = _asked("nomad_nomad_rpc_deployment_list")
 RPC_DEPLOYMENT_READ = _asked("nomad_nomad_rpc_deployment_read")
 RPC_EVAL_LIST = _asked("nomad_nomad_rpc_eval_list")
@@ -134,12 +134,12 @@ RPC_EVAL_WRITE = _asked("nomad_nomad_rpc_eval_write")
 RPC_EVENT_READ = _asked(
     "nomad_nomad_rpc_event_read", further=": each part of a stream of events", source="nomad/event_endpoint.go"
 )
-RPC_FILE_SYSTEM_LIST = _asked("nomad_nomad_rpc_file_system_list", Absent.CALL)
+RPC_FILE_SYSTEM_LIST = _asked("nomad_nomad_rpc_file_system_list", Absent.RELAYED)
 RPC_JOB_LIST = _asked("nomad_nomad_rpc_job_list")
 RPC_JOB_READ = _asked("nomad_nomad_rpc_job_read")
 RPC_JOB_WRITE = _asked("nomad_nomad_rpc_job_write")
 RPC_KEYRING_LIST = _asked("nomad_nomad_rpc_keyring_list")
-RPC_KEYRING_READ = _asked("nomad_nomad_rpc_keyring_read", Absent.OUTSIDE)
+RPC_KEYRING_READ = _asked("nomad_nomad_rpc_keyring_read", Absent.CALL)
 RPC_NAMESPACE_LIST = _asked("nomad_nomad_rpc_namespace_list")
 RPC_NODE_LIST = _asked("nomad_nomad_rpc_node_list")
 RPC_NODE_READ = _asked("nomad_nomad_rpc_node_read")
@@ -175,3 +175,9 @@ RPC_SERVICE_REGISTRATION_READ = _asked("nomad_nomad_rpc_service_registration_rea
 RPC_SERVICE_REGISTRATION_WRITE = _asked("nomad_nomad_rpc_service_registration_write")
 RPC_VARIABLES_READ = _asked("nomad_nomad_rpc_variables_read")
 RPC_VARIABLES_WRITE = _asked("nomad_nomad_rpc_variables_write")
+RPC_HOST_VOLUME_READ = _asked("nomad_nomad_rpc_host_volume_read")
+RPC_JOB_SUBMISSION_READ = _asked("nomad_nomad_rpc_job_submission_read")
+RPC_NAMESPACE_READ = _asked("nomad_nomad_rpc_namespace_read")
+RPC_NODE_POOL_READ = _asked("nomad_nomad_rpc_node_pool_read")
+RPC_PERIODIC_WRITE = _asked("nomad_nomad_rpc_periodic_write")
+RPC_CLIENT_HOST_VOLUME_WRITE = _asked("nomad_nomad_rpc_client_host_volume_write", Absent.CALL)

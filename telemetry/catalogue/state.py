@@ -9,7 +9,6 @@ _lock = partial(
     present=Presence.LEADER_ONLY,
     source="nomad/lock/timer.go",
     oldest_nomad="1.7",
-    absent=Absent.OUTSIDE,
 )
 
 SNAPSHOT_INDEX = server_gauge(
@@ -34,5 +33,5 @@ ACL_ACCESSOR_FOR_SECRET_TOKEN = server_timer(
     "nomad_nomad_acl_accessorForSecretToken",
     "Finding the token that a request's secret belongs to.",
     source="nomad/acl.go",
-    absent=Absent.OUTSIDE,
+    absent=Absent.INSIDE,
 )

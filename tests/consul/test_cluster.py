@@ -130,4 +130,6 @@ def test_the_cluster_outlives_consul(agents, consul):
     _, [service] = wait_until(lambda: consul.healthy("web"), 40, "the service is back")
     wait_until(lambda: names(consul) == {"nomad", "nomad-client", "web"}, 20, "the agents are back")
     assert alloc["ID"] in service["ID"]
+    counted = [catalogue.CHANGES.name.format(f"{kind}_registrations") for kind in ("service", "check")]
+    wait_until(lambda: [2, 4] == list(map(client.metric, counted)), 20, "the registrations are counted")
     assert 0 == server.get(f"/v1/allocation/{alloc['ID']}").json()["TaskStates"]["t"]["Restarts"]

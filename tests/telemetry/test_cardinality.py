@@ -86,7 +86,7 @@ def test_a_summary_has_five_lines_a_series_and_a_histogram_three_beside_its_buck
 def test_only_foreign_and_open_labels_are_not_predicted():
     """No metric of Nomad's has labels whose number nobody can tell."""
     assert [] == [metric.name for metric in CATALOGUE if metric.name.startswith("nomad_") and per(metric) is Per.OTHER]
-    assert all(label in {"parent_id", "periodic_id"} for label in OPTIONAL_LABELS)
+    assert all(label in {"parent_id", "periodic_id", "dispatch_id"} for label in OPTIONAL_LABELS)
 
 
 def test_jobs_are_what_makes_a_scrape_grow():

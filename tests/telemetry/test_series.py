@@ -84,7 +84,7 @@ def test_labels_are_named_and_sorted():
     Values come in the order of the catalogue, metadata of a job behind them, name and value in turn; names are printed by
     the alphabet, with the host among them.
     """
-    own = ("a-1", "web", "default", "main", "app", "", "7")
+    own = ("a-1", "web", "default", "main", "app", "", "7", "")
 
     labels = named_labels(client.ALLOCS_CPU_USER, (*own, "owner", "core", "tier", ""), "s1")
 
@@ -98,8 +98,8 @@ def test_labels_are_named_and_sorted():
     ("metric", "values"),
     [
         (client.ALLOCS_CPU_USER, ("a-1",)),
-        (client.ALLOCS_CPU_USER, ("a-1", "web", "default", "main", "app", "", "", "owner")),
-        (job.SUMMARY_LOST, ("web", "default", "app", "", "", "owner", "core")),
+        (client.ALLOCS_CPU_USER, ("a-1", "web", "default", "main", "app", "", "", "", "owner")),
+        (job.SUMMARY_LOST, ("web", "default", "app", "", "", "", "owner", "core")),
     ],
 )
 def test_labels_that_do_not_fit_are_an_error(metric, values):

@@ -105,6 +105,8 @@ class TaskUsage:
     """What counts against the limit, cached files included; None without a limit."""
     throttled_periods: int = 0
     throttled_ns: int = 0
+    memory_details: tuple[tuple[str, int], ...] = ()
+    """Further bytes that a cgroup counts, by their words in `ALLOCS_MEMORY_DETAILS`."""
 
 
 class Driver(Protocol):

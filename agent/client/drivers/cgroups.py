@@ -65,7 +65,28 @@ class Cgroup(NamedTuple):
             ).get("", 0),
             throttled_periods=cpu.get("nr_throttled", 0),
             throttled_ns=cpu.get("throttled_time", 1000 * cpu.get("throttled_usec", 0)),
+            memory_details=self._details(memory),
         )
+
+    def _details(self, stat: dict[str, int]) -> tuple[tuple[str, int], ...]:
+        def number(file: str) -> int | None:
+            return _numbers(self.memory / file).get("")
+
+        if "anon" in stat:  # version 2
+            found = {
+                "cache": stat.get("file"),
+                "mapped_file": stat.get("file_mapped"),
+                "max_usage": number("memory.peak"),
+            }
+        else:
+            found = {
+                "cache": stat.get("total_cache"),
+                "mapped_file": stat.get("total_mapped_file"),
+                "max_usage": number("memory.max_usage_in_bytes"),
+                "kernel_usage": number("memory.kmem.usage_in_bytes"),
+                "kernel_max_usage": number("memory.kmem.max_usage_in_bytes"),
+            }
+        return tuple((word, value) for word, value in found.items() if value is not None)
 
     def ran_out_of_memory(self) -> bool:
         """Return whether the kernel killed one of its processes for lack of memory."""

@@ -177,7 +177,7 @@ def test_tasks_and_host_are_measured_only_on_request(tmp_path, wanted, hosts):
 
     asyncio.run(telemetry.collect(NODE, {alloc.id: Measured(alloc)}))
 
-    labels = (alloc.id, "web", "default", "main", "app", "", "")
+    labels = (alloc.id, "web", "default", "main", "app", "", "", "")
     assert (2048 if wanted else None) == recorder.values.get((catalogue.ALLOCS_MEMORY_RSS, labels))
     assert wanted == ((catalogue.ALLOCS_CPU_USER, labels) in recorder.values)
     host = {catalogue.UPTIME, catalogue.HOST_MEMORY_TOTAL, catalogue.HOST_MEMORY_AVAILABLE, catalogue.HOST_MEMORY_FREE}

@@ -133,6 +133,7 @@ async def test_every_method_carries_its_request_and_its_response(trunks):
             ((rate, count),) = recorder.counts.items()
             changes = method.access in {Access.WRITE, Access.LEADER_LOCAL} or name in {"Alloc.GetAllocs", "Job.Plan"}
             endpoint = re.sub(r"(?<=[a-z])(?=[A-Z])", "_", name.partition(".")[0]).lower()
+            endpoint = "periodic" if name == "Job.ForcePeriodic" else endpoint
             assert (1, True) == (count, rate.name.startswith(f"nomad_nomad_rpc_{endpoint}_"))
             assert changes is rate.name.endswith("_write"), name
     assert dispatcher.seen[-1][2].startswith("127.0.0.1:")

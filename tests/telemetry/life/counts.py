@@ -34,7 +34,7 @@ def asked(*calls: str, steps: tuple[str, ...] = STEADY) -> Count:
 
 
 def asked_over_rpc(*calls: str, others: bool = False) -> Count:
-    """Calls between agents: one for each question to a follower or a client, and one more where a client asked one.
+    """One call for each question, one more if a follower was asked, and perhaps one more if a client was asked.
 
     Where *others* ask too, the least is known alone.
     """
@@ -44,8 +44,7 @@ def asked_over_rpc(*calls: str, others: bool = False) -> Count:
             return None
         followers = sum(record.asked[f"{call}@follower"] for call in calls)
         clients = sum(record.asked[f"{call}@client"] for call in calls)
-        direct = sum(record.asked[f"{call}@rpc"] for call in calls)
-        least = followers + clients + direct
+        least = followers + sum(record.asked[call] for call in calls)
         return float(least), INFINITE if others else float(least + clients)
 
     return count
@@ -360,23 +359,27 @@ def by_workers(name: str, script: str) -> Count:
 
 
 def by_followers(*names: str, script: tuple[str, ...] = ()) -> Count:
-    """As often as the workers of the servers that do not lead counted it, and the script did: theirs go over the network."""
+    """As often as the workers counted it, and the script did. A follower's call counts there and on the leader."""
 
     def count(lived: Lived, record: StepRecord) -> float | None:
         if not record.is_steady:
             return None
-        workers = (name for name in record.servers if name != record.leader)
+        workers = (*record.servers, *(name for name in record.servers if name != record.leader))
         theirs = sum(record.grew(f"nomad_nomad_worker_{name}_count", place) for place in workers for name in names)
         return theirs + sum(record.asked[call] for call in script)
 
     return count
 
 
-def sum_of_rates(lived: Lived, record: StepRecord) -> float | None:
-    """As many as the calls of all endpoints together."""
+def sum_of_rates(lived: Lived, record: StepRecord) -> Range | None:
+    """The calls of all endpoints, without those that a server made itself: its workers' and the script's."""
     if not record.is_steady:
         return None
-    return sum(record.grew(name) for name in _RATES)
+    workers = ("dequeue_eval", "send_ack", "update_eval", "create_eval", "reblock_eval", "submit_plan")
+    total = sum(record.grew(name) for name in _RATES)
+    total -= sum(record.grew(f"nomad_nomad_worker_{name}_count") for name in workers)
+    own = sum(times for call, times in record.asked.items() if call.endswith(("@leader", "@follower")))
+    return total - own, total
 
 
 def sum_of_reads(lived: Lived, record: StepRecord) -> Range | None:

@@ -2,12 +2,14 @@
 
 from telemetry.catalogue import (
     Metric,
+    acl,
     broker,
     client,
     conditions,
     discovery,
     exporter,
     fsm,
+    job,
     memberlist,
     metrics_of,
     outrider,
@@ -15,6 +17,7 @@ from telemetry.catalogue import (
     rpc,
     runtime,
     serf,
+    state,
     tls,
     workload,
 )
@@ -51,8 +54,16 @@ OF_RECORDS = (
     *(
         metric
         for (endpoint, _), metric in rpc.RATES.items()
-        if metric.exported and endpoint in {"deployment", "host_volume", "keyring", "service_registration", "variables"}
+        if metric.exported and metric is not rpc.RPC_HOST_VOLUME_READ and endpoint in {"deployment", "host_volume", "keyring", "service_registration", "variables"}
     ),
+)  # fmt: skip
+OF_FAMILIES = (
+    *(each for each in metrics_of("calls").values() if each.exported), acl.CALLS, acl.APPLY, fsm.APPLY_SCHEDULER_CONFIG,
+    fsm.APPLY_WRAPPED_ROOT_KEY_UPSERT, rpc.RPC_HOST_VOLUME_READ, rpc.RPC_JOB_SUBMISSION_READ, rpc.RPC_NAMESPACE_READ,
+    rpc.RPC_NODE_POOL_READ, rpc.RPC_PERIODIC_WRITE, client.ALLOCATIONS_CHANGE, client.ALLOCATIONS_CHECKS,
+    client.CLIENT_STATS_STATS, client.FILE_SYSTEM_READ, client.TASK_HOOK_PRESTART_FAILED, client.ALLOCS_MEMORY_DETAILS,
+    job.RESCHEDULE_ATTEMPTED, job.RESCHEDULE_LIMIT, job.RESCHEDULE_WAIT_UNTIL, state.VARIABLES_LOCKS_TTL_TIMER_NUM,
+    state.VARIABLES_LOCKS_DELAY_TIMER_NUM,
 )  # fmt: skip
 OF_ACLS = (rpc.RPC_ACL_LIST, rpc.RPC_ACL_READ, rpc.RPC_ACL_WRITE)
 
@@ -76,6 +87,13 @@ PROVEN: dict[Metric, Proven] = {
         Proven(
             "tests/sim/test_deployments.py::test_calls_about_records_are_counted",
             "against the calls that the test makes",
+        ),
+    ),
+    **dict.fromkeys(
+        OF_FAMILIES,
+        Proven(
+            "tests/telemetry/test_families.py::test_each_request_is_counted_once_under_nomads_name",
+            "against the requests and jobs of that file's tests",
         ),
     ),
     client.ALLOCS_OOM_KILLED: Proven(

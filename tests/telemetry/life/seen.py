@@ -4,7 +4,7 @@ A step is named that brings the name about, so that it is there on a slow machin
 """
 
 from telemetry.catalogue import CATALOGUE, Metric, Presence, Role, client, exporter, metrics_of, tls
-from tests.telemetry.life.elsewhere import OF_ACLS, OF_RECORDS
+from tests.telemetry.life.elsewhere import OF_ACLS, OF_FAMILIES, OF_RECORDS
 
 AFTER_EVENTS: dict[str, tuple[str, ...]] = {
     "start": (
@@ -211,16 +211,18 @@ ELSEWHERE = frozenset(
     for module in (tls, exporter)
     for metric in (module.CERT_EXPIRATION_SECONDS, module.CA_EXPIRATION_SECONDS)
 ) | {
-    metric.name
+    name
     for metric in (
         *metrics_of("workload").values(),
         *metrics_of("verdicts").values(),
         *metrics_of("consul").values(),
         *OF_ACLS,
+        *OF_FAMILIES,
         *OF_RECORDS,
         client.ALLOCS_MEMORY_USAGE,
         client.ALLOCS_OOM_KILLED,
     )
+    for name in metric.exported_names
 }
 """The cluster of the life has no TLS, ACLs, Consul, stream of events, variables or isolated tasks; the tests that see these names are those of `elsewhere.PROVEN`."""
 

@@ -21,7 +21,7 @@ def test_every_name_that_needs_an_event_has_one_step():
     needed = [name for each in EXPORTED if each.present is Presence.AFTER_FIRST_EVENT for name in each.exported_names]
 
     assert sorted(set(needed) - ELSEWHERE) == sorted(name for names in AFTER_EVENTS.values() for name in names)
-    assert {metric.name for metric in PROVEN} >= ELSEWHERE
+    assert {name for metric in PROVEN for name in metric.names} >= ELSEWHERE
 
 
 def test_steps_have_names_of_their_own_and_words():
@@ -46,4 +46,6 @@ def test_a_test_that_is_referred_to_is_there_and_speaks_of_the_metric(metric):
     text = (ROOT / path).read_text(encoding="utf-8")
 
     assert re.search(rf"^(async )?def {function}\(", text, re.MULTILINE), f"{path} has no {function}"
-    assert re.search(rf"\b({metric.name}|\w+\.{CONSTANTS[metric]})\b", text), f"{path} does not speak of {metric.name}"
+    assert re.search(rf"\b({re.escape(metric.name)}|\w+\.{CONSTANTS[metric]})\b", text), (
+        f"{path} does not speak of {metric.name}"
+    )

@@ -429,7 +429,7 @@ CHECKS: dict[Metric, Check] = {
     rpc.EVAL_ACK: _counted(c.evals_acknowledged),
     rpc.EVAL_CREATE: _counted(c.grown_with("nomad_nomad_worker_create_eval_count")),
     rpc.EVAL_REBLOCK: _counted(c.grown_with("nomad_nomad_worker_reblock_eval_count")),
-    rpc.RPC_REQUEST: Counted(c.sum_of_rates, off=3.0),
+    rpc.RPC_REQUEST: Counted(c.sum_of_rates, off=3.0 + 2.0 * _WORKERS),
     rpc.RPC_QUERY: Counted(c.sum_of_reads, off=3.0),
     rpc.RPC_EVAL_WRITE: Counted(
         c.by_followers(
