@@ -21,7 +21,7 @@ export PYTHONDONTWRITEBYTECODE :=
 
 .DEFAULT_GOAL := help
 .NOTPARALLEL:
-.PHONY: help venv tools up up-docker up-local down ps test test-slow programs unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade release-surface corpus sequences acl-matrix families install-deploy install-existing regions-sim production bench rules-test rules-gaps runbooks runbooks-samples replay catalogue main-job drill drill-nomad drill-random why-proof drill-stacks nomad churn dashboards-live dashboards-shots dashboards-scene dashboards-grafana rule-check build generated lock
+.PHONY: help venv tools up up-docker up-local down ps test test-slow programs unit integration lint sim gossip-sim raft-sim raft-sim-planted histories crash-points detection-sim hostile upgrade release-surface corpus sequences acl-matrix families vault install-deploy install-existing regions-sim production bench rules-test rules-gaps runbooks runbooks-samples replay catalogue main-job drill drill-nomad drill-random why-proof drill-stacks nomad churn dashboards-live dashboards-shots dashboards-scene dashboards-grafana rule-check build generated lock
 
 help: ## List the commands.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
@@ -143,6 +143,9 @@ acl-matrix: $(TESTS) ## Send every request with every token to this agent and to
 
 families: $(TESTS) ## Make the same requests to this agent and to a real Nomad, and compare their families of metrics.
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.telemetry.families "$$program"
+
+vault: $(TESTS) ## Run the tests of Vault on a real one: VAULT=/path/to/vault, else the one in PATH. Minutes.
+	@VAULT_PROGRAM=$(or $(VAULT),vault) $(BIN)/pytest tests/vault
 
 install-existing: $(TESTS) tools ## Follow the README for an existing Prometheus and Alertmanager, on a real Nomad with ACLs and TLS. Minutes.
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.install.existing "$$program" $(ARGS)

@@ -38,13 +38,14 @@ from agent.consul.registrar import ROUND_SECONDS, Registrar
 from agent.errors import ConfigError, OutriderError
 from agent.model.alloc import Allocation
 from agent.model.base import AllocID
-from agent.model.blocks import CONSUL_ATTRIBUTE
+from agent.model.blocks import CONSUL_ATTRIBUTE, VAULT_ATTRIBUTE
 from agent.model.node import DriverInfo, Node
 from agent.model.times import rfc3339
 from agent.rpc.caller import Caller, WithToken, node_token
 from agent.tasks import Tasks
+from agent.vault.api import VaultApi
 from telemetry.catalogue import client as catalogue
-from telemetry.catalogue import outrider
+from telemetry.catalogue import outrider, vault
 from telemetry.clock import Clock
 from telemetry.recorder import Recorder, timed
 from telemetry.registry import Sampled
@@ -77,6 +78,7 @@ class ClientAgent:
         )
         """For what this client asks for itself."""
         self._consul = consul
+        self._vault: VaultApi | None = None
         self._recorder = recorder
         self._clock = clock
         self._made_at = clock.monotonic()
@@ -131,6 +133,10 @@ class ClientAgent:
             self._add_attributes({CONSUL_ATTRIBUTE: "true"})
             meeting = self._background.spawn("client-consul", partial(self._meet_consul, self._consul.api))
             await asyncio.wait([meeting], timeout=0.5)
+        if self._settings.vault.enabled:
+            self._vault = VaultApi(self._settings.vault)
+            self._add_attributes({VAULT_ATTRIBUTE: "true"})
+            self._background.spawn("client-vault", partial(self._vault.watch, self._add_attributes), restart=True)
         self._allocs = AllocSync(who.node_id, self.own_caller, self._context(), self._rng)
         self._allocs.restore()
         self._sync.on_registered(self._allocs.begin_anew)
@@ -158,6 +164,8 @@ class ClientAgent:
             self._logger.warning("cannot notify the servers of the shutdown: reason=%s", error)
         self._allocs.detach()
         await self._background.cancel()
+        if self._vault is not None:
+            await self._vault.close()
 
     async def collect(self) -> None:
         """Record a client's metrics; called once per collection interval."""
@@ -178,7 +186,12 @@ class ClientAgent:
             Sampled(outrider.CLIENT_LAST_HEARTBEAT_SECONDS, age, me),
             Sampled(outrider.CLIENT_HEARTBEAT_TTL_SECONDS, ttl, me),
             Sampled(outrider.CLIENT_SERVERS_CONNECTED, float(self._connected), me),
+            *(self._sample_vault(self._vault, me) if self._vault else ()),
         )
+
+    @staticmethod
+    def _sample_vault(api: VaultApi, me: tuple[str]) -> tuple[Sampled, ...]:
+        return Sampled(vault.UP, float(api.is_up), me), Sampled(vault.FAILING, float(len(api.failing)), me)
 
     def alloc_files(self, alloc_id: AllocID) -> AllocFiles | None:
         """Return the files of an allocation that this client runs or ran, or None."""
@@ -284,6 +297,7 @@ class ClientAgent:
             caller=self.own_caller,
             volumes=Volumes(self._settings, self.own_caller, self._logger),
             consul=self._consul,
+            vault=self._vault,
             recorder=self._recorder,
             on_change=self._changed,
             on_tally=self._telemetry.tally,

@@ -1,6 +1,8 @@
 """Workload identities: JWTs that the servers sign for tasks. Source: the claims of Nomad 1.11.3."""
 
 import functools
+import re
+from collections.abc import Mapping
 from typing import Any
 
 import jwt
@@ -10,13 +12,15 @@ from jwt.algorithms import RSAAlgorithm
 
 from agent.model.acl import Workload
 from agent.model.alloc import Allocation
-from agent.model.blocks import DEFAULT_IDENTITY, Identity
-from agent.model.job import SECOND_NS
+from agent.model.blocks import DEFAULT_IDENTITY, Identity, Vault
+from agent.model.job import SECOND_NS, Job
+from agent.model.node import Node
 from agent.model.records import RootKey
 from agent.state.store import State
 
 AUDIENCE = "nomadproject.io"
 ALGORITHM = "RS256"
+_REFERENCE = re.compile(r"\$\{([a-z_.]+)\}")
 
 
 def new_signing_key() -> bytes:
@@ -42,6 +46,22 @@ def claims_of(alloc: Allocation, task: str, identity: Identity, region: str, now
         **({"aud": audience if len(audience) > 1 else audience[0]} if audience else {}),
         **({"exp": now + identity.ttl // SECOND_NS} if identity.ttl else {}),
     }  # fmt: skip
+
+
+def vault_claims(
+    alloc: Allocation, task: str, vault: Vault, node: Node | None, extra: Mapping[str, str]
+) -> dict[str, Any]:
+    """Return what an identity for Vault says in addition; *extra* are the servers' `extra_claims`."""
+    who, job, node = workload_of(alloc, task), alloc.job or Job(), node or Node(id=alloc.node_id, name="")
+    words = {
+        "job.region": job.region, "job.namespace": who.namespace, "job.id": who.job_id, "job.node_pool": job.node_pool,
+        "group.name": who.group, "alloc.id": alloc.id, "task.name": task, "node.id": node.id,
+        "node.datacenter": node.datacenter, "node.pool": node.node_pool, "node.class": node.node_class,
+        "vault.cluster": vault.cluster, "vault.namespace": vault.namespace, "vault.role": vault.role,
+    }  # fmt: skip
+    filled = {name: _REFERENCE.sub(lambda found: words.get(found[1], found[0]), text) for name, text in extra.items()}
+    claims = {"vault_role": vault.role, "vault_namespace": vault.namespace, "extra_claims": filled}
+    return {name: value for name, value in claims.items() if value}
 
 
 def sign(claims: dict[str, Any], key: RootKey) -> str:

@@ -20,6 +20,7 @@ from agent.model.alloc import Allocation
 from agent.model.node import Node
 from agent.rpc.caller import Caller
 from agent.tasks import Tasks
+from agent.vault.api import VaultApi
 from telemetry.clock import Clock
 from telemetry.recorder import NullRecorder, Recorder
 
@@ -43,6 +44,7 @@ class RunnerContext:
     volumes: Volumes
     bridge: Bridge = field(default_factory=Bridge)
     consul: Registrar | None = None
+    vault: VaultApi | None = None
     downloads: Downloads = field(default_factory=Downloads)
     renderers: Renderers = field(default_factory=Renderers)
     watches: ClientWatches = field(default_factory=ClientWatches)

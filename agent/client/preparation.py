@@ -20,6 +20,7 @@ from agent.client.environment import TaskPaths, Words, task_env
 from agent.client.mounts import is_sandboxed, shares_mounts, unmount
 from agent.client.task_files import TaskFiles
 from agent.client.task_identities import TaskIdentities
+from agent.client.task_vault import TaskVault, TokenFile
 from agent.client.template.files import TemplateFiles
 from agent.client.template.sources import CALL_SECONDS, Sources
 from agent.model import blocks
@@ -27,6 +28,7 @@ from agent.model.alloc import Allocation
 from agent.model.job import LogConfig, Resources, Task, TaskGroup
 from agent.rpc.acl import SIGN_IDENTITY, SignRequest
 from agent.rpc.caller import WithToken, node_token
+from agent.vault.secrets import Session
 
 SECRETS_MB = 16
 """The size of a task's tmpfs unless its resources set `secrets`. Nomad's 1 MB would not hold the largest template."""
@@ -42,6 +44,7 @@ class Preparation:
         self._alloc = alloc
         self._group = group
         self._identity_env: dict[str, dict[str, str]] = {}
+        self._vault_sessions: dict[str, Session] = {}
         self._shared_made = False
         self._bridge_address = ""
         self._lost_secrets: set[str] = set()
@@ -74,6 +77,8 @@ class Preparation:
 
     async def remove_secrets(self) -> None:
         """Free the memory of the secrets directories, once all tasks are dead."""
+        for name in self._vault_sessions:
+            self._context.store.token_file(self._alloc.id, name).unlink(missing_ok=True)
         if paths := [
             self.directory.secrets(each.name) for each in self._group.tasks if self.directory.has_tmpfs(each.name)
         ]:
@@ -112,20 +117,32 @@ class Preparation:
         as_task = WithToken(context.caller, partial(node_token, node.id, node.secret_id, alloc.id, task.name))
         # The jobs that one job dispatches or launches take their turns as one.
         job = f"{alloc.namespace}/{(alloc.job and alloc.job.parent_id) or alloc.job_id}"
-        sources = Sources(as_task, context.settings.region, alloc.namespace, consul, context.watches, job, limits)
+        vault = self._vault_sessions.get(task.name)
+        sources = Sources(
+            as_task, context.settings.region, alloc.namespace, consul, context.watches, job, limits, vault
+        )
         templates = blocks.read_all(blocks.Template, task.templates)
         return TemplateFiles(templates, self._files(task), self.words(task), sources, context.renderers)
 
     def identities(self, task: Task) -> TaskIdentities:
         """Return what gives *task* its workload identities."""
+        env = self._identity_env.setdefault(task.name, {})
+        return TaskIdentities(blocks.identities_of(task), partial(self._sign, task), self._files(task), env)
 
-        async def sign(name: str) -> str:
-            asked = SignRequest(self._context.settings.region, alloc_id=self._alloc.id, task=task.name, name=name)
-            return (await self._context.caller.call(SIGN_IDENTITY, asked, CALL_SECONDS)).jwt
+    def vault(self, task: Task) -> TaskVault:
+        """Return what gives *task* its token for Vault."""
+        context, block = self._context, blocks.read(blocks.Vault, task.vault)
+        if context.vault is None:
+            raise ValueError("the task has a vault block, but Vault is not enabled on this client")
+        session = Session(context.vault, block.namespace or context.vault.settings.namespace, context.clock)
+        self._vault_sessions[task.name], env = session, self._identity_env.setdefault(task.name, {})
+        private = context.store.token_file(self._alloc.id, task.name) if block.disable_file else None
+        sign = partial(self._sign, task, blocks.VAULT_IDENTITY)
+        return TaskVault(block, session, sign, TokenFile(self._files(task), private), env, context.recorder)
 
-        return TaskIdentities(
-            blocks.identities_of(task), sign, self._files(task), self._identity_env.setdefault(task.name, {})
-        )
+    async def _sign(self, task: Task, name: str) -> str:
+        asked = SignRequest(self._context.settings.region, alloc_id=self._alloc.id, task=task.name, name=name)
+        return (await self._context.caller.call(SIGN_IDENTITY, asked, CALL_SECONDS)).jwt
 
     def words(self, task: Task, more: dict[str, str] | None = None) -> Words:
         """Return the environment of *task*, with the variables *more* from its templates."""

@@ -39,6 +39,7 @@ from agent.client.task_runner import (
     TaskRules,
     Wake,
 )
+from agent.client.task_vault import TaskVault
 from agent.client.template.watcher import TemplateWatcher
 from agent.config.units import format_duration
 from agent.errors import RequestRefused
@@ -80,6 +81,7 @@ class AllocRunner:
         self._preparing: dict[str, asyncio.Task[None]] = {}
         self._templates: dict[str, tuple[TemplateWatcher, asyncio.Task[None]]] = {}
         self._identities: dict[str, tuple[TaskIdentities, asyncio.Task[None]]] = {}
+        self._tokens: dict[str, tuple[TaskVault, asyncio.Task[None]]] = {}
         self._leaving: set[str] = set()
         """Tasks whose services are withdrawn while their shutdown delay runs."""
         self._predecessors: Sequence[AllocRunner] = ()
@@ -174,7 +176,7 @@ class AllocRunner:
             self._perform(name, effects)
             # After a reboot the task is dead, and its secrets must not reach the disk before its next start.
             if after.phase is Phase.RUNNING and not self._dir.lost_tmpfs(name):
-                self._spawn(name, "resume", partial(self._watch_inputs, self._tasks[name]))
+                self._spawn(name, "resume", partial(self._resume_inputs, self._tasks[name]))
         self._publish()
         self.start()
 
@@ -249,7 +251,7 @@ class AllocRunner:
         self._lives[name] = after
         if after.phase is Phase.DEAD:
             self._clear_timer(name)
-            for watchers in (self._templates, self._identities):
+            for watchers in (self._templates, self._identities, self._tokens):
                 if name in watchers:
                     watchers.pop(name)[1].cancel()
         if after is not before:
@@ -421,8 +423,16 @@ class AllocRunner:
         await self._preparation.driver(task).fetch(spec)
         return spec
 
+    async def _resume_inputs(self, task: Task) -> None:
+        try:
+            await self._watch_inputs(task)
+        except ValueError as error:
+            self.post(
+                task.name, Note("Task Setup", f"The task keeps running, but its secrets are not renewed: {error}")
+            )
+
     async def _watch_inputs(self, task: Task) -> None:
-        """Return once the task has its identities, and then its templates, which may use them."""
+        """Return once the task has its identities and its token for Vault, and then its templates, which may use them."""
         name = task.name
         if identities_of(task):
             if name not in self._identities:
@@ -432,6 +442,12 @@ class AllocRunner:
                 )
                 self._identities[name] = identities, self._spawn(name, "identities", run)
             await self._identities[name][0].ready.wait()
+        if task.vault is not None and self._lives[name].phase is not Phase.DEAD:
+            if name not in self._tokens:
+                token = self._preparation.vault(task)
+                run = partial(token.run, partial(self.post, name), task_runs=self._lives[name].phase is Phase.RUNNING)
+                self._tokens[name] = token, self._spawn(name, "vault", run)
+            await self._tokens[name][0].ready.wait()
         if task.templates and self._lives[name].phase is not Phase.DEAD:
             await self._watch_templates(name).ready.wait()
             if task.services:

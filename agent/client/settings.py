@@ -13,6 +13,7 @@ from agent.config.schema import (
     Reserved,
     StaticVolume,
     TemplateLimits,
+    VaultSettings,
 )
 
 KILL_TIMEOUT_MAX_SECONDS = 30.0
@@ -61,6 +62,7 @@ class ClientSettings:
     host_volumes_dir: Path | None = None
     host_networks: Mapping[str, HostNetwork] = field(default_factory=dict)
     dynamic_ports: tuple[int, int] = (20_000, 32_000)
+    vault: VaultSettings = field(default_factory=VaultSettings)
 
 
 def settings_of(config: AgentConfig, data_dir: Path) -> ClientSettings:
@@ -93,6 +95,7 @@ def settings_of(config: AgentConfig, data_dir: Path) -> ClientSettings:
         dev=config.dev,
         drivers=tuple(name for name in ("exec", "docker") if is_allowed(client.options, name)),
         docker=config.docker,
+        vault=config.vault,
         chroot_env=client.chroot_env,
         artifact=client.artifact,
         secrets_tmpfs=client.secrets_tmpfs,

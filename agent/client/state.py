@@ -77,6 +77,10 @@ class StateStore:
         """Return the file in which a driver may store data about the *run*-th run of *task*."""
         return self._status / f"{alloc_id}.{task}.{run}"
 
+    def token_file(self, alloc_id: AllocID, task: str) -> Path:
+        """Return the file for the Vault token of a task that must not have the token in its own directory."""
+        return self._status / f"{alloc_id}.{task}.vault"
+
     def forget_run(self, status_file: str) -> None:
         """Remove the file of one run, after its end was recorded."""
         if status_file:

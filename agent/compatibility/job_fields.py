@@ -29,10 +29,9 @@ JOB_TYPES = {
         f"Name Driver User Lifecycle:TaskLifecycle Config {_RULES} Env Services:Service Resources:Resources Meta "
         "RestartPolicy:RestartPolicy KillTimeout KillSignal LogConfig:LogConfig Artifacts:TaskArtifact Leader "
         "Templates:Template DispatchPayload:DispatchPayloadConfig VolumeMounts:VolumeMount ShutdownDelay "
-        "Identity:WorkloadIdentity Identities:WorkloadIdentity",
+        "Identity:WorkloadIdentity Identities:WorkloadIdentity Vault:Vault",
         warned="Kind ScalingPolicies",
         checked={
-            "Vault": refused(),
             "CSIPluginConfig": refused(),
             **dict.fromkeys(("Actions", "Consul", "Schedule", "Secrets"), warned()),
         },
@@ -95,6 +94,11 @@ JOB_TYPES = {
     "UpdateStrategy": Names(
         f"{_HEALTH} Stagger ProgressDeadline",
         checked=dict.fromkeys(("Canary", "AutoRevert", "AutoPromote"), _IN_SYSTEM_JOBS),
+    ),
+    "Vault": Names(
+        "Role Namespace Env DisableFile ChangeMode ChangeSignal AllowTokenExpiration",
+        warned="Policies",
+        checked={"Cluster": refused("other than `default`")},
     ),
     "VolumeMount": Names(
         "Volume Destination ReadOnly",

@@ -33,6 +33,7 @@ from agent.config.schema import (
     AutopilotSettings,
     ClientConfig,
     ConsulSettings,
+    DefaultIdentity,
     DockerSettings,
     HostNetwork,
     Ports,
@@ -41,6 +42,7 @@ from agent.config.schema import (
     ServerJoin,
     StaticVolume,
     TemplateLimits,
+    VaultSettings,
 )
 from agent.config.schema_agent import AGENT
 from agent.config.schema_client import (
@@ -57,6 +59,7 @@ from agent.config.schema_client import (
 from agent.config.schema_keys import BlockSpec, Key, Kind
 from agent.config.schema_server import AUTOPILOT, SERVER, SERVER_JOIN
 from agent.config.schema_telemetry import TELEMETRY
+from agent.config.schema_vault import DEFAULT_IDENTITY, VAULT
 from agent.tls.settings import TlsSettings
 from telemetry.scrape.address import join_host_port
 from telemetry.stanza import TelemetryConfig
@@ -118,6 +121,7 @@ def build(
         ),
         acl=AclSettings(**_fields(settings, "acl.", _block(AGENT, "acl"))),
         consul=_consul(settings),
+        vault=_vault(settings),
         autopilot=_autopilot(settings),
         telemetry=TelemetryConfig(**_fields(settings, "telemetry.", TELEMETRY)),
         tls=TlsSettings(**_fields(settings, "tls.", _block(AGENT, "tls"))),
@@ -249,6 +253,12 @@ def _consul(settings: Settings) -> ConsulSettings:
         consul.auto_advertise or consul.server_auto_join or consul.client_auto_join or "consul.address" in settings
     )
     return replace(consul, enabled="consul." in settings and is_wanted)
+
+
+def _vault(settings: Settings) -> VaultSettings:
+    prefix = "vault.default_identity."
+    identity = DefaultIdentity(**_fields(settings, prefix, DEFAULT_IDENTITY)) if prefix in settings else None
+    return VaultSettings(default_identity=identity, **_fields(settings, "vault.", VAULT))
 
 
 def _no_auto_join(path: str, entry: str) -> str:
@@ -444,6 +454,8 @@ def _check_client(config: AgentConfig, problems: Problems) -> None:
             problems.add(
                 f"client.host_network.{name}.cidr", f'cidr = "{network.cidr}": write a network such as 10.0.0.0/8'
             )
+    if config.vault.enabled and not config.vault.address.lower().startswith(("http://", "https://")):
+        problems.add("vault.address", f'vault.address = "{config.vault.address}": begin it with https:// or http://')
     join = config.client.server_join
     discovered = [entry for entry in (*join.retry_join, *join.start_join) if "=" in entry]
     if discovered:

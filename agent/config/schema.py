@@ -139,6 +139,36 @@ class ConsulSettings:
 
 
 @dataclass(frozen=True, slots=True)
+class DefaultIdentity:
+    """The `default_identity` block in `vault`; a `ttl_seconds` of 0 never expires."""
+
+    aud: tuple[str, ...] = ()
+    ttl_seconds: float = 0.0
+    env: bool = False
+    file: bool = False
+    filepath: str = ""
+    extra_claims: Mapping[str, str] = field(default_factory=dict)
+
+
+@dataclass(frozen=True, slots=True)
+class VaultSettings:
+    """The vault block. Servers read `enabled` and `default_identity`; only clients talk to Vault."""
+
+    enabled: bool = False
+    address: str = "https://vault.service.consul:8200"
+    namespace: str = ""
+    create_from_role: str = ""
+    jwt_auth_backend_path: str = "jwt-nomad"
+    ca_file: Path | None = None
+    ca_path: Path | None = None
+    cert_file: Path | None = None
+    key_file: Path | None = None
+    tls_server_name: str = ""
+    tls_skip_verify: bool = False
+    default_identity: DefaultIdentity | None = None
+
+
+@dataclass(frozen=True, slots=True)
 class AutopilotSettings:
     """The autopilot block: what a new cluster begins with. `min_quorum` 0 is no floor."""
 
@@ -279,6 +309,7 @@ class AgentConfig:
     docker: DockerSettings = field(default_factory=DockerSettings)
     acl: AclSettings = field(default_factory=AclSettings)
     consul: ConsulSettings = field(default_factory=ConsulSettings)
+    vault: VaultSettings = field(default_factory=VaultSettings)
 
     @property
     def authoritative_region(self) -> str:

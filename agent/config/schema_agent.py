@@ -5,6 +5,7 @@ from agent.config.schema_consul import CONSUL
 from agent.config.schema_keys import BlockSpec, Kind, State, accepted, accepted_block, moot, protective, working
 from agent.config.schema_server import AUTOPILOT, SERVER
 from agent.config.schema_telemetry import TELEMETRY
+from agent.config.schema_vault import VAULT
 
 LOG_LEVELS = ("TRACE", "DEBUG", "INFO", "WARN", "ERROR", "OFF")
 
@@ -84,8 +85,7 @@ _KEYS_WITHOUT_EFFECT = (
     "log_rotate_max_files", "plugin_dir", "syslog_facility",
 )  # fmt: skip
 _BLOCKS_WITHOUT_EFFECT = (
-    "audit", "eventlog", "http_api_response_headers", "keyring", "limits", "reporting", "rpc", "sentinel",
-    "ui", "vault",
+    "audit", "eventlog", "http_api_response_headers", "keyring", "limits", "reporting", "rpc", "sentinel", "ui",
 )  # fmt: skip
 """Settings of Nomad that have no effect here yet; its reference describes each."""
 
@@ -117,6 +117,7 @@ AGENT = BlockSpec(
         TLS,
         ACL,
         CONSUL,
+        VAULT,
         PLUGIN,
         AUTOPILOT,
         *map(accepted_block, _BLOCKS_WITHOUT_EFFECT),

@@ -4,8 +4,9 @@ from collections.abc import Iterable
 
 import msgspec
 
-from agent.config.schema import JOB_COUNT_DEFAULT
+from agent.config.schema import JOB_COUNT_DEFAULT, VaultSettings
 from agent.endpoints.context import Context, Handlers, jobs_asked
+from agent.endpoints.job_vault import with_vault
 from agent.endpoints.names import misplaced
 from agent.endpoints.scheduler import require_registration
 from agent.endpoints.turns import Turns
@@ -111,10 +112,10 @@ class JobEndpoint:
     async def checked(self, job: Job) -> Job:
         """Return *job* with its defaults; raises as the function `checked`, and Overloaded."""
         state, count_max = self._context.state, self._context.config.server.job_max_count
-        size = len(msgspec.msgpack.encode(job))
+        vault, size = self._context.config.vault, len(msgspec.msgpack.encode(job))
         if size <= CHECKED_IN_LOOP_BYTES_MAX:
-            return checked(job, state, count_max)
-        return await self._checks.run(size, lambda _: checked(job, state, count_max))
+            return checked(job, state, count_max, vault)
+        return await self._checks.run(size, lambda _: checked(job, state, count_max, vault))
 
     async def deregister(self, request: m.JobDeregisterRequest) -> m.JobRegisterResponse:
         """Stop a job, or remove it. An unknown job gets an evaluation too, as in Nomad."""
@@ -275,10 +276,10 @@ def _allocs_of(state: State, request: m.JobSpecificRequest) -> list[Allocation]:
     return [alloc for alloc in allocs if alloc.job is None or alloc.job.create_index >= since]
 
 
-def checked(job: Job, state: State, count_max: int = JOB_COUNT_DEFAULT) -> Job:
+def checked(job: Job, state: State, count_max: int = JOB_COUNT_DEFAULT, vault: VaultSettings | None = None) -> Job:
     """Return *job* with its defaults; raises RequestRefused if it is invalid, or this cluster cannot run it."""
     with bounds.refusing(job):
-        job = _with_consul(canonicalize(job), state)
+        job = with_vault(_with_consul(canonicalize(job), state), vault or VaultSettings())
         bounds.require_storable(job)
     if problem := bounds.excess(job, count_max, state.nodes):
         raise RequestRefused(several([problem]))

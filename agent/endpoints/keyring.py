@@ -12,7 +12,7 @@ from agent.acl import identity
 from agent.endpoints.context import Context, Handlers
 from agent.errors import NotFound, RequestRefused
 from agent.model.alloc import Allocation
-from agent.model.blocks import identities_of
+from agent.model.blocks import VAULT_IDENTITY, Vault, read, signed_identities
 from agent.model.job import SECOND_NS, Task
 from agent.model.records import RootKey
 from agent.rpc import acl
@@ -62,7 +62,7 @@ class KeyringEndpoint:
                 for each in state.allocs()
                 if not each.client_terminal and each.create_index < following.create_index
             )
-            if not request.force and any(identities_of(task) for alloc in older for task in _tasks(alloc)):
+            if not request.force and any(signed_identities(task) for alloc in older for task in _tasks(alloc)):
                 raise RequestRefused(
                     "root key in use by running tasks; with force, their identities become invalid", 400
                 )
@@ -86,11 +86,15 @@ class KeyringEndpoint:
         alloc = context.state.alloc(request.alloc_id)
         if alloc is None or alloc.client_terminal:
             raise NotFound("alloc not found")
-        known = {(task.name, each.name): each for task in _tasks(alloc) for each in identities_of(task)}
+        known = {(task.name, each.name): each for task in _tasks(alloc) for each in signed_identities(task)}
         if (wanted := known.get((request.task, request.name))) is None:
             raise NotFound("identity not found")
         key, issuer = await self.active(), context.config.server.oidc_issuer
         claims = identity.claims_of(alloc, request.task, wanted, context.region, int(context.clock.wall()))
+        if wanted.name == VAULT_IDENTITY:
+            block = read(Vault, next(task.vault for task in _tasks(alloc) if task.name == request.task))
+            usual, node = context.config.vault.default_identity, context.state.node(alloc.node_id)
+            claims |= identity.vault_claims(alloc, request.task, block, node, usual.extra_claims if usual else {})
         return acl.SignResponse(
             jwt=identity.sign(claims | {"jti": context.new_id()} | ({"iss": issuer} if issuer else {}), key)
         )

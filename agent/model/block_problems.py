@@ -118,6 +118,12 @@ def of_task(task: Task, group: TaskGroup) -> Iterator[str]:
         yield from (f'Template "{template.dest_path}": {text}' for text in _template(template))
     for identity in blocks.identities_of(task):
         yield from (f'Identity "{identity.name}": {text}' for text in _identity(identity))
+    if task.vault is not None:
+        vault = read(blocks.Vault, task.vault)
+        yield from _one_of("vault.change_mode", vault.change_mode, "restart", "signal", "noop")
+        yield from _signal(vault)
+        if not re.fullmatch(r"[!-~]{0,512}", vault.namespace):
+            yield "vault.namespace may have 512 ASCII characters, without spaces"
     for artifact in read_all(blocks.Artifact, task.artifacts):
         if not artifact.getter_source:
             yield "An artifact has no source"
@@ -213,7 +219,7 @@ def _identity(identity: blocks.Identity) -> Iterator[str]:
     yield from _signal(identity)
 
 
-def _signal(block: blocks.Template | blocks.Identity) -> Iterator[str]:
+def _signal(block: blocks.Template | blocks.Identity | blocks.Vault) -> Iterator[str]:
     if block.change_mode == "signal" and block.change_signal.upper() not in signal.Signals.__members__:
         yield f'change_signal is "{block.change_signal}"; name a signal such as "SIGHUP"'
 

@@ -22,6 +22,10 @@ NOMAD_PROVIDER = "nomad"
 CONSUL_ATTRIBUTE = "consul.enabled"
 """Set on clients with a consul block. Unlike `consul.version`, it does not depend on Consul being up."""
 NEEDS_CONSUL = Constraint(f"${{attr.{CONSUL_ATTRIBUTE}}}", "true")
+VAULT_ATTRIBUTE = "vault.enabled"
+"""Set on clients that use Vault, also while Vault is down."""
+NEEDS_VAULT = Constraint(f"${{attr.{VAULT_ATTRIBUTE}}}", "true")
+VAULT_IDENTITY = "vault_default"
 BRIDGE = "bridge"
 DEFAULT_NETWORK = DEFAULT_IDENTITY = "default"
 
@@ -193,6 +197,19 @@ class Identity(Model, frozen=True):
     ttl: int = 0
     change_mode: str = "noop"
     change_signal: str = ""
+
+
+class Vault(Model, frozen=True):
+    """How a task gets its token for Vault, and what happens to the task when it gets a new one."""
+
+    role: str = ""
+    namespace: str = ""
+    cluster: str = "default"
+    env: bool = True
+    disable_file: bool = False
+    change_mode: str = "restart"
+    change_signal: str = "SIGHUP"
+    allow_token_expiration: bool = False
 
 
 class Lifecycle(Model, frozen=True):
@@ -386,7 +403,12 @@ def volumes_of(group: TaskGroup) -> dict[str, Volume]:
 
 def identities_of(task: Task) -> list[Identity]:
     """Return the identities that *task* gets in its environment or in a file."""
+    return [each for each in signed_identities(task) if each.env or each.file]
+
+
+def signed_identities(task: Task) -> list[Identity]:
+    """Return those identities, and the one with which the client logs *task* in to Vault."""
     if not task.identity and not task.identities:
         return []
     found = [read(Identity, _given(task.identity)), *read_all(Identity, _given(task.identities))]
-    return [each for each in found if each.env or each.file]
+    return [each for each in found if each.env or each.file or (task.vault is not None and each.name == VAULT_IDENTITY)]

@@ -160,6 +160,7 @@ def _task(task: Task, restart: RestartPolicy, names: dict[str, str]) -> Task:
         artifacts=artifacts,
         services=_services(task.services, names),
         templates=templates,
+        vault=completed(blocks.Vault, task.vault, "vault"),
         lifecycle=completed(blocks.Lifecycle, task.lifecycle, "lifecycle"),
         dispatch_payload=completed(blocks.DispatchPayload, task.dispatch_payload, "dispatch_payload"),
         volume_mounts=completed_all(blocks.VolumeMount, task.volume_mounts, "volume_mount"),

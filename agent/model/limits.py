@@ -36,7 +36,7 @@ def refusal(job: Job) -> str:
 def needs_current_agents(group: TaskGroup) -> bool:
     """Return whether agents of release 0.1.0 would refuse *group*."""
     return any(
-        task.lifecycle or task.artifacts or task.templates or task.dispatch_payload or task.volume_mounts
+        task.lifecycle or task.artifacts or task.templates or task.dispatch_payload or task.volume_mounts or task.vault
         for task in group.tasks
     )
 
@@ -60,7 +60,10 @@ def _lacked_by_group(group: TaskGroup) -> Iterator[str]:
 
 def _lacked_by_task(task: Task) -> Iterator[str]:
     resources = task.resources or Resources()
-    yield from (name for name in ("vault", "csi_plugin_config") if getattr(task, name) is not None)
+    if task.csi_plugin_config is not None:
+        yield "csi_plugin_config"
+    if (cluster := blocks.read(blocks.Vault, task.vault).cluster) != "default":
+        yield f'the Vault cluster "{cluster}"'
     yield from (name for name in ("cores", "devices") if getattr(resources, name))
 
 

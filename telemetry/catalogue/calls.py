@@ -98,6 +98,13 @@ REAP = server_timer(
     expansions=("deployment", "eval"),
     absent=Absent.INSIDE,
 )
+REAP_JOBS = server_timer(
+    "nomad_nomad_{}",
+    "Time this server took to remove the dead jobs that the garbage collection found, and to apply that command.",
+    source="nomad/job_endpoint.go",
+    expansions=("fsm_batch_deregister_job", "job_batch_deregister"),
+    absent=Absent.INSIDE,
+)
 WITH_ALLOCATIONS = server_timer(
     "nomad_nomad_{}service_registration_upsert",
     "Time this server took to register services, and to apply that command.",

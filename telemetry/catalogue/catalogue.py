@@ -20,7 +20,7 @@ MODULES = {
     for name in (
         "acl", "autopilot", "broker", "calls", "client", "conditions", "consul", "discovery", "exporter", "external", "fsm",
         "go_runtime", "heartbeat", "http", "job", "leader", "memberlist", "older", "outrider", "plan", "raft", "rpc", "runtime",
-        "serf", "state", "tls", "verdicts", "worker", "workload",
+        "serf", "state", "tls", "vault", "verdicts", "worker", "workload",
     )
 }  # fmt: skip
 """The subsystems by name, in the order of the alphabet."""

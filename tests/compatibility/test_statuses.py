@@ -16,7 +16,7 @@ from agent.model.base import nomad_name
 from agent.model.leniency import NOMAD_REFUSES
 from tests.compatibility.pages import AGENT, JOBS, NOMAD, command_of, lacking, lacking_flags, pages, places
 from tests.integration.agents import ROOT
-from tests.integration.watch import wait_until
+from tests.integration.watch import free_ports, wait_until
 from tests.jobs.stage import stage
 from tests.sequences.generator import invalid_jobs
 from tests.sequences.listed import TEXTS
@@ -41,6 +41,7 @@ AROUND = {
     "ServiceCheck": lambda _, group, __, new: group.update(Services=[SERVICE | {"Checks": [CHECK | new]}]),
     "Template": lambda _, __, task, new: task.update(Templates=[{"DestPath": "f", "EmbeddedTmpl": "t"} | new]),
     "UpdateStrategy": lambda job, group, _, new: (job.update(Type="system"), group.update(Update=new | {"Canary": 1} if "AutoPromote" in new else new)),
+    "Vault": lambda _, __, task, new: task.update(Vault=new),
     "VolumeMount": lambda _, group, task, new: (group.update(Volumes={"v": VOLUME}), task.update(VolumeMounts=[{"Volume": "v"} | new])),
     "VolumeRequest": lambda _, group, __, new: group.update(Volumes={"v": VOLUME | new}),
     "WorkloadIdentity": lambda _, __, task, new: task.update(Identity=new),
@@ -53,7 +54,7 @@ VALUES = {
     **dict.fromkeys(("BatchSchedulerEnabled", "ServiceSchedulerEnabled", "MemoryOversubscriptionEnabled"), True),
     **dict.fromkeys(("MaxClientDisconnect", "StopAfterClientDisconnect", "Cores", "DiskMB", "Canary", "Delay"), 1),
     "MemoryMaxMB": 999, "Attempts": 101, "Mode": "cni/x", "AddressMode": "alloc", "Type": "csi", "DNS": {"Servers": ["a"]},
-    "AccessMode": "single-node-single-writer", "Vault": {"Role": "r"}, "Consul": {"Namespace": "n"},
+    "AccessMode": "single-node-single-writer", "Consul": {"Namespace": "n"},
 }  # fmt: skip
 """A value for each field that is refused or gets a warning; the others take "x"."""
 
@@ -165,7 +166,8 @@ def test_the_pages_are_current():
 @pytest.fixture(scope="module")
 def agent():
     """A dev agent with ACLs, and the job j."""
-    with stage(first_port=61_500, acl=True) as running:
+    vault = 'vault { enabled = true address = "http://127.0.0.1:%d" default_identity {} }' % free_ports(1)[0]  # noqa: UP031
+    with stage(first_port=61_500, acl=True, more=vault) as running:
         before = TASK | {"Name": "before", "Config": {"command": "/bin/true"}, "Lifecycle": {"Hook": "prestart"}}
         job = JOB | {"Meta": {"a": "b"}, "TaskGroups": [{"Name": "g", "Tasks": [TASK, before]}]}
         assert running.put("/v1/jobs", {"Job": job}).ok

@@ -109,13 +109,13 @@ def test_a_bad_configuration_starts_nothing(tmp_path, extra, words):
 
 
 def test_keys_that_are_not_there_yet_are_one_warning(running, tmp_path):
-    """A Nomad file with a vault block starts."""
-    agent = running(dev_agent(tmp_path, 'vault { enabled = false address = "http://127.0.0.1:8200" }\n')).start()
+    """A Nomad file with a ui block starts."""
+    agent = running(dev_agent(tmp_path, "ui { enabled = true }\n")).start()
 
     agent.ready()
 
     assert 1 == agent.text().count("WARNING"), agent.text()
-    assert "vault" in agent.text()
+    assert "yet: ui (" in agent.text()
 
 
 @pytest.mark.parametrize("which", ["http", "rpc", "raft"])

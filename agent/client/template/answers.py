@@ -1,4 +1,4 @@
-"""The functions with which templates read variables, keys and services, from the answers that have arrived. Pure."""
+"""The functions with which templates read variables, keys, services and secrets, from the answers that have arrived. Pure."""
 
 import hashlib
 from collections.abc import Callable
@@ -9,11 +9,15 @@ import msgspec
 from agent.client.template.consul import ConsulFunctions, ConsulQuery
 from agent.client.template.functions import Items, Text
 from agent.client.template.parser import MissingError, TemplateError
+from agent.client.template.vault import VaultFunctions
 from agent.model.records import ServiceRegistration, Variable
 from agent.rpc import records as r
+from agent.vault.query import VaultQuery
 
 SOURCES_MAX = 1000
 QUESTION_BYTES_MAX = 2048
+VAULT_QUESTION_BYTES_MAX = 16_384
+"""A write may carry a certificate request."""
 
 _RECORDS: dict[str, Any] = {
     r.VARIABLE_READ.name: list[Variable], r.VARIABLE_LIST.name: list[Variable],
@@ -30,7 +34,7 @@ class Query(msgspec.Struct, frozen=True, tag=True):
     prefix: str = ""
 
 
-Question = Query | ConsulQuery
+Question = Query | ConsulQuery | VaultQuery
 
 
 class Known(msgspec.Struct, frozen=True):
@@ -41,6 +45,7 @@ class Known(msgspec.Struct, frozen=True):
     has_consul: bool
     answers: list[tuple[Question, bytes]] = []
     errors: list[tuple[Question, str]] = []
+    has_vault: bool = False
 
 
 class Answers:
@@ -49,6 +54,7 @@ class Answers:
     def __init__(self, known: Known) -> None:
         self.used: list[Question] = []
         self._region, self._namespace, self._has_consul = known.region, known.namespace, known.has_consul
+        self._has_vault = known.has_vault
         self._answers, self._errors = dict(known.answers), dict(known.errors)
         self._decoded: dict[Question, Any] = {}
 
@@ -57,6 +63,7 @@ class Answers:
         """What templates can call; each may raise MissingError."""
         return {
             **ConsulFunctions(self._answer).functions,
+            **VaultFunctions(self._answer).functions,
             "nomadVar": self._variable,
             "nomadVarExists": lambda path: bool(self._answer(Query(r.VARIABLE_READ.name, *self._scoped(path)))),
             "nomadVarList": self._variables,
@@ -78,10 +85,13 @@ class Answers:
     def _admit(self, question: Question) -> None:
         if isinstance(question, ConsulQuery) and not self._has_consul:
             raise TemplateError("the template reads from Consul, and this client has no consul block")
+        if isinstance(question, VaultQuery) and not self._has_vault:
+            raise TemplateError("the template reads from Vault, and the task has no vault block")
         if len(self.used) == SOURCES_MAX:
             raise TemplateError(f"a task may read {SOURCES_MAX} variables and services")
-        if len(msgspec.msgpack.encode(question)) > QUESTION_BYTES_MAX:
-            raise TemplateError(f"the name is too long; a query may have {QUESTION_BYTES_MAX} bytes")
+        most = VAULT_QUESTION_BYTES_MAX if isinstance(question, VaultQuery) else QUESTION_BYTES_MAX
+        if len(msgspec.msgpack.encode(question)) > most:
+            raise TemplateError(f"the name is too long; a query may have {most} bytes")
         self.used.append(question)
 
     def _scoped(self, text: str) -> tuple[str, str]:

@@ -19,7 +19,7 @@ def render(template: Parser, functions: Mapping[str, Callable[..., Any]], *, str
     known = {**FUNCTIONS, **functions}
     for name, line in template.functions.items():
         if name not in known and name not in {"and", "or"}:
-            raise TemplateError(f'line {line}: function "{name}" not defined; Outrider has none for Consul or Vault')
+            raise TemplateError(f'line {line}: function "{name}" not defined; JOBS.md lists the functions')
     run = _Run(template, known, strict=strict)
     try:
         run.block(template.body, ChainMap({"": None, "$": None}))

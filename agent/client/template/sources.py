@@ -1,9 +1,9 @@
-"""The variables, keys and services that the templates of one task read, kept current."""
+"""The variables, keys, services and secrets that the templates of one task read, kept current."""
 
 import asyncio
 import contextlib
 from collections import deque
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Coroutine, Iterable
 from dataclasses import dataclass, field
 from functools import partial
 from typing import Any
@@ -20,6 +20,8 @@ from agent.errors import OutriderError
 from agent.rpc import records as r
 from agent.rpc.caller import Caller
 from agent.rpc.methods import Method
+from agent.vault.query import VaultQuery
+from agent.vault.secrets import Session
 
 __all__ = ["CALL_SECONDS", "PAUSE_SECONDS", "SOURCES_MAX", "WAIT_SECONDS", "ClientWatches", "Query", "Sources"]
 
@@ -49,6 +51,7 @@ class Sources:
         watches: ClientWatches | None = None,
         job: str = "",
         limits: TemplateLimits | None = None,
+        vault: Session | None = None,
     ) -> None:
         self.changed = asyncio.Event()
         self.job = job
@@ -59,6 +62,8 @@ class Sources:
         self._consul = consul
         self._shared = watches or ClientWatches()
         self._watches: dict[Question, tuple[Watches, Watch, Reader]] = {}
+        self._vault = vault
+        self._secrets: dict[Question, asyncio.Task[None]] = {}
         self._answers: dict[Question, bytes] = {}
         self._errors: dict[Question, str] = {}
         self._size = 0
@@ -74,31 +79,34 @@ class Sources:
 
     def known(self) -> Known:
         """Return the present answers. If they are too large, stop watching and raise TemplateError."""
-        if self._polling is not None and self._polling.done():
-            self._polling.result()  # A bug has ended the polling; the templates must not wait for ever.
+        for task in (self._polling, *self._secrets.values()):
+            if task is not None and task.done():
+                task.result()  # A bug has ended it; the templates must not wait for ever.
         if self._size > self.limits.data_bytes_max:
             self.close()
             raise TemplateError(
                 f"the templates read more than {self.limits.data_bytes_max >> 20} MiB of keys, variables and services; "
                 "read less, or raise client.template.max_render_memory"
             )
-        has_consul = self._consul is not None
-        return Known(self._region, self._namespace, has_consul, [*self._answers.items()], [*self._errors.items()])
+        answers, errors = [*self._answers.items()], [*self._errors.items()]
+        return Known(self._region, self._namespace, self._consul is not None, answers, errors, self._vault is not None)
 
     def follow(self, used: Iterable[Question] = ()) -> None:
         """Watch *used*, and nothing else."""
         wanted = dict.fromkeys(used)
-        for question in self._watches.keys() - wanted.keys():
-            watches, watch, reader = self._watches.pop(question)
-            watches.leave(watch, reader)
+        for question in (self._watches.keys() | self._secrets.keys()) - wanted.keys():
+            if question in self._secrets:
+                self._secrets.pop(question).cancel()
+            else:
+                watches, watch, reader = self._watches.pop(question)
+                watches.leave(watch, reader)
             self._size -= len(self._answers.pop(question, b""))
             self._errors.pop(question, None)
         for question in wanted:
-            if question not in self._watches:
+            if not self._follows(question):
                 self._join(question)
-        if wanted and self._polling is None:
-            self._polling = asyncio.create_task(self._poll(), name="client-template-sources")
-            self._polling.add_done_callback(lambda task: None if task.cancelled() else self.changed.set())
+        if self._watches and self._polling is None:
+            self._polling = self._spawn(self._poll())
 
     def close(self) -> None:
         """Stop watching."""
@@ -107,8 +115,21 @@ class Sources:
             self._polling.cancel()
             self._polling = None
 
+    def _follows(self, question: Question) -> bool:
+        return question in self._watches or question in self._secrets
+
+    def _spawn(self, work: Coroutine[Any, Any, None]) -> asyncio.Task[None]:
+        task = asyncio.create_task(work, name="client-template-sources")
+        task.add_done_callback(lambda done: None if done.cancelled() else self.changed.set())
+        return task
+
     def _join(self, question: Question) -> None:
         reader = partial(self._receive, question)
+        if isinstance(question, VaultQuery):
+            assert self._vault is not None
+            # Vault has no blocking queries, and each read may create a new secret.
+            self._secrets[question] = self._spawn(self._vault.keep(question, reader))
+            return
         if isinstance(question, ConsulQuery):
             assert self._consul is not None
             # The token belongs to the ConsulApi, so tasks with the same one may share its answers.
@@ -146,18 +167,20 @@ class Sources:
             self._receive(question, answer)
 
     def _receive(self, question: Question, answer: bytes | OutriderError) -> None:
-        if question not in self._watches or answer == self._answers.get(question):
+        if not self._follows(question) or answer == self._answers.get(question):
             return
         if isinstance(answer, bytes):
             self._size += len(answer) - len(self._answers.get(question, b""))
             self._answers[question] = answer
             self._has_news = True
             self._announce()
-        elif question not in self._answers and question not in self._errors:
+        elif question not in self._answers and (question not in self._errors or isinstance(question, VaultQuery)):
             # A running task keeps its files. One that waits for its first answer learns why.
             name = f"Missing: {question.key or question.prefix}: " if isinstance(question, Query) else ""
-            self._errors[question] = f"{name}{answer}"
-            self.changed.set()
+            name = f"Missing: {question}: " if isinstance(question, VaultQuery) else name
+            if self._errors.get(question) != (text := f"{name}{answer}"):
+                self._errors[question] = text
+                self.changed.set()
 
     def _announce(self) -> None:
         """Set `changed` once all new questions are asked, so that a thousand answers cause one rendering."""

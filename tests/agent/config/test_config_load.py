@@ -82,7 +82,6 @@ def test_a_server_of_years_starts_with_one_warning():
         "server.raft_protocol",
         "server.default_scheduler_config",
         "server.plan_rejection_tracker",
-        "vault",
         "limits",
         "ui",
     ]

@@ -83,6 +83,10 @@ PROVEN: dict[Metric, Proven] = {
         ),
     ),
     **dict.fromkeys(
+        metrics_of("vault").values(),
+        Proven("tests/vault/test_vault.py::test_tasks_outlive_vault", "while Vault is sealed, and after a revocation"),
+    ),
+    **dict.fromkeys(
         OF_RECORDS,
         Proven(
             "tests/sim/test_deployments.py::test_calls_about_records_are_counted",

@@ -216,6 +216,7 @@ ELSEWHERE = frozenset(
         *metrics_of("workload").values(),
         *metrics_of("verdicts").values(),
         *metrics_of("consul").values(),
+        *metrics_of("vault").values(),
         *OF_ACLS,
         *OF_FAMILIES,
         *OF_RECORDS,

@@ -16,7 +16,7 @@ def series(metric, values=(), host=None, expansion="", in_name=""):
 
 SUMMARY = series(job.SUMMARY_RUNNING, ("web", "default", "app", "", ""), "h1")
 TASK = series(
-    client.ALLOCS_CPU_USER, ("a-1", "web", "default", "main", "app", "cron", "1700000000", "team", "core"), "h1"
+    client.ALLOCS_CPU_USER, ("a-1", "web", "default", "main", "app", "cron", "1700000000", "", "team", "core"), "h1"
 )  # fmt: skip
 NODE = series(client.HOST_CPU_USER, ("dc1", "none", "n-1", "default", "eligible", "ready", "cpu0"))
 

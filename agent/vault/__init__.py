@@ -1,0 +1,1 @@
+"""HashiCorp Vault, from which the tasks of a client get tokens and secrets."""

@@ -1,0 +1,15 @@
+"""A template's question to Vault. The process that renders imports this, and needs no HTTP client."""
+
+import msgspec
+
+
+class VaultQuery(msgspec.Struct, frozen=True, tag=True):
+    """`verb` is "read", "list" or "write"."""
+
+    verb: str
+    path: str
+    data: tuple[tuple[str, str], ...] = ()
+    query: tuple[tuple[str, str], ...] = ()
+
+    def __str__(self) -> str:
+        return f"vault.{self.verb}({self.path})"
