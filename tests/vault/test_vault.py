@@ -105,6 +105,7 @@ def test_a_task_that_vault_refuses_fails_with_the_reason(agent):
     message, state = event(agent, "stranger", 'role "absent" could not be found')
 
     assert (True, True) == (state["Failed"], is_about_vault(message))
+    assert agent.ask(ROOT, "DELETE", "/v1/job/stranger").ok
 
 
 def test_a_template_needs_the_token_of_its_own_task(agent):
@@ -115,7 +116,7 @@ def test_a_template_needs_the_token_of_its_own_task(agent):
 
     event(agent, "without", "the task has no vault block")
     assert "pending" == event(agent, "other", "permission denied")[1]["State"]
-    assert agent.ask(ROOT, "DELETE", "/v1/job/other").ok
+    assert all(agent.ask(ROOT, "DELETE", f"/v1/job/{name}").ok for name in ("without", "other"))
 
 
 def test_tasks_outlive_vault(agent, vault):
