@@ -6,7 +6,7 @@ from pathlib import Path
 
 from agent.model.command import Command
 from agent.rpc.service import EVERY_METHOD, rate_of
-from telemetry.catalogue import MODULES, metrics_of
+from telemetry.catalogue import MODULES, calls, metrics_of
 from telemetry.catalogue.rpc import LATENCIES
 
 ROOT = Path(__file__).parent.parent.parent
@@ -44,6 +44,8 @@ def calls_measured():
     """The constants of calls: a server finds the metrics of a call by its name."""
     names = {rate_of(method).name for method in EVERY_METHOD.values()}
     names |= {metric.name for call, metric in LATENCIES.items() if call in EVERY_METHOD}
+    names |= {metric.name for call, (metric, _) in calls.TIMERS.items() if call.partition("/")[0] in EVERY_METHOD}
+    names |= {metric.name for metric, _ in calls.APPLY_TIMERS.values()}
     return {key for key, metric in CONSTANTS.items() if metric.name in names}
 
 

@@ -11,6 +11,7 @@ from agent.config.schema import (
     AutopilotSettings,
     ClientConfig,
     ConsulSettings,
+    DefaultIdentity,
     DockerSettings,
     HostNetwork,
     Ports,
@@ -19,6 +20,7 @@ from agent.config.schema import (
     ServerJoin,
     StaticVolume,
     TemplateLimits,
+    VaultSettings,
 )
 from agent.config.schema_agent import AGENT
 from agent.config.schema_keys import BlockSpec, Key, Kind, State
@@ -31,6 +33,8 @@ HOLDERS = {
     "": AgentConfig,
     "acl": AclSettings,
     "consul": ConsulSettings,
+    "vault": VaultSettings,
+    "vault.default_identity": DefaultIdentity,
     "ports": Ports,
     "server": ServerConfig,
     "server.server_join": ServerJoin,

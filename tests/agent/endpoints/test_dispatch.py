@@ -12,6 +12,7 @@ from agent.model.base import JobID
 from agent.model.job import Job, Task, TaskGroup
 from agent.rpc import methods as m
 from telemetry.clock import SystemClock
+from telemetry.recorder import NullRecorder
 
 LOST = UnknownOutcome("the connection broke")
 
@@ -37,6 +38,7 @@ def forward(remote, method, request, timeout_seconds=0.3):
     ids = iter(f"id-{number}" for number in range(9))
     context = SimpleNamespace(
         region="global",
+        recorder=NullRecorder(),
         clock=SystemClock(),
         leads=lambda: False,
         status=lambda: SimpleNamespace(leader=leader, disk_trouble=""),
