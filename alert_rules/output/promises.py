@@ -69,6 +69,9 @@ open one can end meanwhile and come back. The table below gives the usual time o
 2. **No false "resolved".** The page ends only after the group has served for {RECOVERED_SECONDS:g} s, or was stopped, purged, scaled to
    zero, removed from the job or had its alerts turned off.
    - Allocations that Nomad has stopped do not count towards those {RECOVERED_SECONDS:g} s, unless they had failed first.
+   - `auto_revert` can go back to a stopped version of the job, which stops the job. That counts as an outage. To end the
+     page, run the job or stop it yourself. It also ends when Nomad collects the stopped job, by default after 4 hours.
+     A revert that removes the group, scales it to zero or turns its alerts off ends the page.
    - While a sidecar keeps failing on every allocation, the page stays open for up to {SIDECAR_SECONDS:g} s longer.
    - It stays open through up to {_HOURS:g} hours of blindness, and across a restart of Prometheus.
    - A new team, severity or runbook applies from the next page. If the exporter restarts first, the page is replaced.

@@ -1,11 +1,13 @@
 """The deployments of a job: how far the newest is, and whether Nomad reverted the one before. Pure."""
 
 import re
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 
+from msgspec.structs import replace
+
 from telemetry.exporting.groups import Group
-from telemetry.exporting.job_bodies import NANOSECONDS, Deployment
+from telemetry.exporting.job_bodies import NANOSECONDS, Deployment, Job
 
 ROLLED_BACK_SECONDS = 3_600.0
 UNFINISHED = frozenset({"running", "pending", "paused", "blocked", "unblocking", "initializing"})
@@ -34,6 +36,23 @@ class Progress:
         """The version of the job that Nomad went back to when the deployment failed; nothing if it did not."""
         found = _REVERTED.search(self.deployment.StatusDescription)
         return found[1] if found and self.deployment.Status == "failed" else ""
+
+
+def as_intended(job: Job, submitted_before: int) -> Job:
+    """Return a version of a job without a stop that no person asked for. *submitted_before* is of the version before it.
+
+    A stopped version keeps the flag `Stable`, so `auto_revert` can go back to it, which stops the job. Only an automatic
+    revert brings back an earlier `SubmitTime`.
+    """
+    if job.Stop and job.SubmitTime < submitted_before:
+        return replace(job, Stop=False, Stable=False, is_stopped_by_revert=True)
+    return job
+
+
+def versions_as_intended(versions: Iterable[Job]) -> list[Job]:
+    """Return the versions of a job as `as_intended` does, the oldest first."""
+    ordered = sorted(versions, key=lambda job: job.Version)
+    return list(map(as_intended, ordered, (0, *(job.SubmitTime for job in ordered))))
 
 
 def progressed_at(deployment: Deployment, groups: Mapping[str, Group], now: float) -> float:

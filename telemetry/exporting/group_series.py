@@ -66,7 +66,9 @@ def cause_of(group: Group) -> str:
     sentences = [_what_ended(group)]
     failing = sorted(group.checks.failing(group.members).keys() & group.checks.passed)
     waiting = sorted(each.waiting for each in group.members.values() if each.is_wanted and each.waiting)
-    if failing:
+    if group.is_stopped_by_revert:
+        sentences.append("The job is stopped, because Nomad reverted it to a stopped version.")
+    elif failing:
         sentences.append(f"The checks of service {', '.join(failing[:NAMES_MAX])} fail on every allocation.")
     elif group.queued and group.unplaced:
         sentences.append(f"Nomad cannot place the group: {group.unplaced}.")

@@ -104,6 +104,7 @@ class Group:
     verdict: Verdict = field(default_factory=lambda: Verdict(State.STARTING))
     streaks: dict[str, Streak] = field(default_factory=dict)
     ooms: list[float] = field(default_factory=list)
+    is_stopped_by_revert: bool = False
     _forgiven_at: float = 0.0
     """Failures before this were the cause of a page, and are no news once that has ended."""
     _index: int = 0

@@ -276,6 +276,8 @@ class Job(msgspec.Struct, frozen=True):
     CreateIndex: int = 0
     Version: int = 0
     Name: str = ""
+    is_stopped_by_revert: bool = False
+    """Not from Nomad: see `deployments.as_intended`."""
 
 
 class _Versions(msgspec.Struct, frozen=True):
@@ -334,6 +336,7 @@ class JobStub(msgspec.Struct, frozen=True):
     Periodic: bool = False
     Status: str = ""
     ModifyIndex: int = 0
+    Type: str = ""
 
 
 class DeploymentGroup(msgspec.Struct, frozen=True):

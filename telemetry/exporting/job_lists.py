@@ -5,6 +5,7 @@ from functools import partial
 from typing import Any, TypeVar
 from urllib.parse import quote
 
+from telemetry.exporting.deployments import versions_as_intended
 from telemetry.exporting.job_bodies import (
     Allocation,
     Deployment,
@@ -124,9 +125,9 @@ class JobLists:
     def _jobs(self, stubs: list[JobStub]) -> Iterator[Job]:
         for stub in stubs:
             key = (stub.Namespace, stub.ID)
-            if "/" in stub.ID:
-                # Nomad takes the end of a name such as "a/summary" for a part of the path.
-                yield from (self._of_job(key, "/versions", decode_versions) or [])[:1]
+            # Nomad takes the end of a name such as "a/summary" for a part of the path.
+            if stub.Stop or "/" in stub.ID:
+                yield from versions_as_intended(self._of_job(key, "/versions", decode_versions) or [])[-1:]
             elif (job := self._of_job(key, "", decode_job)) is not None:
                 yield job
 

@@ -41,6 +41,7 @@ class Known:
     meta: dict[str, str] = field(default_factory=dict)
     name: str = ""
     """Empty unless it differs from the ID."""
+    submitted: int = 0
 
     @property
     def size(self) -> int:
@@ -61,6 +62,7 @@ class Known:
     def register(self, job: Job, now: float, *, is_followed: bool) -> None:
         """Take in a version of the job. *is_followed* says that no version before it was missed."""
         self.modified, self.created, self.meta = job.JobModifyIndex, job.CreateIndex, job.Meta or {}
+        self.submitted = job.SubmitTime
         self.name = "" if job.Name == job.ID else job.Name
         self.problems = "; ".join(problems(self.meta))[:PROBLEM_LETTERS_MAX]
         if self.runs is not None:
@@ -73,6 +75,7 @@ class Known:
                 group.begin(job.JobModifyIndex if is_followed else job.CreateIndex)
                 group.past.was_stable = job.Stable and not is_followed
             group.specify(spec, job.JobModifyIndex)
+            group.is_stopped_by_revert = job.is_stopped_by_revert
             if not is_followed:
                 group.past.has_versions = not job.Version
             since = group.at_maximum_since or job.SubmitTime / NANOSECONDS

@@ -11,7 +11,7 @@ import msgspec
 
 from telemetry import exposition
 from telemetry.catalogue import workload as series
-from telemetry.exporting.deployments import ROLLED_BACK_SECONDS, Progress
+from telemetry.exporting.deployments import ROLLED_BACK_SECONDS, Progress, as_intended, versions_as_intended
 from telemetry.exporting.groups import Group
 from telemetry.exporting.job_bodies import Allocation, Deployment, Evaluation, Event, Job, JobStub
 from telemetry.exporting.jobs import COUNTS, PROBLEM_LETTERS_MAX, JobKey, Known, line_of
@@ -42,6 +42,10 @@ class Memory(msgspec.Struct, frozen=True):
     failing: frozenset[tuple[str, str, str, str, str, float]] = frozenset()
 
 
+def _version(stub: JobStub) -> tuple[str, str, int]:
+    return stub.Namespace, stub.ID, stub.JobModifyIndex
+
+
 class Workload:
     """The jobs of a region. Lists and events may say the same many times, and older things than are known."""
 
@@ -60,6 +64,8 @@ class Workload:
         self._jobs: dict[JobKey, Known] = {}
         self._restless: set[JobKey] = set()
         self._left_out: set[JobKey] = set()
+        self._stopped: set[tuple[str, str, int]] = set()
+        """The stopped jobs of the last list, with the Raft index of their version."""
         self._size = 0
         self._loaded: set[str] = set()
         self._checked: dict[GroupKey, Group] = {}
@@ -82,9 +88,17 @@ class Workload:
     # What Nomad says.
 
     def changed(self, stubs: Iterable[JobStub]) -> list[JobStub]:
-        """Return the jobs that must be read, because their present version is not known."""
+        """Return the jobs that must be read, because their present version is not known.
+
+        A stopped service job is read once, because only its versions tell whether a person stopped it.
+        """
         with self._lock:
-            wanted = (stub for stub in stubs if not stub.Stop and not stub.ParentID)
+            wanted = (
+                stub
+                for stub in stubs
+                if not stub.ParentID
+                and (not stub.Stop or (stub.Type == "service" and _version(stub) not in self._stopped))
+            )
             is_full = self._size >= GROUPS_MAX
             return [
                 stub
@@ -119,9 +133,15 @@ class Workload:
         for job in jobs:
             with self._lock:
                 self._register(job, now, is_followed=False)
-            news.add((job.Namespace, job.ID))
+            if not job.Stop:
+                news.add((job.Namespace, job.ID))
         with self._lock:
+            self._stopped = {_version(stub) for stub in listed if stub.Stop}
             alive = {(stub.Namespace, stub.ID) for stub in listed if not stub.Stop}
+            # A stopped job is known only if a revert has stopped it.
+            alive.update(
+                each[:2] for each in self._stopped if (known := self._jobs.get(each[:2])) and known.modified >= each[2]
+            )
             gone = [key for key in (*self._jobs, *self._left_out) if is_listed(key[0]) and key not in alive]
             # No event tells that a finished batch job was collected together with its children.
             news.update(key for key in gone if key in self._jobs and self._jobs[key].runs is None)
@@ -156,7 +176,7 @@ class Workload:
             has_changed = False
             for group in self._jobs[key].groups.values() if key in self._jobs else ():
                 roles = group.roles
-                group.versions(sorted(versions, key=lambda job: job.Version))
+                group.versions(versions_as_intended(versions))
                 has_changed |= group.roles != roles
             return has_changed
 
@@ -363,6 +383,8 @@ class Workload:
                 known.runs.register(job, now)
             return
         is_new = known is None or known.created != job.CreateIndex
+        if known is not None and is_followed:
+            job = as_intended(job, known.submitted)
         if job.Stop or is_new:
             self._forget(key)
         if job.Stop:

@@ -63,6 +63,7 @@ class FakeNomad:
         """Lines of the event stream once it offers one: a list that may grow; None in it ends the stream."""
         self.stream_status = b"HTTP/1.1 200 OK"
         self.jobs = {}
+        self.earlier_versions = []
         """Whole jobs by their ID."""
         self.allowed = None
         """The namespaces that the token may read; None for all."""
@@ -137,9 +138,8 @@ class FakeNomad:
             items = [each for each in self.lists[path] if self._shows(each.get("Namespace") or each.get("Name"), path)]
             return self._page(items, query)
         if path.startswith("/v1/job/") and (name := unquote(path[8:].removesuffix("/versions"))) != unquote(path[8:]):
-            return (
-                (200, {}, json.dumps({"Versions": [self.jobs[name]]}).encode()) if name in self.jobs else (404, {}, b"")
-            )
+            versions = [self.jobs.get(name), *self.earlier_versions]
+            return (200, {}, json.dumps({"Versions": versions}).encode()) if name in self.jobs else (404, {}, b"")
         if path.startswith("/v1/job/") and unquote(path.removeprefix("/v1/job/")) in self.jobs:
             return 200, {}, json.dumps(self.jobs[unquote(path.removeprefix("/v1/job/"))]).encode()
         return 404, {}, b""

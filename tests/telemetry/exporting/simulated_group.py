@@ -166,7 +166,9 @@ class SimulatedGroup:
         queued = 0 if self.has_room else self.wanted
         summaries = bodies.Summaries({"g": bodies.GroupSummary(Queued=queued, Complete=self.ended)})
         job = self.versions[-1]
-        return bodies.JobStub("web", Stop=job.Stop, JobModifyIndex=job.JobModifyIndex, JobSummary=summaries)
+        return bodies.JobStub(
+            "web", Type="service", Stop=job.Stop, JobModifyIndex=job.JobModifyIndex, JobSummary=summaries
+        )
 
     def body(self, allocation):
         states = {

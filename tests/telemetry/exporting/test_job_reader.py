@@ -142,6 +142,21 @@ def test_a_stream_that_breaks_is_begun_anew(nomad, world, reader):
     assert 1 == nomad.paths().count("/v1/job/a%2Fb/versions")
 
 
+@pytest.mark.parametrize(("submitted", "is_watched"), [(10, True), (20, False), (30, False)])
+def test_a_stopped_job_is_watched_only_if_a_revert_stopped_it(nomad, world, reader, submitted, is_watched):
+    """A person's stop has the time of the version before it, or a later one. The versions are read once."""
+    stop = {"Stop": True, "SubmitTime": submitted, "Version": 3}
+    nomad.lists["/v1/jobs"], nomad.jobs["a/b"] = [STUB | stop], JOB | stop
+    nomad.earlier_versions = [JOB | {"SubmitTime": 20, "Version": 2, "JobModifyIndex": 4}]
+    reader.step()
+    reads = nomad.paths().count("/v1/job/a%2Fb/versions")
+
+    later(world, reader, 700.0)
+
+    assert is_watched == bool(running(world))
+    assert reads == nomad.paths().count("/v1/job/a%2Fb/versions")
+
+
 def test_a_server_that_hangs_is_blindness(nomad, world, monkeypatch):
     """A probe notices it long before the silence of the stream does; the last counts stay."""
     monkeypatch.setattr("telemetry.exporting.job_reader.PROBE_TIMEOUT_SECONDS", 1.0)

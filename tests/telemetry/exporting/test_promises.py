@@ -10,6 +10,7 @@ from random import Random
 import pytest
 
 from telemetry.catalogue import workload as series
+from telemetry.exporting.deployments import versions_as_intended
 from telemetry.exporting.sight import Blindness, Sight
 from telemetry.exporting.workload import Workload
 from tests.telemetry.exporting.simulated_group import DEADLINE, NEVER, START, SimulatedGroup
@@ -81,7 +82,7 @@ class Watcher:
     def compare(self):
         nomad, now = self.nomad, START + self.nomad.now
         stubs = [nomad.stub()]
-        jobs = [nomad.versions[-1] for _ in self.workload.changed(stubs)]
+        jobs = [versions_as_intended(nomad.versions)[-1] for _ in self.workload.changed(stubs)]
         self.workload.load(jobs, stubs, map(nomad.body, nomad.allocations), [], now, NAMESPACES)
         for key in self.workload.without_versions(now):
             self.workload.versions(key, nomad.versions)

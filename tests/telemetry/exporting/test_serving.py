@@ -3,6 +3,7 @@
 from random import Random
 
 import pytest
+from msgspec.structs import replace
 
 from telemetry.catalogue import workload as series
 from telemetry.exporting import job_bodies as bodies
@@ -46,6 +47,26 @@ def test_a_sidecar_does_not_hide_a_dead_main_task():
 
     assert ("down", "Task main failed: exit code 1.") == stage.state_after(31)
     assert ("running", 0) == (stage.nomad.live()[0].status, stage.said[series.RUNNING].value)
+
+
+def test_a_revert_that_stops_the_job_is_an_outage_until_a_person_stops_it():
+    """Nomad stores the stopped version again, with its old time and its flag `Stable`. The exporter restarts meanwhile."""
+    stage = Stage()
+    nomad, watcher = stage.nomad, stage.watcher
+    nomad.versions[-1] = replace(nomad.versions[-1], SubmitTime=20)
+    watcher.start()
+    stage.after(40)
+    nomad.want(1, is_stopped=True)
+    nomad.versions[-1] = job = replace(nomad.versions[-1], SubmitTime=10, Stable=True)
+    nomad.events[0] = bodies.Event("DeploymentStatusUpdate", job.JobModifyIndex, bodies.Payload(job))
+
+    state, cause = stage.state_after(65)
+    assert ("down", True) == (state, cause.endswith("Nomad reverted it to a stopped version."))
+    watcher.start()
+    assert "down" == stage.state_after(2)[0]
+    nomad.want(1, is_stopped=True)
+    nomad.versions[-1] = replace(nomad.versions[-1], SubmitTime=10)
+    assert not watcher.fires(stage.after(35))
 
 
 def test_a_dead_sidecar_is_named_and_pages_nobody():
