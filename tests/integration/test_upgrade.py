@@ -2,9 +2,11 @@
 
 from pathlib import Path
 
+import psutil
 import pytest
 
 from tests.integration.agents import batch_job, server_agents
+from tests.integration.upgrade import end
 from tests.integration.watch import wait_until
 from tests.releases.stored import BOTH_ROLES
 from tests.unpacking import unpack
@@ -25,6 +27,10 @@ def agent(request, tmp_path):
     unpack(request.param, tmp_path / "data-s1")
     yield agent
     agent.close()
+    # A task and its log writer outlive their agent.
+    for process in psutil.process_iter(["cwd"]):
+        if (process.info["cwd"] or "").startswith(f"{tmp_path}/data-s1/alloc/"):
+            end(process.pid)
 
 
 def test_a_data_folder_of_the_release_opens_whole(agent, tmp_path, request):
