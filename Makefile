@@ -123,9 +123,8 @@ histories: $(TESTS) ## Write and read registers on real servers under faults, an
 upgrade: $(TESTS) ## Upgrade a running cluster of the release, one agent at a time, under writes: make upgrade FROM=COMMIT
 	@$(BIN)/python -m tests.integration.upgrade --from $(FROM)
 
-release-surface: $(TESTS) ## Record a release's names and stored data, with which make test compares the product: make release-surface FROM=COMMIT
+release-surface: $(TESTS) ## Record a release's names, with which make test compares the product: make release-surface FROM=COMMIT
 	@$(BIN)/python -m tests.releases.surface $(FROM)
-	@$(if $(filter 28eb2f2,$(FROM)),,$(BIN)/python -m tests.releases.stored $(FROM))
 
 corpus: $(TESTS) nomad ## Run the job files of tests/jobs/corpus on this agent and on a real Nomad, and compare.
 	@$(BIN)/pytest -rs tests/jobs/test_corpus.py

@@ -8,23 +8,29 @@ import pytest
 from tests.integration.agents import batch_job, server_agents
 from tests.integration.upgrade import end
 from tests.integration.watch import wait_until
-from tests.releases.stored import BOTH_ROLES
+from tests.releases.stored import BOTH_ROLES, record
 from tests.unpacking import unpack
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
-RELEASED = sorted(Path(__file__).parent.glob("data/written-by-*.tar.gz"))
-"""Each is the data_dir of one agent, server and client at once, after kill -9: a snapshot, a log, a vote, and a running task."""
+RELEASED = Path(__file__).parent / "data" / "written-by-0.1.0.tar.gz"
+"""The data_dir of one agent, server and client at once, after kill -9: a snapshot, a log, a vote, and a running task."""
 
 STORED_INDEX = 60
 JOBS = {*(f"job-{number:02}" for number in range(25)), "runs"}
 
 
-@pytest.fixture(params=RELEASED, ids=lambda path: path.name)
+@pytest.fixture(params=["0.1.0", "6adc53b"])
 def agent(request, tmp_path):
     """Return an agent of today's code on a copy of such a folder."""
     (agent,) = server_agents(tmp_path, 1, BOTH_ROLES)
-    unpack(request.param, tmp_path / "data-s1")
+    archive = RELEASED if request.param == "0.1.0" else tmp_path / "written.tar.gz"
+    if archive != RELEASED:
+        try:
+            record(request.param, archive)
+        except SystemExit as no_history:
+            pytest.skip(str(no_history))
+    unpack(archive, tmp_path / "data-s1")
     yield agent
     agent.close()
     # A task and its log writer outlive their agent.

@@ -1,6 +1,5 @@
-"""Records the data directory of a release's agent, for `tests/integration/test_upgrade.py`: `make release-surface`."""
+"""Has a release's agent write a data directory. It holds the keyring, so it is made at test time and never committed."""
 
-import sys
 import tarfile
 import tempfile
 from contextlib import ExitStack
@@ -15,8 +14,8 @@ BOTH_ROLES = 'client { enabled = true }\nplugin "raw_exec" { config { enabled = 
 _SNAPSHOTS = "server { raft_snapshot_threshold = 16 }\n"
 
 
-def record(commit):
-    """Fill an agent of *commit*, kill it while a task runs, and pack its data directory."""
+def record(commit, archive):
+    """Fill an agent of *commit*, kill it while a task runs, and pack its data directory into *archive*."""
     with tempfile.TemporaryDirectory() as name, ExitStack() as ends:
         folder = Path(name)
         ends.callback(unmount_below, folder)
@@ -35,10 +34,6 @@ def record(commit):
         )
         agent.kill()
         agent.wait()
-        with tarfile.open(Path(__file__).parents[1] / f"integration/data/written-by-{commit}.tar.gz", "w:gz") as packed:
+        with tarfile.open(archive, "w:gz") as packed:
             packed.add(folder / "data-s1", ".", filter=lambda each: each if each.isfile() or each.isdir() else None)
         end(task)
-
-
-if __name__ == "__main__":
-    record(sys.argv[1])
