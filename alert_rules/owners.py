@@ -275,7 +275,7 @@ _DETAILS = {
         portable=_ASK_CHECK,
     ),
     DENIED: _Detail(
-        f"{exporter.SOURCE_DENIED.name}{{@}} == 1", _EXPORTER, "Denied: {{ .Labels.source }}. ", "denied sources"
+        f"{exporter.SOURCE_DENIED.name}{{@}} == 1", _EXPORTER, "Denied source: {{ .Labels.source }}. ", "denied sources"
     ),
     RUN: _Detail(
         f"topk(1, {workload.RUNS_FAILED.name}{{@}})",
@@ -348,7 +348,7 @@ _DETAILS = {
     VOLUMES: _Detail(
         f"topk(1, {exporter.CSI_VOLUMES_UNSCHEDULABLE.name}{{@}})",
         (*_REGION, "plugin"),
-        "Unusable volumes: {{ .Value }}. One example is {{ .Labels.volume }} in namespace {{ .Labels.namespace }}.",
+        "Unusable volumes: {{ .Value }}. One of them is {{ .Labels.volume }} in namespace {{ .Labels.namespace }}.",
         "unusable volumes",
     ),
 }

@@ -142,8 +142,8 @@ SCRAPE_SLOW = AlertSpec(
     description="""
     Drop unneeded metrics with Nomad's `prefix_filter` setting, or scrape less often. Prometheus needs
     {{ $value | printf "%.1f" }} s to scrape this agent in region {{ $labels.region }}. That is more than $share of the
-    scrape interval. A leader can be slow if there are many jobs, because it exports ten series per job. If a scrape
-    times out, Prometheus reports the agent as down.
+    scrape interval. A leader exports at least ten series per job. With many jobs, scrapes of the leader can be slow. If
+    a scrape times out, Prometheus reports the agent as down.
     """,
     dashboard=TELEMETRY,
     panels=(

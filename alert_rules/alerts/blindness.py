@@ -198,8 +198,7 @@ EXPORTER_DENIED = AlertSpec(
     summary=f"The exporter {_NAMED} has a token with too few permissions.",
     description=f"""
     Give the exporter a token that has the policy from generated/policy.hcl. The current token cannot read
-    {{{{ $value }}}} of the exporter's data sources. {DENIED} Alerts that depend on the denied data fire late or not at
-    all.
+    {{{{ $value }}}} of the exporter's data sources. {DENIED} Alerts that need these sources fire late or not at all.
     """,
     dashboard=TELEMETRY,
     panels=("Reasons for blindness",),
@@ -250,9 +249,9 @@ HISTORY_FAILING = AlertSpec(
     severity=Severity.WARNING,
     summary=f"The exporter {_NAMED} cannot save the history of job failures.",
     description="""
-    Check the disk and the log of `outrider serve`. The exporter reports the problem as "{{ $labels.reason }}". Alerts
-    are not affected. After Nomad garbage-collects a failed allocation, `outrider why` may be unable to explain the
-    failure.
+    Read the log of `outrider serve`, and check the disk that it writes to. The exporter reports the problem as
+    "{{ $labels.reason }}". Alerts are not affected. After Nomad garbage-collects a failed allocation, `outrider why`
+    may be unable to explain the failure.
     """,
     dashboard=TELEMETRY,
     panels=(_SIGHT,),

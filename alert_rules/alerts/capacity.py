@@ -27,8 +27,8 @@ NO_SPARE_CLIENT = AlertSpec(
     description="""
     Add a client{{ with $labels.node_pool }} to node pool {{ . }}{{ end }}, or lower the `resources` of jobs. If the
     largest client fails, the other clients will not have room for all of its allocations. Some jobs would then stay
-    down. To tolerate that failure, you need {{ $value | printf "%.1f" }} times the memory or CPU that is free now.
-    Spare capacity has been too low for longer than $hold.
+    down. To prevent that, the amount of free memory or CPU must grow by a factor of {{ $value | printf "%.1f" }}. Spare
+    capacity has been too low for longer than $hold.
     """,
     dashboard=CLIENTS,
     panels=(

@@ -76,8 +76,9 @@ MANY_DOWN = AlertSpec(
     severity=Severity.CRITICAL,
     summary="Many clients of Nomad cluster {{ $labels.cluster }} are down in region {{ $labels.region }}.",
     description="""
-    Look for a common cause, such as a rack, a network or an update. {{ $value }} clients are down at the same time
-    (alert threshold: $share of all clients). Nomad reschedules their allocations on other clients if there is capacity.
+    Look for a common cause, such as a failed rack, a network outage or a recent update. {{ $value }} clients are down
+    at the same time (alert threshold: $share of all clients). Nomad reschedules their allocations on other clients if
+    there is capacity.
     """
     + DOWN_CLIENTS,
     dashboard=CLIENTS,
@@ -229,9 +230,9 @@ HEARTBEATS_MISSED = AlertSpec(
     summary="Some Nomad clients are running but have missed heartbeats (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
     Check the network between clients and servers. Also check the load on the clients. The servers marked some clients
-    as down, although Prometheus did not see those clients go down. Nomad reschedules their allocations, so two copies
-    of an allocation may be running. Missed heartbeats within $recent: {{ $value }}. On the leader, `journalctl -u nomad
-    | grep 'node TTL expired'` shows the IDs of the clients.
+    as down, but Prometheus saw no outage of those clients. Nomad reschedules their allocations, so two copies of an
+    allocation may be running. Missed heartbeats within $recent: {{ $value }}. On the leader,
+    `journalctl -u nomad | grep 'node TTL expired'` shows the IDs of the clients.
     """
     + MARKED_CLIENTS,
     dashboard=SCHEDULER,

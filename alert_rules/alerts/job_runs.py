@@ -96,7 +96,7 @@ SLOW = AlertSpec(
     summary=job_summary("A run of {job} is taking far longer than usual"),
     description=f"""
     This run has taken {{{{ $value | humanizeDuration }}}} so far. That is more than $times times the usual duration.
-    The alert uses the slowest of the last ten successful runs as the usual duration. {_LOOK}
+    The usual duration is the longest time that any of the last ten successful runs took. {_LOOK}
     """,
     is_owned=True,
     dashboard=JOB,

@@ -453,7 +453,7 @@ SERVICE_FAILING = AlertSpec(
     severity=Severity.WARNING,
     summary=group_summary("is failing its health checks"),
     description=f"""
-    {SERVICE} The checks have failed for $hold, and Outrider has never seen them pass. Allocations affected:
+    {SERVICE} The checks have been failing for $hold. Outrider has never seen them pass. Allocations affected:
     {{{{ $value }}}}. {LOOK} Make sure that the health check uses the right port and path for the task.
     """,
     is_owned=True,

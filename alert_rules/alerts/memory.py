@@ -43,8 +43,8 @@ SERVER_MEMORY = AlertSpec(
     summary="Nomad server {{ $labels.instance }} is running out of memory (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
     Run `free -m` on this server. The agent uses {{ $value | humanizePercentage }} of its memory limit (alert threshold:
-    $share). If `GOMEMLIMIT` is set for the agent, the alert uses that value as the limit. Otherwise the alert assumes
-    $gibibytes GiB. You can change that number in outrider.yaml. All servers hold the same state, so they can run out of
+    $share). The limit is the agent's `GOMEMLIMIT`. If that variable is not set, the alert assumes a limit of $gibibytes
+    GiB. You can change the assumed limit in outrider.yaml. All servers hold the same state, so they can run out of
     memory together.
     """,
     dashboard=TELEMETRY,

@@ -74,7 +74,7 @@ CONFIG_REJECTED = AlertSpec(
     description="""
     Read the error in this instance's log. You can also find the error with `promtool check config` (for Prometheus) or
     `amtool check-config` (for Alertmanager). The last reload failed (`config_last_reload_successful` is {{ $value }}).
-    Recent changes have no effect, and a restart would fail.
+    Your recent changes have no effect. If you restart the instance now, it will fail to start.
     """,
     dashboard=TELEMETRY,
     panels=("Configuration reloads",),
@@ -181,8 +181,8 @@ PROMETHEUS_DOWN = AlertSpec(
     severity=Severity.WARNING,
     summary="Prometheus {{ $labels.instance }} is down.",
     description="""
-    Start this Prometheus. The second Prometheus cannot scrape it (`up` is {{ $value }}). Until this Prometheus is back,
-    all alerts depend on the second Prometheus.
+    Start the Prometheus that is down. Your other Prometheus cannot scrape it (`up` is {{ $value }}). All alerts now
+    depend on that other Prometheus.
     """,
     dashboard=TELEMETRY,
     panels=(

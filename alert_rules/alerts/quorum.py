@@ -363,8 +363,8 @@ SHRUNK = AlertSpec(
     summary="Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.",
     description="""
     Bring the dead servers back. If you shut them down on purpose, lower `expected_servers` instead. Autopilot has
-    removed the dead servers from the cluster, so the cluster tolerates fewer failures. Number of servers that a quorum
-    now requires: {{ $value }}.
+    removed the dead servers from the cluster, so the cluster tolerates fewer failures. Servers now needed for a quorum:
+    {{ $value }}.
     """,
     dashboard=CLUSTER,
     panels=(
@@ -518,8 +518,9 @@ COUNT_UNWISE = AlertSpec(
     severity=Severity.INFO,
     summary="Nomad is configured for an even number of servers, or for too many (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
-    Run three or five servers. Region {{ $labels.region }} is configured for {{ $value }} servers. An even number wastes
-    a server: four servers tolerate only one failure, and so do three. With more than $most servers, writes are slower.
+    Run three or five servers. Region {{ $labels.region }} is configured for {{ $value }} servers. With an even number,
+    one server adds no fault tolerance. For example, four servers tolerate no more failures than three. With more than
+    $most servers, writes are slower.
     """,
     dashboard=FLEET,
     panels=(

@@ -133,10 +133,10 @@ FOLLOWERS_SLOW = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad followers are slow to answer their leader (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
-    Check the network between the servers. Also check the load on their hosts. On average, the leader goes
-    {{ $value | printf "%.0f" }} ms without an answer from a follower (alert threshold: $limit). The leader steps down
-    if it cannot reach a majority of servers for 500 ms. `nomad operator api /v1/operator/autopilot/health` shows the
-    Raft ID and the last contact of each follower.
+    Check the network between the servers. Also check the load on their hosts. On average, a follower's last answer is
+    {{ $value | printf "%.0f" }} ms old (alert threshold: $limit). The leader steps down if it cannot reach a majority
+    of servers for 500 ms. `nomad operator api /v1/operator/autopilot/health` shows the Raft ID and the last contact of
+    each follower.
     """
     + SLOWEST_FOLLOWER,
     dashboard=RAFT,

@@ -88,8 +88,8 @@ CUT_OFF = AlertSpec(
     summary="Region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} is cut off from the other regions.",
     description="""
     Check ports 4647 and 4648 between the regions. This region's servers cannot reach the other regions through gossip,
-    although at least one other region is running. Live gossip members that this region sees: {{ $value }}. Each region
-    still runs and accepts jobs. Requests between regions fail, and ACL changes are not replicated.
+    although at least one other region is running. Live gossip members visible from this region: {{ $value }}. Each
+    region still runs and accepts jobs. Requests between regions fail, and ACL changes are not replicated.
     """,
     dashboard=RAFT,
     panels=("Gossip members", On(FLEET, "Region status")),
@@ -127,8 +127,8 @@ REPLICATION_STALLED = AlertSpec(
     summary="ACL replication to region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} has stalled.",
     description="""
     Read the error in the leader's log. Then check `acl.replication_token`, and check that port 4647 is reachable. The
-    leader has not reached the authoritative region for {{ $value | humanizeDuration }}. If a token was revoked during
-    that time, it still works in this region.
+    leader has had no contact with the authoritative region for {{ $value | humanizeDuration }}. Tokens that were
+    revoked during that time still work in this region.
     """,
     dashboard=FLEET,
     panels=("Region status", "Leader by region"),

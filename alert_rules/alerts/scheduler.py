@@ -158,9 +158,8 @@ BACKLOG = AlertSpec(
     severity=Severity.WARNING,
     summary="Evaluations are piling up in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.",
     description="""
-    Check whether many jobs are being submitted, jobs keep crashing, or the schedulers are slow. {{ $value }}
-    evaluations are waiting for a worker (alert threshold: $evaluations). Nomad is slow to start, stop and replace
-    allocations.
+    Look for a burst of job submissions, for jobs in a crash loop, and for slow schedulers. {{ $value }} evaluations are
+    waiting for a worker (alert threshold: $evaluations). Nomad is slow to start, stop and replace allocations.
     """,
     dashboard=SCHEDULER,
     panels=(
@@ -194,8 +193,8 @@ BLOCKED = AlertSpec(
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} cannot place some jobs in region {{ $labels.region }}.",
     description="""
-    Run `nomad eval list -namespace '*' -status blocked` to find the jobs. `nomad job status` then shows why Nomad cannot
-    place each job. Evaluations blocked for longer than $hold: {{ $value }}.
+    Run `nomad eval list -namespace '*' -status blocked` to find the jobs. `nomad job status` then shows why Nomad
+    cannot place each job. Evaluations that have been blocked for longer than $hold: {{ $value }}.
     """
     + BLOCKED_JOBS,
     dashboard=JOBS,

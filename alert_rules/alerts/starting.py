@@ -147,9 +147,9 @@ VAULT = AlertSpec(
     severity=Severity.WARNING,
     summary=f"Several Nomad jobs cannot get their secrets from Vault {_PLACE}.",
     description="""
-    Run `vault status`, and check that the Nomad clients can reach Vault. In {{ $value }} jobs, tasks cannot log in to
-    Vault or cannot read a secret (alert threshold: $jobs). These tasks cannot start. The runbook lists all affected
-    jobs.
+    Run `vault status`, and check that the Nomad clients can reach Vault. {{ $value }} jobs are affected (alert
+    threshold: $jobs). Their tasks cannot start, because they cannot log in to Vault or cannot read a secret. The
+    runbook lists all affected jobs.
     """
     + SECRETLESS_JOBS,
     dashboard=JOBS,

@@ -26,9 +26,9 @@ CSI_UNHEALTHY = AlertSpec(
     severity=Severity.WARNING,
     summary="CSI plugin {{ $labels.plugin }} of Nomad cluster {{ $labels.cluster }} is unhealthy in region {{ $labels.region }}.",
     description=f"""
-    Run `nomad plugin status {{{{ $labels.plugin }}}}`, and read the logs of the allocations that it lists. For longer
-    than $hold, the plugin has had too few healthy controllers or nodes ({{{{ $value }}}} missing). {VOLUMES} Tasks that
-    need the plugin's volumes may not start.
+    Run `nomad plugin status {{{{ $labels.plugin }}}}`, and read the logs of the allocations that it lists. The plugin
+    has too few healthy controllers or nodes ({{{{ $value }}}} missing). This has lasted longer than $hold. {VOLUMES}
+    Tasks that need the plugin's volumes may not start.
     """,
     dashboard=JOBS,
     panels=("Jobs", "Blocked placements"),

@@ -86,7 +86,7 @@ def _collection_interval(agent: AgentFacts, facts: Facts) -> Iterator[Seen]:
             f"`collection_interval` is {seconds:g} s, but series expire {PROMETHEUS_EXPIRY_SECONDS:g} s after "
             "their last update"
         )
-        yield Seen(Weight.ERROR, place, seen, why="Gauges disappear between updates, which makes alerts flap.")
+        yield Seen(Weight.ERROR, place, seen, why="Gauges disappear between updates, so alerts flap.")
     else:
         yield Seen(
             Weight.WARNING,
@@ -274,8 +274,8 @@ AGENT_CHECKS = (
         name="jobs-with-series",
         what="The agent should export series for every job.",
         why="An agent keeps at most 100,000 series. When the agent reaches that limit, it drops job metrics first.",
-        remedy="Set `disable_dispatched_job_summary_metrics`, or get the job metrics from Outrider's exporter. The"
-        " exporter can monitor up to 10,000 task groups.",
+        remedy="Enable `disable_dispatched_job_summary_metrics` on the servers, or get the job metrics from Outrider's"
+        " exporter. The exporter can monitor up to 10,000 task groups.",
         subjects=_scraped,
         look=_room,
     ),

@@ -167,10 +167,10 @@ ARCHITECTURE_CHECKS = (
     _SHARED["leader"],
     Check(
         name="ports",
-        what="Every running server must be reachable from the leader and on its gossip port. Every running client"
-        " must be able to reach a server.",
+        what="The leader must be able to reach every running server. The servers must be able to reach each other's"
+        " gossip ports. Every running client must be able to reach a server.",
         why="Nomad treats an unreachable agent as failed.",
-        remedy="Open that port between the agents, in both directions, and check the `advertise` block.",
+        remedy="Open the blocked port between the agents, in both directions, and check the `advertise` block.",
         subjects=_regions,
         look=_ports,
     ),
@@ -223,8 +223,7 @@ ARCHITECTURE_CHECKS = (
     Check(
         name="server-size",
         what=f"Each server should have at least {', '.join(f'{least} {what}' for what, least in SMALL_SERVER.items())}.",
-        why="A server needs enough memory for the whole cluster state, and enough disk space for snapshots of that"
-        " state.",
+        why="A server keeps the whole cluster state in memory. It also needs disk space for snapshots of that state.",
         remedy="Move the servers to larger machines, one at a time.",
         subjects=_regions,
         look=_of_agents(Weight.WARNING, _too_small),

@@ -69,9 +69,9 @@ _TOKEN = "give the exporter a valid token with the policy from generated/policy.
 _BLIND_REMEDIES = {
     "starting": f"check again in a minute; if nothing changes, {_LOG}",
     "denied": _TOKEN,
-    "unreachable": "start the servers, or correct their addresses and the TLS files in outrider.yaml",
+    "unreachable": "start the servers, or correct the server addresses and the TLS settings in outrider.yaml",
     "no leader": "read the runbook: `outrider runbook NomadNoLeader`",
-    "unreadable": "the exporter cannot parse a response; read the exporter's log to find out which response",
+    "unreadable": "read the exporter's log, which names the response that could not be parsed",
     "too many jobs": "purge the jobs that you do not need",
     "checks": f"make sure that the servers can reach the clients, and {_LOG}",
     "consul": _CONSUL,
@@ -200,11 +200,10 @@ def _round(watched: Watched) -> Iterator[Gap]:
             yield Gap(
                 Weight.WARNING,
                 f"reads each task group's service checks only once every {round(each.last, 1):g} s",
-                "raise the exporter's `-checks-per-second` option by a factor of"
-                f" {each.last / ROUND_SECONDS_MAX + 0.05:.1f}",
+                f"multiply the exporter's `-checks-per-second` value by {each.last / ROUND_SECONDS_MAX + 0.05:.1f}",
                 _OF_CHECKS,
-                why=f"If this interval is longer than {ROUND_SECONDS_MAX:g} s, you may be paged more than 60 s after a"
-                " check starts failing.",
+                why=f"If this interval is longer than {ROUND_SECONDS_MAX:g} s, the page for a failing check may take"
+                " more than 60 s to arrive.",
             )
 
 
@@ -216,7 +215,7 @@ def _state(watched: Watched) -> Iterator[Gap]:
             "make the state directory writable, or choose another directory with `-state-dir`. The exporter's log"
             " shows the path of the state file",
             (),
-            why="After the exporter restarts, you may get a warning instead of a page for a failing service check."
+            why="After the exporter restarts, a failing service check may cause only a warning instead of a page."
             " The exporter may also fail to report clients that are down.",
         )
 
@@ -261,7 +260,7 @@ EXPORTER_CHECKS = (
     Check(
         name="exporter",
         what="Each exporter must be running, and Prometheus must scrape it.",
-        why="Without the exporter, most alerts about jobs cannot fire.",
+        why="Most alerts about jobs need the exporter's metrics and cannot fire without them.",
         remedy="Start `outrider serve`, or correct its address under `serve` or `exporters` in outrider.yaml.",
         subjects=answering,
         look=_runs,

@@ -75,7 +75,7 @@ NOTIFICATION_CHECKS = (
     Check(
         name="alert-expiry",
         what="An alert from vmalert should stay valid in Alertmanager for at least two minutes.",
-        why="The alerts can expire during a short outage of vmalert or VictoriaMetrics. Alertmanager then wrongly"
+        why="If vmalert or VictoriaMetrics is down for a short time, the alerts can expire. Alertmanager then wrongly"
         " reports every firing alert as resolved.",
         remedy="Start vmalert with `-rule.resendDelay=1m`.",
         subjects=_answering,

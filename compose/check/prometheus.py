@@ -27,9 +27,9 @@ _RULERS: dict[Kind | None, tuple[str, str]] = {
     Kind.VICTORIAMETRICS: (
         "vmalert",
         (
-            "Start vmalert with `-rule=generated/rules/nomad.yml`. If vmalert already has these rules, `outrider"
-            " check` cannot see them. In that case, set `backend.ruler` in outrider.yaml to the address of vmalert,"
-            " or start VictoriaMetrics with `-vmalert.proxyURL`."
+            "Start vmalert with `-rule=generated/rules/nomad.yml`. If vmalert has already loaded these rules,"
+            " `outrider check` needs a way to query vmalert. In that case, set `backend.ruler` in outrider.yaml to the"
+            " address of vmalert, or start VictoriaMetrics with `-vmalert.proxyURL`."
         ),
     ),
     Kind.MIMIR: ("Mimir's ruler", "Run `mimirtool rules load generated/rules/nomad.yml` for this tenant."),
@@ -58,8 +58,8 @@ def _backend(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             yield Seen(
                 Weight.WARNING,
                 prometheus.url,
-                "the agents' metrics arrive from another scraper, but the rules assume that this Prometheus scrapes"
-                " the agents itself",
+                "another scraper forwards the agents' metrics to this Prometheus, but the rules were built for direct"
+                " scraping",
                 why="If a host and its scraper fail at the same time, the alert about that host fires late or not at"
                 " all.",
                 remedy=f"Set `backend: {{remote_write: true}}` in outrider.yaml. {_LOAD}",
@@ -91,7 +91,7 @@ def _interval(seconds: float, place: str, facts: Facts) -> Iterator[Seen]:
             Weight.ERROR,
             place,
             seen,
-            why="Prometheus can miss an increase of a counter. The alert that depends on that increase then never fires.",
+            why="Prometheus can miss an increase of a counter, so an alert may never fire.",
         )
     elif seconds > expected:
         window = format_duration(facts.shortest_window_seconds)
@@ -228,7 +228,7 @@ PROMETHEUS_CHECKS = (
     ),
     Check(
         name="scrape-intervals",
-        what="The rules must be built for the agents' actual scrape interval.",
+        what="The scrape interval in outrider.yaml must match the interval at which Prometheus scrapes the agents.",
         why="If a query's time range has too few samples, `rate()` returns a wrong result or no result.",
         remedy="Use the same `scrape_interval` in Prometheus and in outrider.yaml. If you change outrider.yaml, run `outrider build`.",
         subjects=answering,
@@ -236,8 +236,8 @@ PROMETHEUS_CHECKS = (
     ),
     Check(
         name="rules",
-        what="Prometheus must have the current rules loaded. It must evaluate them without errors, once every"
-        " `evaluation_interval`.",
+        what="The current rules must be loaded in Prometheus. Prometheus must evaluate them once every"
+        " `evaluation_interval`, without errors.",
         why="An alert cannot fire if its rules are not loaded.",
         remedy="Run `outrider build --apply --merge-prometheus YOURS.yml`, or add generated/rules/nomad.yml to `rule_files` and reload Prometheus.",
         subjects=answering,

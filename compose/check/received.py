@@ -98,8 +98,8 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     if strays:
         yield _seen(
             f"{prometheus.url}, job {_pools(missing[name] for name in strays)}",
-            f"the rules do not receive {some(strays)}, because the labels of these series match no target. The series"
-            f" are labelled {_labels(prometheus.strays[strays[0]], prometheus, facts)}",
+            f"the rules do not receive {some(strays)}, because these series do not have the labels of any target. The"
+            f" series are labelled {_labels(prometheus.strays[strays[0]], prometheus, facts)}",
             strays,
             facts,
             "Remove `honor_labels: true` from the scrape job. Also remove any `metric_relabel_configs` that "
@@ -162,7 +162,7 @@ RECEIVED_CHECKS = (
         name="series",
         what="Prometheus must store all required series from every agent. Each series must have the labels of its"
         " target.",
-        why="The rules match each series to its target's `up` series. They match by the labels `cluster`, `region`"
+        why="The rules join each series with its target's `up` series. The join uses the labels `cluster`, `region`"
         " and `instance`.",
         remedy="Remove `honor_labels`. Also remove any `metric_relabel_configs` that drop, rename or relabel these"
         " series.",

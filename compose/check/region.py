@@ -234,8 +234,8 @@ def _log(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
             f"the server's Raft log covers only the last {age / 1000:.0f} s",
             why="If a follower is down for longer than that, it must load a full snapshot. It may then never catch up"
             " with the leader.",
-            remedy="Find out what causes so many Raft writes, such as jobs in a crash loop. On Nomad, you can also"
-            " raise `server.raft_trailing_logs`.",
+            remedy="Find out why there are so many Raft writes. Jobs in a crash loop are one possible cause. On Nomad,"
+            " you can also raise `server.raft_trailing_logs`.",
             metric=raft.LEADER_OLDEST_LOG_AGE.name,
         )
 
@@ -273,8 +273,8 @@ REGION_CHECKS = (
     ),
     Check(
         name="autopilot",
-        what="Autopilot must report every server as healthy. The region must have its full failure tolerance, such as"
-        " two failures with five voters.",
+        what="Autopilot must report every server as healthy. The region must tolerate as many failures as its size"
+        " allows. For example, five voters must tolerate two failures.",
         why="The region tolerates fewer failures than expected for its number of servers.",
         remedy="Run `operator autopilot health`, and read the log of the unhealthy server.",
         subjects=_regions,
@@ -316,8 +316,8 @@ REGION_CHECKS = (
     ),
     Check(
         name="raft-log",
-        what="Each server should take snapshots on time, to keep its Raft log short. The leader's log must still"
-        " cover at least the last minute.",
+        what="Each server should take regular snapshots, which keep its Raft log short. However, the leader's log must"
+        " reach back at least one minute.",
         why="A long Raft log fills the disk and slows down restarts of the server.",
         remedy="Check the free space in `data_dir`, and look for snapshot errors in the server's log.",
         subjects=_raft_servers,

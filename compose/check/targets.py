@@ -199,8 +199,8 @@ def _remedy(role: str, of_agents: Sequence[ScrapeTarget], facts: Facts) -> str:
     job = f"""'job="{jobs[0]}"'"""
     both = [agent.place for agent in facts.agents if agent.roles == Role.AGENT]
     return (
-        f"If this job scrapes all agents, set `selectors: {{servers: {job}, clients: {job}}}` in outrider.yaml. Then"
-        " list every server in outrider.yaml. Each server's name or address must match its `instance` label. "
+        f"If this scrape job covers all agents, set `selectors: {{servers: {job}, clients: {job}}}` in outrider.yaml."
+        " Then list every server in outrider.yaml. Each server's name or address must match its `instance` label. "
         + (f"These agents are both server and client, so list them under `clients` too: {some(both)}. " if both else "")
         + _RELOAD
     )
@@ -339,7 +339,7 @@ def _role(target: ScrapeTarget, agent: AgentFacts, place: str, facts: Facts, sai
             Weight.WARNING,
             place,
             f"the agent is both server and client, but the rules treat it only as a {word}",
-            why="The rules either ignore the agent's other role or count the agent twice.",
+            why="The rules may ignore the agent's second role, or they may count the agent twice.",
             remedy=f"List the agent under both `servers` and `clients` in outrider.yaml. {_RELOAD}",
         )
     else:

@@ -48,7 +48,9 @@ _OPTIONS = (
         for name, text in _OF_LOGIN.items()
     ),
     click.option(
-        "--alertmanager", metavar="URL", help="URL of your Alertmanager. Outrider uses its existing receivers."
+        "--alertmanager",
+        metavar="URL",
+        help="URL of your Alertmanager. Outrider uses the receivers that are already configured there.",
     ),
     click.option(
         "--receiver",

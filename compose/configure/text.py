@@ -71,7 +71,7 @@ def blocks(found: Found) -> Iterator[Block]:
     yield _receivers(found.alertmanager)
     if found.grafana:
         link = {"dashboard": f"{found.grafana}/d/outrider-cluster"}
-        yield Block("links", link, "The links in notifications. Runbook links open the pages of `outrider serve`.")
+        yield Block("links", link, "The links in notifications. Runbook links point to `outrider serve`.")
 
 
 def cluster_name(found: Found) -> str:
@@ -136,8 +136,8 @@ def _serve(found: Found) -> Block:
     return Block(
         "serve",
         {"address": address, **token},
-        "`outrider serve` watches the jobs and serves the runbooks. Prometheus connects to it at `address`. If people"
-        " open the runbooks at a different address, set `url` to that address.",
+        "`outrider serve` watches the jobs and serves the runbooks. Prometheus connects to it at `address`. If"
+        " browsers need a different address to open the runbooks, set `url` to that address.",
     )
 
 
@@ -174,8 +174,8 @@ def _words_of(scraping: Scraping) -> Iterator[Block]:
         yield Block(
             "labels",
             dict(scraping.labels),
-            "Maps Outrider's label names to the label names on your targets. An empty value means"
-            " that your targets do not have the label.",
+            "Each key is a label that Outrider needs. Its value is the name of that label on your targets. An empty"
+            " value means that your targets do not have the label.",
         )
     if not scraping.interval_seconds:
         return
@@ -194,8 +194,8 @@ def _watchers(found: Found) -> Iterator[Block]:
         yield _watcher("prometheus", found.prometheus.url, "The Prometheus that `outrider check` queries")
         if found.prometheus.backend:
             about = (
-                "The back end that evaluates the rules, and Outrider's login for it. Outrider builds different rules"
-                " for different back ends."
+                "The back end that evaluates the rules, such as Prometheus or Mimir. Outrider builds different rules"
+                " for different back ends. If the back end needs a login, the login is also set here."
             )
             yield Block("backend", dict(found.prometheus.backend), about)
     if found.alertmanager is not None:
@@ -241,8 +241,8 @@ def _receivers(alertmanager: FoundAlertmanager | None) -> Block:
         about = "Nobody is notified yet. Your Alertmanager's receivers are listed below. Replace the [] with one or more of them."
         return Block("receivers", [], about, others)
     about = (
-        "The receivers to notify in your Alertmanager. If your Alertmanager has routes for a team, alerts about that"
-        " team's jobs also follow those routes."
+        "The receivers to notify in your Alertmanager. Alerts about a team's jobs also follow any routes that your"
+        " Alertmanager has for that team."
     ) + (" Alertmanager's other receivers are listed below. Uncomment a receiver to notify it too." if others else "")
     return Block("receivers", chosen, about, others)
 

@@ -232,7 +232,7 @@ TEXTS = {
     "a denied source": (
         "OutriderExporterDenied",
         {'outrider_exporter_source_denied{instance="e",source="nodes"}': ALWAYS},
-        "policy.hcl … 1 of … Denied: nodes.",
+        "policy.hcl … 1 of … Denied source: nodes.",
     ),
 }
 

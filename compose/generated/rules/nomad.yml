@@ -682,11 +682,11 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Many clients of Nomad cluster {{ $labels.cluster }} are down in region {{ $labels.region }}.
-      description: 'Look for a common cause, such as a rack, a network or an update. {{ $value }} clients are down at the
-        same time (alert threshold: 20 % of all clients). Nomad reschedules their allocations on other clients if there is
-        capacity. {{ range query (printf "topk(5, outrider:client_target_down{cluster=%q, region=%q})" $labels.cluster $labels.region)
-        }}Client {{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }} is down. {{ end }} `outrider why` shows an overview of
-        the cluster''s problems.'
+      description: 'Look for a common cause, such as a failed rack, a network outage or a recent update. {{ $value }} clients
+        are down at the same time (alert threshold: 20 % of all clients). Nomad reschedules their allocations on other clients
+        if there is capacity. {{ range query (printf "topk(5, outrider:client_target_down{cluster=%q, region=%q})" $labels.cluster
+        $labels.region) }}Client {{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }} is down. {{ end }} `outrider why` shows
+        an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadManyClientsDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -826,12 +826,12 @@ groups:
       summary: Some Nomad clients are running but have missed heartbeats (cluster {{ $labels.cluster }}, region {{ $labels.region
         }}).
       description: 'Check the network between clients and servers. Also check the load on the clients. The servers marked
-        some clients as down, although Prometheus did not see those clients go down. Nomad reschedules their allocations,
-        so two copies of an allocation may be running. Missed heartbeats within 5m: {{ $value }}. On the leader, `journalctl
-        -u nomad | grep ''node TTL expired''` shows the IDs of the clients. {{ range query (printf "topk(5, group by (client)
-        (max_over_time(outrider_verdict_client_down{cluster=%q, region=%q}[5m]) == 1 and on (node_id) nomad_client_allocations_running{cluster=%q,
-        region=%q}))" $labels.cluster $labels.region $labels.cluster $labels.region) }}Nomad marked client {{ .Labels.client
-        | reReplaceAll "[`\\pC]" "?" }} as down. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
+        some clients as down, but Prometheus saw no outage of those clients. Nomad reschedules their allocations, so two copies
+        of an allocation may be running. Missed heartbeats within 5m: {{ $value }}. On the leader, `journalctl -u nomad |
+        grep ''node TTL expired''` shows the IDs of the clients. {{ range query (printf "topk(5, group by (client) (max_over_time(outrider_verdict_client_down{cluster=%q,
+        region=%q}[5m]) == 1 and on (node_id) nomad_client_allocations_running{cluster=%q, region=%q}))" $labels.cluster $labels.region
+        $labels.cluster $labels.region) }}Nomad marked client {{ .Labels.client | reReplaceAll "[`\\pC]" "?" }} as down. {{
+        end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsMissed.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1109,8 +1109,8 @@ groups:
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.
       description: 'Bring the dead servers back. If you shut them down on purpose, lower `expected_servers` instead. Autopilot
-        has removed the dead servers from the cluster, so the cluster tolerates fewer failures. Number of servers that a quorum
-        now requires: {{ $value }}. `outrider why` shows an overview of the cluster''s problems.'
+        has removed the dead servers from the cluster, so the cluster tolerates fewer failures. Servers now needed for a quorum:
+        {{ $value }}. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClusterShrunk.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1215,9 +1215,9 @@ groups:
     annotations:
       summary: Nomad is configured for an even number of servers, or for too many (cluster {{ $labels.cluster }}, region {{
         $labels.region }}).
-      description: 'Run three or five servers. Region {{ $labels.region }} is configured for {{ $value }} servers. An even
-        number wastes a server: four servers tolerate only one failure, and so do three. With more than 7 servers, writes
-        are slower. `outrider why` shows an overview of the cluster''s problems.'
+      description: Run three or five servers. Region {{ $labels.region }} is configured for {{ $value }} servers. With an
+        even number, one server adds no fault tolerance. For example, four servers tolerate no more failures than three. With
+        more than 7 servers, writes are slower. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerCountUnwise.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -1645,10 +1645,10 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Nomad followers are slow to answer their leader (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: 'Check the network between the servers. Also check the load on their hosts. On average, the leader goes
-        {{ $value | printf "%.0f" }} ms without an answer from a follower (alert threshold: 250 ms). The leader steps down
-        if it cannot reach a majority of servers for 500 ms. `nomad operator api /v1/operator/autopilot/health` shows the
-        Raft ID and the last contact of each follower. {{ range query (printf "topk(1, max by (peer_id) (rate(nomad_raft_replication_heartbeat_sum{cluster=%q,
+      description: 'Check the network between the servers. Also check the load on their hosts. On average, a follower''s last
+        answer is {{ $value | printf "%.0f" }} ms old (alert threshold: 250 ms). The leader steps down if it cannot reach
+        a majority of servers for 500 ms. `nomad operator api /v1/operator/autopilot/health` shows the Raft ID and the last
+        contact of each follower. {{ range query (printf "topk(1, max by (peer_id) (rate(nomad_raft_replication_heartbeat_sum{cluster=%q,
         region=%q}[5m]) / rate(nomad_raft_replication_heartbeat_count{cluster=%q, region=%q}[5m]) > 0)) * on (peer_id) group_left
         (member) topk by (peer_id) (1, outrider_autopilot_member{cluster=%q, region=%q}) or on () topk(1, max by (peer_id)
         (rate(nomad_raft_replication_heartbeat_sum{cluster=%q, region=%q}[5m]) / rate(nomad_raft_replication_heartbeat_count{cluster=%q,
@@ -1828,9 +1828,9 @@ groups:
     annotations:
       summary: Several Nomad jobs cannot get their secrets from Vault (cluster {{ $labels.cluster }}, region {{ $labels.region
         }}).
-      description: 'Run `vault status`, and check that the Nomad clients can reach Vault. In {{ $value }} jobs, tasks cannot
-        log in to Vault or cannot read a secret (alert threshold: 3). These tasks cannot start. The runbook lists all affected
-        jobs. {{ range query (printf "topk(5, group by (namespace, exported_job) (outrider_job_without_secrets{cluster=%q,
+      description: 'Run `vault status`, and check that the Nomad clients can reach Vault. {{ $value }} jobs are affected (alert
+        threshold: 3). Their tasks cannot start, because they cannot log in to Vault or cannot read a secret. The runbook
+        lists all affected jobs. {{ range query (printf "topk(5, group by (namespace, exported_job) (outrider_job_without_secrets{cluster=%q,
         region=%q}))" $labels.cluster $labels.region) }}Job {{ .Labels.exported_job | reReplaceAll "[`\\pC]" "?" }} in namespace
         {{ .Labels.namespace | reReplaceAll "[`\\pC]" "?" }} is affected. {{ end }} `outrider why` shows an overview of the
         cluster''s problems.'
@@ -2107,9 +2107,9 @@ groups:
         region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
     annotations:
       summary: Evaluations are piling up in Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }}.
-      description: 'Check whether many jobs are being submitted, jobs keep crashing, or the schedulers are slow. {{ $value
-        }} evaluations are waiting for a worker (alert threshold: 100). Nomad is slow to start, stop and replace allocations.
-        `outrider why` shows an overview of the cluster''s problems.'
+      description: 'Look for a burst of job submissions, for jobs in a crash loop, and for slow schedulers. {{ $value }} evaluations
+        are waiting for a worker (alert threshold: 100). Nomad is slow to start, stop and replace allocations. `outrider why`
+        shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationBacklog.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2140,10 +2140,11 @@ groups:
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} cannot place some jobs in region {{ $labels.region }}.
       description: 'Run `nomad eval list -namespace ''*'' -status blocked` to find the jobs. `nomad job status` then shows
-        why Nomad cannot place each job. Evaluations blocked for longer than 15m: {{ $value }}. {{ range query (printf "topk(5,
-        group by (namespace, exported_job) (nomad_nomad_job_summary_queued{cluster=%q, region=%q} > 0))" $labels.cluster $labels.region)
-        }}Job {{ .Labels.exported_job | reReplaceAll "[`\\pC]" "?" }} in namespace {{ .Labels.namespace | reReplaceAll "[`\\pC]"
-        "?" }} is waiting for a suitable client. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
+        why Nomad cannot place each job. Evaluations that have been blocked for longer than 15m: {{ $value }}. {{ range query
+        (printf "topk(5, group by (namespace, exported_job) (nomad_nomad_job_summary_queued{cluster=%q, region=%q} > 0))"
+        $labels.cluster $labels.region) }}Job {{ .Labels.exported_job | reReplaceAll "[`\\pC]" "?" }} in namespace {{ .Labels.namespace
+        | reReplaceAll "[`\\pC]" "?" }} is waiting for a suitable client. {{ end }} `outrider why` shows an overview of the
+        cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsBlocked.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2258,9 +2259,9 @@ groups:
     annotations:
       summary: Region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} is cut off from the other regions.
       description: 'Check ports 4647 and 4648 between the regions. This region''s servers cannot reach the other regions through
-        gossip, although at least one other region is running. Live gossip members that this region sees: {{ $value }}. Each
-        region still runs and accepts jobs. Requests between regions fail, and ACL changes are not replicated. `outrider why`
-        shows an overview of the cluster''s problems.'
+        gossip, although at least one other region is running. Live gossip members visible from this region: {{ $value }}.
+        Each region still runs and accepts jobs. Requests between regions fail, and ACL changes are not replicated. `outrider
+        why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadRegionCutOff.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2289,8 +2290,8 @@ groups:
     annotations:
       summary: ACL replication to region {{ $labels.region }} of Nomad cluster {{ $labels.cluster }} has stalled.
       description: Read the error in the leader's log. Then check `acl.replication_token`, and check that port 4647 is reachable.
-        The leader has not reached the authoritative region for {{ $value | humanizeDuration }}. If a token was revoked during
-        that time, it still works in this region. `outrider why` shows an overview of the cluster's problems.
+        The leader has had no contact with the authoritative region for {{ $value | humanizeDuration }}. Tokens that were
+        revoked during that time still work in this region. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadAclReplicationStalled.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -2588,8 +2589,8 @@ groups:
       summary: Nomad agent {{ $labels.instance }} of cluster {{ $labels.cluster }} is slow to answer scrapes.
       description: Drop unneeded metrics with Nomad's `prefix_filter` setting, or scrape less often. Prometheus needs {{ $value
         | printf "%.1f" }} s to scrape this agent in region {{ $labels.region }}. That is more than 50 % of the scrape interval.
-        A leader can be slow if there are many jobs, because it exports ten series per job. If a scrape times out, Prometheus
-        reports the agent as down. `outrider why` shows an overview of the cluster's problems.
+        A leader exports at least ten series per job. With many jobs, scrapes of the leader can be slow. If a scrape times
+        out, Prometheus reports the agent as down. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadScrapeSlow.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2810,8 +2811,8 @@ groups:
       summary: Nomad server {{ $labels.instance }} is running out of memory (cluster {{ $labels.cluster }}, region {{ $labels.region
         }}).
       description: 'Run `free -m` on this server. The agent uses {{ $value | humanizePercentage }} of its memory limit (alert
-        threshold: 90 %). If `GOMEMLIMIT` is set for the agent, the alert uses that value as the limit. Otherwise the alert
-        assumes 8 GiB. You can change that number in outrider.yaml. All servers hold the same state, so they can run out of
+        threshold: 90 %). The limit is the agent''s `GOMEMLIMIT`. If that variable is not set, the alert assumes a limit of
+        8 GiB. You can change the assumed limit in outrider.yaml. All servers hold the same state, so they can run out of
         memory together. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerMemoryLow.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
@@ -3006,9 +3007,9 @@ groups:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} has a token with too few permissions.
       description: 'Give the exporter a token that has the policy from generated/policy.hcl. The current token cannot read
         {{ $value }} of the exporter''s data sources. {{ range query (printf "outrider_exporter_source_denied{cluster=%q,
-        region=%q, instance=%q} == 1" $labels.cluster $labels.region $labels.instance) }}Denied: {{ .Labels.source | reReplaceAll
-        "[`\\pC]" "?" }}. {{ end }} Alerts that depend on the denied data fire late or not at all. `outrider why` shows an
-        overview of the cluster''s problems.'
+        region=%q, instance=%q} == 1" $labels.cluster $labels.region $labels.instance) }}Denied source: {{ .Labels.source
+        | reReplaceAll "[`\\pC]" "?" }}. {{ end }} Alerts that need these sources fire late or not at all. `outrider why`
+        shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderExporterDenied.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -3056,9 +3057,10 @@ groups:
         region=%q, instance=%q}[4h])) > 1" $labels.cluster $labels.region $labels.instance) }}{{ .Value }}{{ end }}'
     annotations:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} cannot save the history of job failures.
-      description: Check the disk and the log of `outrider serve`. The exporter reports the problem as "{{ $labels.reason
-        | reReplaceAll "[`\\pC]" "?" }}". Alerts are not affected. After Nomad garbage-collects a failed allocation, `outrider
-        why` may be unable to explain the failure. `outrider why` shows an overview of the cluster's problems.
+      description: Read the log of `outrider serve`, and check the disk that it writes to. The exporter reports the problem
+        as "{{ $labels.reason | reReplaceAll "[`\\pC]" "?" }}". Alerts are not affected. After Nomad garbage-collects a failed
+        allocation, `outrider why` may be unable to explain the failure. `outrider why` shows an overview of the cluster's
+        problems.
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderHistoryFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -3696,10 +3698,10 @@ groups:
       description: '{{ range query (printf "max by (service) (outrider_job_service_failing{cluster=%q, region=%q, namespace=%q,
         exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
         }}The health checks for service {{ .Labels.service | reReplaceAll "[`\\pC]" "?" }} are failing on every allocation.
-        {{ end }} The checks have failed for 5m, and Outrider has never seen them pass. Allocations affected: {{ $value }}.
-        `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end
-        }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ range query (printf
-        "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster
+        {{ end }} The checks have been failing for 5m. Outrider has never seen them pass. Allocations affected: {{ $value
+        }}. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{
+        end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ range query
+        (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster
         $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task {{ template "word" .Labels.task
         }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{
         end }}{{ template "word" $labels.exported_job }}` shows the logs. Make sure that the health check uses the right port
@@ -3867,8 +3869,8 @@ groups:
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ if lt $value 0.0 }}No exporter can currently read the jobs of this region, so this alert may be out
         of date. The alert keeps firing until an exporter can read the job again.{{ else }}This run has taken {{ $value |
-        humanizeDuration }} so far. That is more than 3 times the usual duration. The alert uses the slowest of the last ten
-        successful runs as the usual duration. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match
+        humanizeDuration }} so far. That is more than 3 times the usual duration. The usual duration is the longest time that
+        any of the last ten successful runs took. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match
         "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad
         job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{
         template "word" $labels.exported_job }}` lists the runs.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
@@ -4077,9 +4079,9 @@ groups:
         }}).
       description: Add a client{{ with $labels.node_pool }} to node pool {{ . | reReplaceAll "[`\\pC]" "?" }}{{ end }}, or
         lower the `resources` of jobs. If the largest client fails, the other clients will not have room for all of its allocations.
-        Some jobs would then stay down. To tolerate that failure, you need {{ $value | printf "%.1f" }} times the memory or
-        CPU that is free now. Spare capacity has been too low for longer than 15m. `outrider why` shows an overview of the
-        cluster's problems.
+        Some jobs would then stay down. To prevent that, the amount of free memory or CPU must grow by a factor of {{ $value
+        | printf "%.1f" }}. Spare capacity has been too low for longer than 15m. `outrider why` shows an overview of the cluster's
+        problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadNoRoomForLostClient.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&node_pool={{ $labels.node_pool | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -4241,13 +4243,13 @@ groups:
       summary: CSI plugin {{ $labels.plugin }} of Nomad cluster {{ $labels.cluster }} is unhealthy in region {{ $labels.region
         }}.
       description: 'Run `nomad plugin status {{ if match "^-" $labels.plugin }}-- {{ end }}{{ template "word" $labels.plugin
-        }}`, and read the logs of the allocations that it lists. For longer than 10m, the plugin has had too few healthy controllers
-        or nodes ({{ $value }} missing). {{ range query (printf "topk(1, outrider_csi_volumes_unschedulable{cluster=%q, region=%q,
-        plugin=%q})" $labels.cluster $labels.region $labels.plugin) }}Unusable volumes: {{ .Value }}. One example is {{ .Labels.volume
-        | reReplaceAll "[`\\pC]" "?" }} in namespace {{ .Labels.namespace | reReplaceAll "[`\\pC]" "?" }}.{{ end }} Tasks
-        that need the plugin''s volumes may not start. `outrider why` shows an overview of the cluster''s problems.{{ define
-        "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
-        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        }}`, and read the logs of the allocations that it lists. The plugin has too few healthy controllers or nodes ({{ $value
+        }} missing). This has lasted longer than 10m. {{ range query (printf "topk(1, outrider_csi_volumes_unschedulable{cluster=%q,
+        region=%q, plugin=%q})" $labels.cluster $labels.region $labels.plugin) }}Unusable volumes: {{ .Value }}. One of them
+        is {{ .Labels.volume | reReplaceAll "[`\\pC]" "?" }} in namespace {{ .Labels.namespace | reReplaceAll "[`\\pC]" "?"
+        }}.{{ end }} Tasks that need the plugin''s volumes may not start. `outrider why` shows an overview of the cluster''s
+        problems.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else
+        }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCsiUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&plugin={{ $labels.plugin | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -4271,8 +4273,8 @@ groups:
         }}{{ .Value }}{{ end }}'
     annotations:
       summary: Prometheus {{ $labels.instance }} is down.
-      description: Start this Prometheus. The second Prometheus cannot scrape it (`up` is {{ $value }}). Until this Prometheus
-        is back, all alerts depend on the second Prometheus.
+      description: Start the Prometheus that is down. Your other Prometheus cannot scrape it (`up` is {{ $value }}). All alerts
+        now depend on that other Prometheus.
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderPrometheusDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -4318,7 +4320,7 @@ groups:
       summary: '{{ $labels.instance }} rejected its new configuration and is still using the old one.'
       description: Read the error in this instance's log. You can also find the error with `promtool check config` (for Prometheus)
         or `amtool check-config` (for Alertmanager). The last reload failed (`config_last_reload_successful` is {{ $value
-        }}). Recent changes have no effect, and a restart would fail.
+        }}). Your recent changes have no effect. If you restart the instance now, it will fail to start.
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderConfigRejected.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
