@@ -75,8 +75,8 @@ def apply(merged: Merged, urls: Sequence[str], on_wait: Callable[[str], object] 
         if merged.sign not in _ask(merged, "GET", url, status).text:
             raise NotApplied(
                 f"{merged.program} at {url} is not using {merged.theirs}. Copy that file and"
-                f" {', '.join(merged.beside)} to the folder from which {merged.program} loads its configuration (see"
-                f" its --config.file flag). Then reload {merged.program}"
+                f" {', '.join(merged.beside)} to {merged.program}'s configuration folder. {merged.program}'s"
+                f" --config.file flag shows which folder that is. Then reload {merged.program}"
             )
         yield f"reloaded {merged.program} at {url}"
 

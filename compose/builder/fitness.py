@@ -32,8 +32,8 @@ def refusal(settings: Settings) -> str:
     region = unserved[0]
     reason, otherwise = _reason(rules)
     return (
-        f"{reason}, so the rules cannot reliably detect an outage from Nomad's own metrics. The rules need `outrider"
-        f" serve`, but it is not configured for region {region.name} of cluster {region.cluster or rules.cluster}. To"
+        f"{reason}, so Nomad's own metrics are not enough to detect an outage reliably. The rules need `outrider"
+        f" serve`, which is not configured for region {region.name} of cluster {region.cluster or rules.cluster}. To"
         f" fix this, {_ADD_SERVE}.{otherwise}"
     )
 
@@ -64,7 +64,7 @@ def form_notes(rules: RuleSettings) -> Iterator[str]:
     ]
     promise = f" Time until you are paged: {', '.join(times)}." if times else ""
     yield (
-        f"Outrider built the `{rules.form.value}` form of the rules for {rules.backend.kind.title}.{promise} For the"
+        f"Outrider built the rules for {rules.backend.kind.title} in the `{rules.form.value}` form.{promise} For the"
         " limits of this form, see compose/BACKENDS.md."
     )
 

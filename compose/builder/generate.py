@@ -161,8 +161,8 @@ def replaced_receivers(settings: Settings, existing: Path, merged: Mapping[str, 
     if names := replaced(read_text(existing), merged[MERGED_FILE], prefix=prefix):
         yield (
             f"{existing}: the merge replaced Outrider's earlier receivers for cluster {rules.cluster}:"
-            f" {', '.join(names)}. This also happens if two outrider.yaml files use the same cluster name. If yours"
-            " do, give each file its own `cluster`, or list both regions in one file"
+            f" {', '.join(names)}. If two of your outrider.yaml files use the same cluster name, they replace each"
+            " other's receivers. In that case, give each file its own `cluster`, or list both regions in one file"
         )
 
 
@@ -181,7 +181,10 @@ def foreign_inhibitions(settings: Settings, existing: Path) -> Iterator[str]:
         first, *others = found.alerts
         more = f" and {len(others)} more Outrider alerts" if others else ""
         if found.label:
-            why = f"if both alerts lack the label `{found.label}`, Alertmanager treats that label as equal"
+            why = (
+                f"if both alerts lack the label `{found.label}`, Alertmanager considers the `equal` condition met for"
+                " that label"
+            )
             remedy = f"""add '{found.label}!=""' to the rule's target_matchers"""
         else:
             why = "the rule applies whenever any alert in the same cluster matches source_matchers"
@@ -258,8 +261,7 @@ def check_merged_prometheus(out: Path, theirs: Path) -> Check:
     return Check(
         said.name,
         None,
-        f"{said.name} was not checked, because promtool rejects your original file {theirs} even without Outrider's"
-        f" changes: {reason}",
+        f"{said.name} was not checked, because promtool already rejects your original file {theirs}: {reason}",
     )
 
 
@@ -324,7 +326,7 @@ def _run(tool: Tool, subject: str, *arguments: str) -> Check:
         if faults:
             return Check(subject, passed=False, output="\n".join(faults))
         return Check(
-            subject, None, f"{tool.value[0]} was not found, so {subject} was checked only by Outrider's built-in checks"
+            subject, None, f"{tool.value[0]} was not found, so Outrider ran only its built-in checks on {subject}"
         )
     result = subprocess.run(
         [program, *arguments], capture_output=True, text=True, timeout=_CHECK_TIMEOUT_SECONDS, check=False

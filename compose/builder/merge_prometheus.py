@@ -186,8 +186,8 @@ def _notes(
 ) -> Iterator[str]:
     for former in prefixes[1:]:
         yield (
-            f"{file}: Outrider replaced its old entries, because the new entries monitor the same servers. The old"
-            f" names started with {former}"
+            f"{file}: Outrider replaced the entries from an earlier merge, because they monitored the same servers."
+            f" The names of those entries started with {former}"
         )
     if settings.rules.backend.remote_write:
         yield f"{file}: no scrape job was added for the Nomad agents, because their metrics arrive by remote write"
@@ -198,9 +198,9 @@ def _notes(
         )
     elif others := [job.name for job in jobs if job.scrapes_nomad and not job.name.startswith(PREFIX)]:
         yield (
-            f"{file}: Outrider added its own scrape jobs, because the selectors in the settings do not match the"
-            f" targets of your job {', '.join(others)}. If your job already scrapes this cluster, run `outrider"
-            " configure --prometheus URL`. The rules will then use your job instead"
+            f"{file}: the selectors in the settings do not match the targets of your job {', '.join(others)}, so"
+            " Outrider added its own scrape jobs. If your job already scrapes this cluster, run `outrider configure"
+            " --prometheus URL`. The rules will then use your job instead"
         )
     if settings.description.discovery is Discovery.FILE and not agents:
         yield f"run `outrider discovery write -o {file.parent / _folder(prefixes[0])}` to discover the other agents"

@@ -71,7 +71,8 @@ _THEIRS = click.Path(path_type=Path, exists=True, dir_okay=False)
 @click.option(
     "--no-team-routes",
     is_flag=True,
-    help="Do not send job alerts through your own Alertmanager routes that match on the `team` label.",
+    help="Do not use your team routes for alerts about jobs. Team routes are the routes in your Alertmanager that"
+    " match on the `team` label.",
 )
 @click.option(
     "--apply",
@@ -227,14 +228,15 @@ def notes(settings: Settings) -> Iterator[str]:
         _leaves(receiver.channel) for receiver in settings.rules.receivers
     ):
         yield (
-            "every notification has a link to the alerts page of Prometheus, and mentions the command `outrider"
-            " runbook`. To link to your Grafana and your published runbooks instead, add `links` to the settings"
+            "notifications link to the Alerts page in Prometheus. For the runbook, they tell the reader to run"
+            " `outrider runbook`. To link to your Grafana and your published runbooks instead, add `links` to the"
+            " settings"
         )
     instance = settings.rules.label_names.get(INSTANCE, INSTANCE)
     if are_known_by_instance(settings.rules.selectors, instance, settings.description.regions):
         yield (
-            f"`selectors.servers` also matches clients, so the rules recognise servers by their `{instance}` "
-            "label. In Prometheus, that label must equal the server's name or address in the settings"
+            f"`selectors.servers` also matches clients, so the rules recognise servers by their `{instance}` label."
+            " Make sure that this label has each server's name or address, exactly as written in the settings"
         )
     for region in settings.rules.regions:
         where = f"region {region.name} of cluster {region.cluster or settings.cluster}"

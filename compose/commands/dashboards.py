@@ -91,8 +91,8 @@ def import_command(file: Path, url: str, token_file: Path, folder: str, *, dry_r
             if found is not None and TAG not in (found["dashboard"].get("tags") or []):
                 raise GrafanaError(
                     f"nothing was imported: Grafana at {url} already has a dashboard {uid!r}. That dashboard lacks the"
-                    f" tag {TAG!r}, so it may not belong to Outrider. Change its uid if you want to keep it. Add the"
-                    " tag if you want Outrider to replace it"
+                    f" tag {TAG!r}, so it may not belong to Outrider. To keep the dashboard, change its uid. To let"
+                    " Outrider replace the dashboard, add the tag"
                 )
         _place(grafana, folder, dry_run=dry_run)
         counts = {"new": 0, "changed": 0, "unchanged": 0}

@@ -96,8 +96,8 @@ _INTERRUPTED = 130
     "random_seed",
     type=int,
     metavar="SEED",
-    help="Run random jobs, operations and faults at the same time. The drill checks that the job alerts fire when they"
-    " should.",
+    help="Run random jobs while causing random changes and faults. The drill checks that alerts about jobs fire when"
+    " they should.",
 )
 @click.option(
     "--minutes",
@@ -110,7 +110,7 @@ _INTERRUPTED = 130
     "--judge",
     "record",
     type=click.Path(path_type=Path, dir_okay=False, exists=True),
-    help="Read the record.json of an earlier --random drill, and evaluate that drill again.",
+    help="Evaluate an earlier --random drill again. Give the record.json of that drill.",
 )
 @click.option(
     "--seed",
@@ -225,7 +225,9 @@ def drill_command(
         sizes, options["lanes"], options["clients"] = sizes[:1], 1, len(CONTAINER_CLIENTS)
     jobs = jobs_of(faults, sizes, options["repeat"])
     if not jobs:
-        raise click.UsageError(f"none of these faults can run on {sizes[0]} servers: see outrider drill --list")
+        raise click.UsageError(
+            f"none of these faults can be tested in a cluster of {sizes[0]} servers: see outrider drill --list"
+        )
     say = _printer(to_stderr=as_json)
     agents = f" on Nomad {options['version']}" if options["version"] else ""
     say(f"{len(jobs)} faults{agents}, seed {seed}; the results will be in {options['out']}")

@@ -89,8 +89,8 @@ class _Choice:
         }
         if len(found) > 1:
             log.warning(
-                "Consul's checks are not watched, because the regions have different Consul settings. Choose one"
-                " region with -cluster and -region"
+                "the exporter does not watch Consul's health checks, because the regions have different Consul"
+                " settings. Choose one region with -cluster and -region"
             )
         return found.pop() if len(found) == 1 else None
 
@@ -140,7 +140,7 @@ def with_credentials(command: Callable[..., None]) -> Callable[..., None]:
     type=Duration(),
     default="30s",
     show_default=True,
-    help="How long to wait, at least, before reading a list from Nomad again, such as the list of nodes or jobs.",
+    help="Minimum time between two reads of the same Nomad list, such as the node list or the job list.",
 )
 @click.option("--timeout", type=Duration(), default="2s", show_default=True, help="How long to wait for an answer.")
 @click.option(
@@ -148,13 +148,13 @@ def with_credentials(command: Callable[..., None]) -> Callable[..., None]:
     type=float,
     default=CHECKS_PER_SECOND,
     show_default=True,
-    help="Read the Nomad service checks of at most this many allocations per second.",
+    help="Rate limit for reading Nomad service checks, in allocations per second.",
 )
 @click.option(
     "--state-file",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="File in which the exporter records which task groups and checks have been healthy. Without this file, you"
-    " can miss a page after the exporter restarts.",
+    help="File for the exporter's state. The file lists the task groups and checks that have been healthy. Without"
+    " this file, an outage may not page you after the exporter restarts.",
 )
 @click.option(
     "--tls",

@@ -162,7 +162,7 @@ def screen(cluster: LocalCluster) -> str:
             ),
             *_attempt(
                 f"{outrider} up{elsewhere}",
-                "restarts the killed servers, if you give the same options. The alerts then resolve.",
+                "restarts the killed servers. Give the same options as the first time. The alerts then resolve.",
             ),
             *_attempt(
                 f"{outrider} alert test -f {_relative(settings.directory / 'outrider.yaml')}",

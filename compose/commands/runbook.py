@@ -147,7 +147,7 @@ def _others(found: list[dict[str, str]]) -> Iterator[str]:
     differing = _differing(found)
     yield (
         f"{len(found)} alerts with this name are firing. This runbook is for the first alert. To see another alert,"
-        " add the options from one of these lines:"
+        " run the command again with one of these sets of options:"
     )
     for each in found[:OTHERS_MAX]:
         yield "  " + " ".join(f"--label {shell_word(f'{name}={each[name]}')}" for name in differing if name in each)

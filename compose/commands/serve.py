@@ -40,15 +40,15 @@ log = logging.getLogger("outrider.serve")
 @click.option(
     "--listen",
     metavar="HOST:PORT",
-    help="Address to listen on. By default, the command listens on all interfaces, on the port from serve.address. If"
-    " serve.address is a loopback address, the command listens only there.",
+    help="Address to listen on. The default is the port of the setting `serve.address`, on all interfaces. If"
+    " `serve.address` is a loopback address, the default is that address only.",
 )
 @click.option(
     "--state-dir",
     type=click.Path(path_type=Path, file_okay=False),
-    help="Directory for the data that must survive a restart, so that no alert is lost. The command records which"
-    " agents it knows and which services have passed their checks. The directory also holds the history for `outrider"
-    " why`.  [default: the folder that systemd or Nomad provides, otherwise ~/.local/state/outrider/PORT]",
+    help="Directory for the state of `outrider serve`. The state lists the known agents and the services that have"
+    " passed their checks. Without this state, a restart can lose alerts. The directory also holds the history for"
+    " `outrider why`.  [default: the folder that systemd or Nomad provides, otherwise ~/.local/state/outrider/PORT]",
 )
 @click.option(
     "--token-file",
@@ -62,7 +62,7 @@ log = logging.getLogger("outrider.serve")
     type=click.FloatRange(1, 500),
     default=CHECKS_PER_SECOND,
     show_default=True,
-    help="In each region, read the Nomad service checks of at most this many allocations per second.",
+    help="Rate limit for reading Nomad service checks, in allocations per second. Each region has its own limit.",
 )
 @click.option(
     "--log-level", type=click.Choice(["DEBUG", "INFO", "WARNING", "ERROR"]), default="INFO", show_default=True

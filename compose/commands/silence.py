@@ -201,8 +201,8 @@ def _fit(settings: Settings, plan: Plan, clock: Clock) -> Iterator[str]:
         case 0:
             yield (
                 f"WARNING: Prometheus at {url} has no target that matches this silence, so you will still be notified."
-                f" The query {selector} returns nothing. Compare your targets' labels with `labels` in the settings."
-                " The NAME argument must equal the target's `instance` label."
+                f" The query {selector} returns nothing. Check that the setting `labels` has the label names that your"
+                " targets use. The NAME argument must equal the target's `instance` label."
             )
         case number:
             yield f"The silence matches {number} target{'s' if number > 1 else ''} of Prometheus."

@@ -75,8 +75,8 @@ def _prometheus(context: click.Context, option: click.Parameter, url: str | None
     "file",
     type=click.Path(path_type=Path),
     is_eager=True,
-    help="The settings file. The command takes the Prometheus login from the settings. It also takes the Nomad token"
-    " from there, unless you give one. [default: outrider.yaml]",
+    help="The settings file. The command reads the Prometheus login from this file. If you give no Nomad token, the"
+    " command uses the token from the settings. [default: outrider.yaml]",
 )
 @asks_agents
 def top_command(

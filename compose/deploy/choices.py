@@ -107,8 +107,9 @@ def candidates(nodes: Sequence[Body], servers: Collection[str], driver: str, cli
     if not found:
         who = f"client {client} is not" if client else "no client is"
         raise DeployError(
-            f"{who} ready and eligible with a healthy {' or '.join(each.value for each in drivers)} driver. Check the"
-            " clients with `nomad node status -verbose`. To choose another client or driver, use --client or --driver"
+            f"{who} able to run the job. The job needs a client that is ready, is eligible and has a healthy"
+            f" {' or '.join(each.value for each in drivers)} driver. Check the clients with `nomad node status"
+            " -verbose`. To choose another client or driver, use --client or --driver"
         )
     return found
 

@@ -106,5 +106,8 @@ def _warnings(settings: Settings, *, is_on_server: bool) -> Iterator[str]:
     if not any(each.watchdog for each in settings.rules.receivers):
         yield f"If {client} is lost, the monitoring stops and nobody is notified. Add --dead-mans-switch URL."
     if is_on_server:
-        yield f"{client} is also a server. If this server fails during an outage, the monitoring stops too, and no page is sent."
-    yield "These ports have no login. Anyone with access to the ports can read all metrics and can silence alerts."
+        yield (
+            f"{client} is also a server. If an outage takes down this server, the monitoring stops too, and nobody is"
+            " paged."
+        )
+    yield "These ports require no login. Anyone with access to the ports can read all metrics and can silence alerts."

@@ -231,8 +231,9 @@ def _prepare(job: str, inside: Carried, deploy: DeploySettings) -> Block:
         )
         values = {"destination": f"secrets/{RENDERED}", "change_mode": "noop", "data": items}
         why = (
-            "Outrider's agent has no Task API, so this template passes the variables to the task. On Nomad, the"
-            " template renders an empty file, and the task reads the variables from the Task API instead."
+            "This template is needed only on `outrider agent`, which has no Task API. There, the template passes the"
+            " variables to the task. On Nomad, the template renders an empty file, and the task reads the variables"
+            " from the Task API instead."
         )
         blocks += [Block("identity", {"file": True}), Block("template", values, comment=why)]
     task = _task(PREPARE, deploy, SERVE, words, *blocks)

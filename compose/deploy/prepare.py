@@ -41,7 +41,9 @@ class Task:
 
     def __getitem__(self, name: str) -> str:
         if not self.env.get(name):
-            raise DeployError(f"{name} is not set; this command runs only inside the job of `outrider deploy`")
+            raise DeployError(
+                f"{name} is not set; this command runs only inside the Nomad job that `outrider deploy` creates"
+            )
         return self.env[name]
 
     @property

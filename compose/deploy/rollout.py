@@ -137,11 +137,11 @@ def ready(addresses: Mapping[str, str], client: str, waiting: Waiting) -> Iterat
 def unscraped(targets: list[Body], addresses: Mapping[str, str], client: str) -> str:
     """Return what Prometheus still lacks. An agent may be down, but no program of the job."""
     if not targets or (client and not any(each["labels"].get("instance") == client for each in targets)):
-        return f"Prometheus has not found {client or 'its targets'}; see `outrider check`"
+        return f"Prometheus has not found {client or 'its targets'}; run `outrider check` to find out why"
     for each in targets:
         is_own = each["discoveredLabels"]["__address__"] in addresses.values()
         if each["health"] == "unknown" or (is_own and each["health"] != "up"):
-            return f"Prometheus has not scraped {each['scrapeUrl']}; see `outrider check`"
+            return f"Prometheus has not scraped {each['scrapeUrl']}; run `outrider check` to find out why"
     return ""
 
 

@@ -53,8 +53,8 @@ def uploads(inside: Carried, given: Mapping[str, str], deployed: Deployed) -> di
         option = f"--{name.replace('_', '-')}"
         if name in deployed.operators.items:
             raise DeployError(
-                f"{option} would have no effect, because the item {name} in the Nomad variable {OPERATORS_VARIABLE}"
-                " overrides it. Change that item instead"
+                f"{option} would have no effect, because the Nomad variable {OPERATORS_VARIABLE} overrides it. Change"
+                f" the item {name} in that variable instead"
             )
         if name not in inside.items:
             raise DeployError(
@@ -157,7 +157,7 @@ class Planner:
             body = {"Name": name, "Description": "Written by outrider deploy", **new}
             line = f"{'~' if old else '+'} ACL policy {name}: read-only access to the cluster for the task `serve`"
             if "submit-job" in wish.policy:
-                line += ". The policy also allows the task to run the test job"
+                line += ". The policy also allows the task to submit Outrider's test job"
             yield Step(line, partial(self._cluster.put, f"/v1/acl/policy/{name}", body))
 
     def _token(self, wish: Wish) -> Iterator[Step]:

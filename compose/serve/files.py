@@ -128,8 +128,8 @@ def build_warnings(settings: Settings) -> Iterator[str]:
         elif closed := _closed_to_prometheus(Path(path)):
             yield (
                 f"Prometheus probably cannot read {path}: {closed}. Make the file readable by Prometheus's user or"
-                " group. If only `outrider serve` needs the token, set serve.token_file instead. Prometheus can scrape"
-                " Nomad without a token"
+                " group. Prometheus can also scrape Nomad without a token. To give the token only to `outrider"
+                " serve`, set serve.token_file instead"
             )
     links = settings.rules.links
     if links.runbook_takes_labels and is_loopback(urlsplit(links.runbook_base_url).hostname or ""):

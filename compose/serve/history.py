@@ -117,9 +117,9 @@ def _why_no_logs(theirs: ExporterSettings, namespace: str) -> str:
         if is_refusal(error):
             return f'The history has log lines, but your token does not have `read-logs` in namespace "{namespace}".'
     return (
-        "The history has log lines, but Outrider cannot check that your token has `read-logs`. The check needs an"
-        f' existing task log, and no task in namespace "{namespace}" has a log. To see the lines, use a management'
-        " token."
+        "The history has log lines, but they are hidden. Outrider cannot check that your token has `read-logs`. The"
+        f' check needs an existing task log, and no task in namespace "{namespace}" has a log. To see the lines, use a'
+        " management token."
     )
 
 

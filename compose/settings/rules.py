@@ -70,8 +70,8 @@ def windows_of(top: Section, times: Times) -> Windows:
         if value < least:
             raise section.error(
                 name,
-                f"is {format_duration(value)}; it must be at least {format_duration(least)}, to cover four "
-                f"scrapes{gap}",
+                f"is {format_duration(value)}; it must be at least {format_duration(least)}, so that the window covers"
+                f" four scrapes{gap}",
             )
     return chosen
 

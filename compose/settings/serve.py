@@ -89,7 +89,7 @@ def read_serve(top: Section) -> ServeSettings | None:
             raise section.error("address", f"is {address!r}; {remedy(address, DEFAULT_ADDRESS)}")
         if address.rpartition(":")[0] in {"0.0.0.0", "[::]"}:
             raise section.error(
-                "address", f"is {address!r}; write the host that Prometheus uses to reach `outrider serve`"
+                "address", f"is {address!r}; write an address at which Prometheus can reach `outrider serve`"
             )
     if not addresses or len(set(addresses)) != len(addresses):
         raise section.error("address", f"is {list(addresses)}; list each address only once")
@@ -179,7 +179,7 @@ def served(top: Section, regions: tuple[Region, ...], serve: ServeSettings | Non
     found = []
     for region in regions:
         if not region.servers:
-            raise top.error("serve", f"needs the servers of region {region.name}; list them under `servers`")
+            raise top.error("serve", f"needs to know the servers of region {region.name}; list them under `servers`")
         others = tuple(target for target in region.exporters if target.address not in serve.addresses)
         try:
             found.append(replace(region, exporters=(*others, *serve.targets)))

@@ -36,7 +36,7 @@ def refuse_same_labels(top: Section, names: Mapping[str, str], cluster: str, reg
             lacking = REGION if other[0] == place[0] else CLUSTER
             raise top.error_at(
                 ("labels", lacking),
-                f"is empty, so the rules cannot distinguish the targets of {'/'.join(other)} from the targets of"
+                f"is empty, so the rules cannot tell whether a target belongs to {'/'.join(other)} or to"
                 f" {'/'.join(place)}. Add a label to the targets, such as `{lacking}:"
                 f" {place[0] if lacking == CLUSTER else place[1]}`. Then put the name of that label in this setting",
             )

@@ -146,7 +146,7 @@ def _measure(events: Iterable[Any]) -> None:
                 # Without its name: a password that begins with * is read as an alias.
                 is_cycle = any(each.anchor == event.anchor for each in opened)
                 problem = (
-                    "refers to a value that contains the alias itself; remove the alias"
+                    "refers to itself through its anchor; remove the alias"
                     if is_cycle
                     else "has no anchor; if a value begins with *, put the value in quotes"
                 )
@@ -169,8 +169,8 @@ def _measure(events: Iterable[Any]) -> None:
             if height:
                 if parent.is_mapping and parent.children % 2 == 0:
                     problem = (
-                        "YAML reads a list or a mapping here, but expects a key; if a value begins with {{, put the"
-                        " value in quotes"
+                        "a list or a mapping cannot be used as a key; if a value begins with {{, put the value in"
+                        " quotes"
                     )
                     raise YamlError(event.start_mark.line + 1, problem)
                 parent.height = max(parent.height, height + 1)

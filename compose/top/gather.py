@@ -119,7 +119,7 @@ def _facts(settings: ApiSettings, leader: str, at: float) -> Facts:
         bodies.autopilot = _said("autopilot health", autopilot, bodies) if autopilot is not None else None
         if any(_is_denied(each) for each in (members, nodes, *states, autopilot) if each is not None):
             bodies.notes.append(
-                token_remedy(settings, "a token with the policy from generated/policy.hcl in NOMAD_TOKEN")
+                token_remedy(settings, "a token (in NOMAD_TOKEN) that has the policy from generated/policy.hcl")
             )
     region = settings.region or str((bodies.members or {}).get("ServerRegion") or "global")
     servers = servers_of(bodies, region, leader)

@@ -59,7 +59,7 @@ def explain_cluster(reader: Reader, sources: AlertSources) -> Answer:
         members, nodes, stubs = _lists(reader, threads, notes) if leader is not None else (None, None, None)
         alerts = asked.result()
         if leader is None and alerts is None:
-            raise CannotExplain("\n".join(("neither Nomad nor the alerts can be read", *notes)))
+            raise CannotExplain("\n".join(("cannot query Nomad, and cannot read the alerts", *notes)))
         ordered = sorted(alerts or (), key=_causes_first)
         keys = list(dict.fromkeys((*(each.job for each in ordered if each.job), *_suspects(stubs or []))))
         chosen = keys[:JOBS_MAX] if leader is not None else []

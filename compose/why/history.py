@@ -45,7 +45,10 @@ class HistorySource:
         except ApiUnreachable as error:
             history = noted(f"The history was not read: {error}")
         except ApiFailure:
-            history = noted(f"The history was not read: {self.url} does not seem to be `outrider serve`.")
+            history = noted(
+                f"The history was not read: the response from {self.url} is not a job history. Check that `outrider"
+                " serve` listens at that address."
+            )
         history = history or noted(f"The history was not read: {self.url} sent an empty answer.")
         if self._is_clear_text(nomad):
             history.notes.append(f"Your token was sent unencrypted to {self.url}.")

@@ -149,7 +149,7 @@ def _with_cause(answer: Answer, evidence: Evidence, verdict: Verdict) -> Answer:
     if fault is not None:
         answer = replace(answer, also=(f"The last failure was at {moment(fault.at, evidence.now)}. {fault.text}",))
     if evidence.queued.get(verdict.group):
-        known = "although a client has room now" if verdict.group in evidence.planned else "but no evaluation says why"
+        known = "although a client has room now" if verdict.group in evidence.planned else "but Nomad reports no reason"
         cause = f"An allocation is waiting to be placed, {known}. {_NOT_SCHEDULING}"
     elif _starting(evidence):
         cause = "An allocation has not started yet, and none of its tasks has failed."

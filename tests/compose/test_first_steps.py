@@ -124,7 +124,7 @@ def test_a_token_file_that_cannot_be_read_is_a_note(nomad, command):
     ("command", "needed"),
     [
         ("check", "a token with agent:read"),
-        ("top", "a token with the policy from generated/policy.hcl"),
+        ("top", "a token (in NOMAD_TOKEN) that has the policy from generated/policy.hcl"),
         ("configure", "a token with agent:read and node:read"),
         ("configure --create-token token", "a management token"),
         ("deploy", "a management token"),

@@ -171,7 +171,7 @@ def test_links_that_could_lead_further_are_noted(extra, is_noted):
     """Where a receiver is on another machine, and the settings do not say where the pages are."""
     said = list(notes(parse_settings(TEXT + extra)))
 
-    assert is_noted == any(note.startswith("every notification has a link to the alerts page") for note in said)
+    assert is_noted == any(note.startswith("notifications link to the Alerts page") for note in said)
 
 
 def test_a_mistake_ends_the_command_with_one_sentence(tmp_path):

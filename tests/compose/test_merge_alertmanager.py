@@ -342,4 +342,4 @@ def test_the_command_names_the_receivers_that_it_replaces(tmp_path):
 
     assert ([], []) == (first, again)
     assert 1 == len(other)
-    assert "demo: outrider/demo/pages, outrider/demo/log. This also happens if two outrider.yaml files" in other[0]
+    assert "demo: outrider/demo/pages, outrider/demo/log. If two of your outrider.yaml files" in other[0]

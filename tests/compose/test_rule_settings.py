@@ -84,7 +84,10 @@ rules:
             "selectors: {servers: job=nomad}",
             "selectors.servers is 'job=nomad'; write PromQL label matchers without the braces",
         ),
-        ("windows: {mean: 10s}", "windows.mean is 10s; it must be at least 22s, to cover four scrapes"),
+        (
+            "windows: {mean: 10s}",
+            "windows.mean is 10s; it must be at least 22s, so that the window covers four scrapes",
+        ),
         ("prometheus: [a]", "prometheus is 'a'; write host:port"),
         ("alertmanager: ['a:1', 'a:1']", "alertmanager is ['a:1', 'a:1']; list each address only once"),
         ("replica_label: replica", "replica_label is 'replica', which is not in `external_labels`; add it there"),

@@ -102,7 +102,7 @@ def test_links_open_its_runbooks_with_the_labels_of_the_alert():
     ("text", "said"),
     [
         ("serve: {address: 'http://a:4650'}", "serve.address is 'http://a:4650'; write host:port, \"a:4650\""),
-        ("serve: {address: '0.0.0.0:4650'}", "write the host that Prometheus uses to reach `outrider serve`"),
+        ("serve: {address: '0.0.0.0:4650'}", "write an address at which Prometheus can reach `outrider serve`"),
         ("serve: {address: ['a:1', 'a:1']}", "list each address only once"),
         ("serve: {address: []}", "list each address only once"),
         ("serve: {url: 'a:4650'}", "serve.url is 'a:4650'; write a URL"),
@@ -247,7 +247,10 @@ def test_a_new_token_in_the_file_is_used_and_a_broken_one_is_not(running):
     [
         (ONE + "serve: {token_file: absent}", "absent: the token cannot be read"),
         ("cluster: c\ndiscovery: consul\nexpected_servers: 3\n", "region global: no server to watch"),
-        ("cluster: c\ndiscovery: consul\nexpected_servers: 3\nserve: {}", "serve needs the servers of region global"),
+        (
+            "cluster: c\ndiscovery: consul\nexpected_servers: 3\nserve: {}",
+            "serve needs to know the servers of region global",
+        ),
     ],
 )
 def test_what_keeps_it_from_starting_is_one_error(tmp_path, text, said):

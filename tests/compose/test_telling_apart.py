@@ -126,7 +126,7 @@ def test_build_says_that_servers_are_known_by_their_instance(text, many):
     said = [
         note
         for note in notes(parse_settings(text))
-        if "by their `instance` label. In Prometheus, that label must equal" in note
+        if "by their `instance` label. Make sure that this label has" in note
     ]
 
     assert many == len(said)
@@ -206,12 +206,12 @@ def test_selectors_that_no_agent_can_meet_as_both_are_said():
         (
             REGIONS,
             '{cluster: env, region: ""}',
-            "labels.region is empty, so the rules cannot distinguish the targets of c1/eu from",
+            "labels.region is empty, so the rules cannot tell whether a target belongs to c1/eu or",
         ),
         (
             CLUSTERS,
             '{cluster: ""}',
-            "labels.cluster is empty, so the rules cannot distinguish the targets of eu/global from",
+            "labels.cluster is empty, so the rules cannot tell whether a target belongs to eu/global or",
         ),
         (CLUSTERS, '{cluster: "", region: ""}', "labels.cluster is empty"),
     ],
