@@ -60,7 +60,8 @@ def stage(nomad=None, first_port=61_000, *, small_chroot=True, acl=False, more="
             no_consul="" if "consul {" in more else ",consul",
             low=first_port, high=first_port + 499, chroot=_chroot() if small_chroot else "",
         )  # fmt: skip
-        agent = Agent(folder, "dev", config + ACL * acl + (more or _NO_CONSUL * bool(nomad)), ports, "-dev")
+        config += ACL * acl + more + _NO_CONSUL * (bool(nomad) and "consul {" not in more)
+        agent = Agent(folder, "dev", config, ports, "-dev")
         if nomad:
             agent.command = lambda: [str(nomad)]
         stack.callback(agent.close)

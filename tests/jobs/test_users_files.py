@@ -100,13 +100,15 @@ def test_two_tasks_have_a_port_with_the_same_label(agent):
 def test_an_autoscaler_finds_the_policy_of_a_group(agent):
     """The id stays the same when the job changes, and a request without a token is refused."""
     (listed,) = agent.get("/v1/scaling/policies").json()
-    assert agent.put("/v1/job/pair/scale", {"Count": 1, "Target": {"Group": "g"}}).ok
+    changed = agent.get("/v1/job/pair").json()
+    changed["TaskGroups"][0]["Scaling"]["Max"] = 4
+    assert agent.put("/v1/jobs", {"Job": changed}).ok
     found = agent.get(f"/v1/scaling/policy/{listed['ID']}").json()
     counts = [
         len(agent.get(f"/v1/scaling/policies?{each}").json()) for each in ("job=pa", "job=pair", "type=hor", "type=v")
     ]
 
-    assert (1, 3, {"cooldown": "1m"}, True) == (found["Min"], found["Max"], found["Policy"], found["Enabled"])
+    assert (1, 4, {"cooldown": "1m"}, True) == (found["Min"], found["Max"], found["Policy"], found["Enabled"])
     assert {"Namespace": "default", "Job": "pair", "Group": "g"} == found["Target"]
     assert [0, 1, 1, 0] == counts
     assert 403 == agent.ask("", "GET", f"/v1/scaling/policy/{listed['ID']}").status_code
@@ -114,7 +116,7 @@ def test_an_autoscaler_finds_the_policy_of_a_group(agent):
 
 def test_inspect_prints_the_file_that_was_submitted(agent):
     """The variables go to standard error, so that the output can be run again."""
-    shown = run(agent, job, "inspect", "-hcl", "-with-vars", "pair")
+    shown = run(agent, job, "inspect", "-hcl", "-with-vars", "-version", "0", "pair")
 
     assert (JOB, True) == (shown.stdout, "-var 'v=a b'" in shown.stderr)
     assert 0 == json.loads(run(agent, job, "inspect", "-json", "-version", "0", "pair").stdout)["Version"]

@@ -15,7 +15,6 @@ from tests.integration.watch import wait_until
 from tests.jobs.stage import drivers_of, stage
 
 TELEMETRY = 'telemetry { collection_interval = "1s" disable_hostname = true }\n'
-NO_CONSUL = "consul { auto_advertise = false server_auto_join = false client_auto_join = false }\n"
 ONLY_IN_A_CLUSTER = ("nomad_nomad_rpc_request", "nomad_nomad_fsm_node_status_update")
 """This agent exports these once a call comes over the network, or a client changes its status."""
 SECOND = 10**9
@@ -189,7 +188,7 @@ class Scene:
 
 def played(nomad=None):
     """Return the scene after it was played on a dev agent with ACLs."""
-    with stage(nomad, acl=True, more=TELEMETRY + NO_CONSUL) as agent:
+    with stage(nomad, acl=True, more=TELEMETRY) as agent:
         return Scene(agent).play()
 
 

@@ -91,7 +91,7 @@ def test_each_task_gets_its_own_token_and_waits_for_its_secret(agent, vault):
     [[_, token, in_file, *rendered]], [[_, signalled]], [[_, private]] = (lines(agent, task, 1) for task in TASKS)
 
     assert ("pending", True) == (state["State"], is_about_vault(waiting))
-    assert (token, ["first", "api", "ca978112"]) == (in_file, rendered)
+    assert (token, ["first", "true", "ca978112"]) == (in_file, rendered)
     assert [{"nomad_job_id": "web", "nomad_task": task, "place": "dc1/g"} for task in TASKS] == [
         vault.claims(each) for each in (token, signalled, private)
     ]

@@ -7,7 +7,7 @@ job "web" {
       driver = "raw_exec"
       config {
         command = "/bin/sh"
-        args    = ["-c", "echo start $VAULT_TOKEN $(cat secrets/vault_token) $PASSWORD $FIRST $SUM; exec sleep 600"]
+        args    = ["-c", "echo start $VAULT_TOKEN $(cat secrets/vault_token) $PASSWORD $LISTED $SUM; exec sleep 600"]
       }
       template {
         destination = "secrets/env"
@@ -15,7 +15,7 @@ job "web" {
         change_mode = "noop"
         data        = <<-EOT
           PASSWORD={{ with secret "secret/web/db" }}{{ .Data.data.password }}{{ end }}
-          FIRST={{ index (secrets "secret/web") 0 }}
+          LISTED={{ secrets "secret/web" | contains "api" }}
           SUM={{ with secret "sys/tools/hash" "input=YQ==" }}{{ slice .Data.sum 0 8 }}{{ end }}
         EOT
       }
