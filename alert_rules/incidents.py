@@ -30,7 +30,8 @@ an incident could arrive after the start of the next."""
 WHY = (
     "The six operands, in order: 1. A firing alert gets the 0.5. 2. An alert that is back within group_interval keeps its"
     " number. 3. Every number stays for a minute after a gap in the evaluations. 4. It also stays while a restarted"
-    " Alertmanager holds its notifications. 5. The next number waits for repeat_interval. 6. The series ends with a 1, so its last sample is always right."
+    " Alertmanager holds its notifications. 5. The next number waits for repeat_interval. 6. Then the number goes"
+    " back to 1 before the series ends."
 )
 
 

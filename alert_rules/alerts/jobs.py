@@ -113,8 +113,8 @@ def _other_alert(alert: str, more: str = "") -> Part:
 DOWN = AlertSpec(
     alert="NomadJobDown",
     group=Group.JOB_HEALTH,
-    why="The page is open while the newest view of the namespace has the outage. The exporter that opened the page"
-    " decides `together`, and 0 means that the outage has ended. The last operand covers an exporter without these"
+    why="The page is open while the newest view of the namespace has the outage. `topk` keeps the label"
+    " `together` as it was when the page opened. The value 0 ends the page. The last operand covers an exporter without these"
     " series, and two exporters whose clocks differ.",
     expr=f"""
     topk by ({OF_A_GROUP}) (

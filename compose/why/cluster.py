@@ -31,12 +31,6 @@ _NOT_WATCHED = (
 )
 
 
-class Stub(JobStub, frozen=True):
-    """A job as the list has it."""
-
-    Type: str = ""
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Problem:
     """Something that is wrong. *answer* has the details, if it is a job."""
@@ -92,17 +86,21 @@ def _leader(reader: Reader, notes: list[str]) -> str | None:
 
 def _lists(
     reader: Reader, threads: ThreadPoolExecutor, notes: list[str]
-) -> tuple[dict[str, Any] | None, list[Node] | None, list[Stub] | None]:
+) -> tuple[dict[str, Any] | None, list[Node] | None, list[JobStub] | None]:
     def read(what: str, right: str, path: str, kind: Any, **params: str) -> Any:
         return reader.optional(what, right, notes, lambda: reader.get(path, kind, params, LIST_SECONDS))
 
     members = threads.submit(read, "the servers", "`node:read`", "/v1/agent/members", dict[str, Any])
     nodes = threads.submit(read, "the clients", "`node:read`", "/v1/nodes", list[Node])
-    stubs = read("the jobs", "`list-jobs`", "/v1/jobs", list[Stub], namespace="*")
+    stubs = read("the jobs", "`list-jobs`", "/v1/jobs", list[JobStub], namespace="*")
     if stubs is not None:
         # Nomad leaves out the namespaces that a token may not list, and does not say so.
         read(
-            "the jobs of every namespace", "`list-jobs` in all of them", "/v1/jobs", list[Stub], namespace=ANY_NAMESPACE
+            "the jobs of every namespace",
+            "`list-jobs` in all of them",
+            "/v1/jobs",
+            list[JobStub],
+            namespace=ANY_NAMESPACE,
         )
     return members.result(), nodes.result(), stubs
 
@@ -113,7 +111,7 @@ def _causes_first(alert: Firing) -> tuple[bool, bool, int, float]:
     return alert.is_inhibited, not alert.is_critical, order, alert.since
 
 
-def _suspects(stubs: Sequence[Stub]) -> Iterator[_Key]:
+def _suspects(stubs: Sequence[JobStub]) -> Iterator[_Key]:
     """Yield the jobs whose summary shows trouble: first those with nothing running, and among them the newest."""
     found = []
     for stub in stubs:
@@ -221,7 +219,7 @@ def _answer(problems: list[Problem], region: str, now: float, *, is_whole: bool)
     return replace(details, state=state, kind=first.kind, cause=first.text, also=tuple(also), next=first.next)
 
 
-def _submitted(stubs: Sequence[Stub], now: float) -> Iterator[str]:
+def _submitted(stubs: Sequence[JobStub], now: float) -> Iterator[str]:
     recent = [each for each in stubs if not each.ParentID and now - each.SubmitTime / NANOSECONDS < RECENT_SECONDS]
     for each in sorted(recent, key=lambda stub: -stub.SubmitTime)[:3]:
         verb = "stopped" if each.Stop else "submitted"

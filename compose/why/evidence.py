@@ -84,6 +84,13 @@ class Evidence:
         """The current version."""
         return self.versions[0] if self.versions else None
 
+    def follows_a_gap(self, allocation: Allocation) -> bool:
+        """Tell whether *allocation* replaced a failed one that neither Nomad nor the history has."""
+        earlier = (each for each in self.allocations if each.CreateIndex < allocation.CreateIndex)
+        return allocation.RescheduleTracker is not None and not any(
+            each.Name == allocation.Name and each.ClientStatus in {"failed", "lost"} for each in earlier
+        )
+
     def version_of(self, allocation: Allocation) -> Job | None:
         """Return the version that *allocation* was created for; None if Nomad has dropped that version.
 

@@ -309,6 +309,7 @@ def _has_failed(run: JobStub) -> bool:
 
 
 def _has_lost_evidence(summary: Summaries, evidence: Evidence) -> bool:
-    """Tell whether the job has had failed allocations, of which Nomad has none left."""
+    """Tell whether the job has had failed allocations, of which Nomad has none left, or only the later ones."""
     had_some = any(each.Failed or each.Lost for each in (summary.Summary or {}).values())
-    return had_some and not any(each.ClientStatus in {"failed", "lost"} for each in evidence.allocations)
+    left = [each for each in evidence.allocations if each.ClientStatus in {"failed", "lost"}]
+    return had_some and (not left or evidence.follows_a_gap(min(left, key=lambda each: each.CreateIndex)))

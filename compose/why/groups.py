@@ -90,6 +90,9 @@ class GroupCase:
         fault = max(current or failing or earlier, key=lambda each: each.at, default=None)
         streak = self._streak(past, fault) if fault else []
         blamed = self._blamed(streak[0]) if streak else None
+        first = streak[0].allocation if streak else None
+        is_cut_off = first is not None and self._evidence.follows_a_gap(first)
+        is_start = bool(streak) and (not streak[0].task or streak[0].ran >= STEADY_SECONDS)
         return Verdict(
             group=self._group.Name,
             wanted=self._wanted(is_waiting=is_waiting),
@@ -97,7 +100,7 @@ class GroupCase:
             fault=fault,
             is_current=bool(current or failing),
             since=streak[0].at if streak else 0.0,
-            is_since_exact=bool(streak) and (not streak[0].task or streak[0].ran >= STEADY_SECONDS or bool(blamed)),
+            is_since_exact=is_start or (bool(blamed) and not is_cut_off),
             blamed=blamed,
             working_since=max((each.started_at or each.ended_at for each in working), default=0.0),
             notes=() if failing else tuple(self._partial_checks()),

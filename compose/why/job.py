@@ -7,6 +7,7 @@ from compose.why.answer import Answer, clock_time, command, moment, span
 from compose.why.changes import changes_of
 from compose.why.evidence import Evidence
 from compose.why.groups import GroupCase, Verdict, unplaced
+from telemetry.exporting.deployments import versions_as_intended
 from telemetry.exporting.job_bodies import NANOSECONDS, Allocation, Job
 from telemetry.history.faults import Fault, Kind, faults_of
 
@@ -77,6 +78,9 @@ def _state(evidence: Evidence, verdicts: list[Verdict]) -> Answer:
     name = f'Job "{evidence.name}" in namespace "{evidence.namespace}"'
     if job is None:
         return Answer(state=f"{name} is not in Nomad. It was purged, or removed by garbage collection.", is_well=False)
+    if versions_as_intended(evidence.versions)[-1].is_stopped_by_revert:
+        cause = "A deployment failed, and `auto_revert` went back to a stopped version. Run the job again."
+        return Answer(state=f"{name} is stopped.", is_well=False, kind=Kind.STOPPED.value, cause=cause)
     if job.Stop or not verdicts:
         cause = "Somebody stopped the job." if job.Stop else "All groups of the job are scaled to 0."
         state = f"{name} has been stopped since {moment(job.SubmitTime / NANOSECONDS, now)}."
@@ -129,6 +133,8 @@ def _deployment(evidence: Evidence) -> str:
     deployment = evidence.deployment
     if deployment is None or deployment.Status in {"successful", "cancelled"}:
         return ""
+    if deployment.StatusDescription == "Deployment is running":
+        return " The deployment has not finished."
     said = deployment.StatusDescription.removesuffix(".").removeprefix("Deployment ") or f"is {deployment.Status}"
     return f" The deployment {said[0].lower()}{said[1:]}."
 
@@ -189,7 +195,8 @@ def _changed(evidence: Evidence, verdict: Verdict) -> Iterator[str]:
     submitted, place = version.SubmitTime / NANOSECONDS, evidence.versions.index(version)
     text = f"Version {version.Version} was submitted at {moment(submitted, evidence.now)}"
     gap = span(began - submitted) if began - submitted >= 1 else "immediately"
-    text += f", {gap} before the failure." if submitted <= verdict.since else "."
+    failure = "failure" if verdict.is_since_exact else "oldest known failure"
+    text += f", {gap} before the {failure}." if submitted <= verdict.since else "."
     text += f" The current version is {evidence.versions[0].Version}." if place else ""
     if place >= len(evidence.diffs):
         yield f"{text} Nomad has no earlier version."

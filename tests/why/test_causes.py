@@ -3,12 +3,13 @@
 import random
 
 import pytest
+from msgspec.structs import replace
 
 from compose.why.answer import screen
 from compose.why.changes import changes_of
 from compose.why.evidence import CheckResult, Evidence, Node
 from compose.why.job import explain
-from telemetry.exporting.job_bodies import Evaluation, Task, TaskLifecycle, Transition
+from telemetry.exporting.job_bodies import Evaluation, Reschedules, Task, TaskLifecycle, Transition
 from tests.why.bodies import NOW, allocation, crash, diff, event, task, unplaced, version
 
 OLD = version(0, 90_000, stable=True)
@@ -41,6 +42,23 @@ def test_the_events_of_a_task_name_the_cause(events, kind, words):
     answer = why([OLD], allocation(1_000, events, "pending"))
 
     assert (kind, True, False) == (answer.kind, words in answer.cause, answer.is_well)
+
+
+@pytest.mark.parametrize("is_collected", [False, True])
+def test_the_start_of_an_outage_is_not_exact_if_earlier_failures_are_gone(is_collected):
+    """The allocation that is left says that it replaced a failed one."""
+    first = allocation(299, crash(298, 296), DesiredStatus="stop")
+    second = allocation(99, crash(98, 96), RescheduleTracker=Reschedules())
+
+    answer = why([version(1, 300), OLD], *[first] * (not is_collected), second)
+
+    assert (is_collected,) * 2 == ("or earlier" in answer.state, "oldest known failure" in answer.changed[0])
+
+
+@pytest.mark.parametrize(("submitted", "words"), [(900, "`auto_revert`"), (10, "Somebody")])
+def test_a_stop_is_blamed_on_a_revert_or_on_a_person(submitted, words):
+    """An automatic revert keeps the time of the old version."""
+    assert words in why([replace(version(2, submitted), Stop=True), version(1, 100), OLD]).cause
 
 
 def test_a_restart_that_somebody_asked_for_is_no_failure():
