@@ -167,6 +167,7 @@ def test_serve_does_not_lend_its_login_to_callers_without_a_token(serving, histo
     """Where a login or a client certificate is all that protects Nomad, `serve` would be a way around it."""
     serving.nomad.answers["/v1/acl/token/self"] = 200, json.dumps({"AccessorID": accessor, "Type": "client"}).encode()
     serving.start(history, http_auth="serve:secret")
+    wait_until(lambda: serving.get().status_code != 503, 60, "serve has reached Nomad")
 
     assert status == serving.get().status_code
 
