@@ -65,7 +65,8 @@ open one can end meanwhile and come back. The table below gives the usual time o
      it sees again, and a replacement made meanwhile gets the grace period. A check that fails both before and after
      the blindness counts as failing throughout; across a restart, that needs the state file. If deployments do not wait
      for that check (`on_update = "ignore"`, `health_check = "task_states"`), a restarted exporter needs its `-state-file`
-     to know that the check ever passed. Without the file only NomadJobServiceFailing warns.
+     to know that the check ever passed. Without the file, or if such a check passed only while the exporter was blind,
+     only NomadJobServiceFailing warns.
 2. **No false "resolved".** The page ends only after the group has served for {RECOVERED_SECONDS:g} s, or was stopped, purged, scaled to
    zero, removed from the job or had its alerts turned off.
    - Allocations that Nomad has stopped do not count towards those {RECOVERED_SECONDS:g} s, unless they had failed first.

@@ -54,8 +54,8 @@ override them.
 The command works with Prometheus, remote write, VictoriaMetrics and Mimir. It takes the targets from the series `up`, and
 adds their URLs and errors where the back end lists them. Without that list, it finds an agent by the label `instance`,
 which must be the agent's name or address. The tenant and the login under `backend` go only to the addresses in
-outrider.yaml. For the rules in vmalert, start VictoriaMetrics with `-vmalert.proxyURL`, or set `backend.ruler` to the
-address of vmalert. Rules in Grafana-managed alerting are not checked.
+outrider.yaml. To let `check` read the rules in vmalert, start VictoriaMetrics with `-vmalert.proxyURL`, or set
+`backend.ruler` to the address of vmalert. Rules in Grafana-managed alerting are not checked.
 
 The command also reads the rules and the configuration, and queries the required series. The number of
 queries does not depend on the number of agents. Two kinds of missing series are not findings: series that appear only

@@ -37,7 +37,7 @@ OTHERS_MAX = 10
     "labels",
     multiple=True,
     metavar="NAME=VALUE",
-    help="If several alerts with this name are firing, show the alert that has this label. Can be repeated.",
+    help="Selects one of several firing alerts by a label. Can be repeated.",
 )
 def runbook_command(
     alert: str, file: Path = DEFAULT_FILE, prometheus: str | None = None, labels: tuple[str, ...] = ()

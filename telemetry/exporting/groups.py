@@ -258,6 +258,7 @@ class Group:
         """Judge the group as it is at *now*."""
         members = self.counted()
         for member in members:
+            member.is_stopped_by_revert |= self.is_stopped_by_revert and member.desired == "stop"
             if member.replacement in self.members:
                 member.replaced_at(self.members[member.replacement].standing.created_at)
         if self.wanted and not self.is_system:

@@ -62,6 +62,8 @@ class Member:
     is_rescheduled: bool = False
     is_migrated: bool = False
     is_collected: bool = False
+    is_stopped_by_revert: bool = False
+    """Whether it ended because a revert stopped the job, which is no replacement and earns no grace."""
     has_forgotten: bool = False
     """Whether Nomad had dropped events of it before the exporter saw them."""
     stopped_at: float = OPEN
@@ -106,7 +108,7 @@ class Member:
 
     def was_stopped_at(self, moment: float) -> bool:
         """Say whether it served until *moment*, and ended then only because Nomad stopped it on purpose."""
-        if self.desired != "stop" or self.client_status in {"failed", "lost", "unknown"}:
+        if self.is_stopped_by_revert or self.desired != "stop" or self.client_status in {"failed", "lost", "unknown"}:
             return False
         has_crashed = bool(self.failures) and self.failures[-1].at / NANOSECONDS >= moment
         return bool(self.spans) and self.spans[-1].end == moment and not has_crashed

@@ -25,8 +25,8 @@ groups:
   # The number of an alert's current or next incident. 0.5 is added once the incident has fired. The six operands, in
   # order: 1. A firing alert gets the 0.5. 2. An alert that is back within group_interval keeps its number. 3. Every
   # number stays for a minute after a gap in the evaluations. 4. It also stays while a restarted Alertmanager holds its
-  # notifications. 5. The next number waits for repeat_interval. 6. The series ends with a 1, so its last sample is
-  # always right.
+  # notifications. 5. The next number waits for repeat_interval. 6. Then the number goes back to 1 before the series
+  # ends.
   - record: outrider:incident
     expr: |-
       (
@@ -3583,8 +3583,8 @@ groups:
         last_over_time(outrider_namespace_seen_seconds{cluster="demo"}[1d])
       )
 
-  # The page is open while the newest view of the namespace has the outage. The exporter that opened the page decides
-  # `together`, and 0 means that the outage has ended. The last operand covers an exporter without these series, and two
+  # The page is open while the newest view of the namespace has the outage. `topk` keeps the label `together` as it was
+  # when the page opened. The value 0 ends the page. The last operand covers an exporter without these series, and two
   # exporters whose clocks differ.
   - alert: NomadJobDown
     expr: |-

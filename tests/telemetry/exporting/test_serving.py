@@ -49,8 +49,8 @@ def test_a_sidecar_does_not_hide_a_dead_main_task():
     assert ("running", 0) == (stage.nomad.live()[0].status, stage.said[series.RUNNING].value)
 
 
-def test_a_revert_that_stops_the_job_is_an_outage_until_a_person_stops_it():
-    """Nomad stores the stopped version again, with its old time and its flag `Stable`. The exporter restarts meanwhile."""
+def stopped_by_a_revert():
+    """Nomad stores the stopped version again, with its old time and its flag `Stable`."""
     stage = Stage()
     nomad, watcher = stage.nomad, stage.watcher
     nomad.versions[-1] = replace(nomad.versions[-1], SubmitTime=20)
@@ -59,6 +59,23 @@ def test_a_revert_that_stops_the_job_is_an_outage_until_a_person_stops_it():
     nomad.want(1, is_stopped=True)
     nomad.versions[-1] = job = replace(nomad.versions[-1], SubmitTime=10, Stable=True)
     nomad.events[0] = bodies.Event("DeploymentStatusUpdate", job.JobModifyIndex, bodies.Payload(job))
+    return stage
+
+
+def test_a_start_after_a_revert_that_stopped_the_job_gets_no_grace():
+    """Its slow allocation is no replacement of a healthy one."""
+    stage = stopped_by_a_revert()
+    stage.after(20)
+    stage.nomad.start_seconds = NEVER
+    stage.nomad.want(1)
+
+    assert "down" == stage.state_after(12)[0]
+
+
+def test_a_revert_that_stops_the_job_is_an_outage_until_a_person_stops_it():
+    """The exporter restarts meanwhile."""
+    stage = stopped_by_a_revert()
+    nomad, watcher = stage.nomad, stage.watcher
 
     state, cause = stage.state_after(65)
     assert ("down", True) == (state, cause.endswith("Nomad reverted it to a stopped version."))
