@@ -15,8 +15,8 @@ from tests.integration.watch import wait_until
 from tests.jobs.stage import drivers_of, stage
 
 TELEMETRY = 'telemetry { collection_interval = "1s" disable_hostname = true }\n'
-ONLY_IN_A_CLUSTER = ("nomad_nomad_rpc_request", "nomad_nomad_fsm_node_status_update")
-"""This agent exports these once a call comes over the network, or a client changes its status."""
+LATER = ("nomad_nomad_rpc_request", "nomad_nomad_fsm_node_status_update", "nomad_nomad_client_update_status")
+"""This agent exports these after a call over the network, a change of a client's status, and the first heartbeat."""
 SECOND = 10**9
 
 
@@ -198,7 +198,7 @@ def compare(ours, theirs):
     by_reason = defaultdict(list)
     for name in sorted(theirs.keys() - ours.keys()):
         entry = find(name)
-        if entry is None or (name in entry.metric.exported_names and name not in ONLY_IN_A_CLUSTER):
+        if entry is None or (name in entry.metric.exported_names and name not in LATER):
             wrong.append(f"{name} is missing")
         else:
             by_reason[entry.metric.absent.name if entry.metric.absent else "OTHER"].append(name)
