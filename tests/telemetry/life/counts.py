@@ -372,14 +372,16 @@ def by_followers(*names: str, script: tuple[str, ...] = ()) -> Count:
 
 
 def sum_of_rates(lived: Lived, record: StepRecord) -> Range | None:
-    """The calls of all endpoints, without those that a server made itself: its workers' and the script's."""
+    """At least the calls of the followers' workers; at most the calls of all endpoints, less those that workers began."""
     if not record.is_steady:
         return None
-    workers = ("dequeue_eval", "send_ack", "update_eval", "create_eval", "reblock_eval", "submit_plan")
-    total = sum(record.grew(name) for name in _RATES)
-    total -= sum(record.grew(f"nomad_nomad_worker_{name}_count") for name in workers)
-    own = sum(times for call, times in record.asked.items() if call.endswith(("@leader", "@follower")))
-    return total - own, total
+    calls = ("dequeue_eval", "send_ack", "update_eval", "create_eval", "reblock_eval", "submit_plan")
+    begun = {
+        server: sum(record.grew(f"nomad_nomad_worker_{name}_count", server) for name in calls)
+        for server in record.servers
+    }
+    forwarded = sum(count for server, count in begun.items() if server != record.leader)
+    return forwarded, sum(record.grew(name) for name in _RATES) - sum(begun.values())
 
 
 def sum_of_reads(lived: Lived, record: StepRecord) -> Range | None:

@@ -478,7 +478,7 @@ CHECKS: dict[Metric, Check] = {
         off=6.0,
     ),
     rpc.RPC_NODE_READ: _over_rpc("Node.GetNode"),
-    rpc.RPC_OPERATOR_READ: _over_rpc("Operator.ServerHealth", "Operator.RaftGetConfiguration"),
+    rpc.RPC_OPERATOR_READ: _over_rpc("Operator.ServerHealth", "Operator.RaftGetConfiguration", others=True),
     rpc.RPC_OPERATOR_WRITE: _over_rpc("Operator.AutopilotSetConfiguration"),
     # The log of the server that dialled says the same.
     rpc.RPC_RAFT_HANDOFF: logged("raft: connected node=", off=4.0),
