@@ -326,7 +326,7 @@ def test_a_record_is_judged_again(tmp_path, judged, code, line):
         (["--random", "1", "--fast"], "--fast cannot be combined with --random"),
         (["--random", "1", "kill-leader"], "FAULT cannot be combined with --random"),
         (["--minutes", "5"], "--minutes needs --random SEED"),
-        (["--judge", __file__], "give a record.json"),
+        (["--judge", __file__], "give the record.json"),
     ],
 )
 def test_options_that_would_be_ignored_are_refused(arguments, error):
