@@ -96,11 +96,15 @@ class Browser:
         theme = {"name": "prefers-color-scheme", "value": "dark" if is_dark else "light"}
         await self._send("Emulation.setEmulatedMedia", {"features": [theme]})
         # To the same address with a # there is no way but through another page.
-        for address in ("about:blank", url):
-            await self._send("Page.navigate", {"url": address})
-        is_drawn = f"location.href === {json.dumps(url)} && document.documentElement?.dataset.drawn"
+        await self._navigate("about:blank", "true")
+        await self._navigate(url, 'document.documentElement?.dataset.drawn === "yes"')
+
+    async def _navigate(self, url, condition):
+        """Go to *url*, and wait until the page is there and the JavaScript *condition* holds."""
+        await self._send("Page.navigate", {"url": url})
+        is_there = f"location.href === {json.dumps(url)} && {condition}"
         async with asyncio.timeout(LOAD_SECONDS):
-            while await self.value(is_drawn) != "yes":  # noqa: ASYNC110 - the page has no event for us
+            while not await self.value(is_there):  # noqa: ASYNC110 - the page has no event for us
                 await asyncio.sleep(0.1)
 
     async def show(self, html, *, width):
