@@ -118,7 +118,7 @@ def _listed_jobs(who: Principal, _: m.Request, answer: m.JobListResponse) -> m.J
 
 
 def _scaling(capability: str) -> Rule:
-    """Nomad shows a policy to whoever has the right in the request's namespace. Here the policy's namespace counts too."""
+    """Nomad checks the token only in the request's namespace. This agent also checks it in the policy's namespace."""
 
     def allows(may: Callable[[str, str], bool], namespace: str) -> bool:
         return may(namespace, capability) or (may(namespace, "list-jobs") and may(namespace, "read-job"))

@@ -71,7 +71,7 @@ class _Plan(msgspec.Struct, frozen=True):
 
     @property
     def tried(self) -> dict[str, PlacementFailure | None]:
-        """The groups that the scheduler tried to place, each with its failure if it had one."""
+        """The groups in the plan, each with its placement failure, if any."""
         updates = (self.Annotations and self.Annotations.DesiredTGUpdates) or {}
         placed = [group for group, each in updates.items() if each != _Updates()]
         return {**dict.fromkeys(placed), **(self.FailedTGAllocs or {})}
