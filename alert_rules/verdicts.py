@@ -49,11 +49,15 @@ def paged(series: str, alert: str) -> str:
     """Return the regions whose verdict opens the page *alert* or keeps it open, beside a rule on Nomad's metrics.
 
     Such rules are scraped often, so the page need not last as long as the verdict: it ends once the exporter sees a leader
-    and counts the failures tolerated. While no exporter knows, it ends when Nomad's metrics show a leader.
+    and counts the failures tolerated. While no exporter knows, it ends when Nomad's metrics show a leader. A verdict
+    that came with such a count in each recent scrape was only held, so it does not count again when its exporter dies.
     """
     return f"""
     (
-        {recent(series)} == 1
+        max by (cluster, region) (
+          last_over_time({series}[$window])
+          unless count_over_time(outrider_verdict_failures_tolerated[$window]) >= count_over_time({series}[$window])
+        ) == 1
       or
         (
           {recent(series, _PAGE_MEMORY)} == 1

@@ -267,7 +267,11 @@ groups:
     expr: |-
       group by (cluster, region) (
         (
-          max by (cluster, region) (last_over_time(outrider_verdict_quorum_lost{cluster="demo"}[22s])) == 1
+          max by (cluster, region) (
+            last_over_time(outrider_verdict_quorum_lost{cluster="demo"}[22s])
+            unless count_over_time(outrider_verdict_failures_tolerated{cluster="demo"}[22s])
+              >= count_over_time(outrider_verdict_quorum_lost{cluster="demo"}[22s])
+          ) == 1
           or (
             max by (cluster, region) (last_over_time(outrider_verdict_quorum_lost{cluster="demo"}[1d])) == 1
             and on (cluster, region) ALERTS{cluster="demo", alertname="NomadQuorumLost", alertstate="firing"}
@@ -367,7 +371,11 @@ groups:
     expr: |-
       group by (cluster, region) (
         (
-          max by (cluster, region) (last_over_time(outrider_verdict_no_leader{cluster="demo"}[22s])) == 1
+          max by (cluster, region) (
+            last_over_time(outrider_verdict_no_leader{cluster="demo"}[22s])
+            unless count_over_time(outrider_verdict_failures_tolerated{cluster="demo"}[22s])
+              >= count_over_time(outrider_verdict_no_leader{cluster="demo"}[22s])
+          ) == 1
           or (
             max by (cluster, region) (last_over_time(outrider_verdict_no_leader{cluster="demo"}[1d])) == 1
             and on (cluster, region) ALERTS{cluster="demo", alertname="NomadNoLeader", alertstate="firing"}

@@ -45,6 +45,19 @@ def _pages(alert: str, verdict: str, first: float) -> tuple[Case, ...]:
         ),
         Case(
             **page,
+            name="a verdict that only stayed for slow scrapes does not count again when its exporter dies",
+            series={
+                **NOT_NEW,
+                **{f'up{{role="server",instance="{name}"}}': flat(1, 400) for name in ("s1", "s2", "s3")},
+                _CONTACTS: "0+20x19 380x3 400+20x56",
+                verdict: "0x19 1x14 stale",
+                'outrider_verdict_failures_tolerated{instance="e"}': "1x19 stale _x3 1x10 stale",
+            },
+            fires=(fires(first),),
+            silent=(95.0, 190.0, 200.0, 240.0),
+        ),
+        Case(
+            **page,
             name="the last verdict of a dead exporter makes no page of a later failover",
             series={
                 **NOT_NEW,
