@@ -15,7 +15,7 @@ from dataclasses import MISSING, dataclass, fields
 from typing import Annotated, Any, ClassVar, get_type_hints
 
 from alert_rules.versions import AlertmanagerVersion as Version
-from telemetry.scrape.address import is_host_port, remedy
+from telemetry.shared.address import is_host_port, remedy
 
 _JIRA = "api.atlassian.com"
 

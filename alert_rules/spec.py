@@ -17,8 +17,8 @@ from alert_rules.rule_types import AlertRule, Part, RuleError
 from alert_rules.settings import Choice, RuleSettings, Severity, Times
 from alert_rules.views import CLUSTER, Also, On, View
 from telemetry.catalogue.metric import Unit
-from telemetry.nomad_version import OLDEST_NOMAD, is_older
 from telemetry.scrape.duration import format_duration
+from telemetry.shared.nomad_version import OLDEST_NOMAD, is_older
 
 _INDEX_SECONDS = 10.0
 """How often a real Nomad refreshes the gauges of its log's index."""

@@ -7,18 +7,18 @@ from pathlib import Path
 
 from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError
-from telemetry.nomad_api import ApiSettings
-from telemetry.prometheus_api import Credentials
-from telemetry.scrape.access import Access
-from telemetry.scrape.address import watcher
-from telemetry.scrape.description import ClusterDescription
-from telemetry.scrape.lookup import DnsLookup
-from telemetry.tokens import (
+from telemetry.apis.nomad_api import ApiSettings
+from telemetry.apis.prometheus_api import Credentials
+from telemetry.apis.tokens import (
     TokenError,
     read_token,
     shown_path,
     why_not_bare,
 )
+from telemetry.scrape.access import Access
+from telemetry.scrape.description import ClusterDescription
+from telemetry.scrape.lookup import DnsLookup
+from telemetry.shared.address import watcher
 
 
 def with_access(given: ApiSettings, access: Access, file: Path) -> ApiSettings:

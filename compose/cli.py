@@ -7,8 +7,8 @@ from importlib.metadata import version as distribution_version
 import click
 
 from agent.cli import COMMANDS, SHORTHANDS, SUMMARIES
-from agent.cli.process_list import hide_secrets
-from telemetry.whole_files import NotWritten
+from telemetry.cli.process_list import hide_secrets
+from telemetry.shared.whole_files import NotWritten
 
 _SUITE_COMMANDS: dict[str, tuple[str, str]] = {
     "alert": ("compose.commands.alert:alert_group", "List the alerts, or send a test notification."),
@@ -25,7 +25,7 @@ _SUITE_COMMANDS: dict[str, tuple[str, str]] = {
     "deploy": ("compose.commands.deploy:deploy_group", "Run the whole monitoring as one job on the cluster."),
     "discovery": ("compose.commands.discovery:discovery_group", "List the agents of running clusters for Prometheus."),
     "exporter": ("compose.commands.exporter:exporter_command", "Export what Nomad's own metrics lack."),
-    "metrics": ("telemetry.cli:metrics", "Look up what a metric means."),
+    "metrics": ("telemetry.cli.metrics_command:metrics", "Look up what a metric means."),
     "runbook": ("compose.commands.runbook:runbook_command", "Show what to do about an alert."),
     "serve": ("compose.commands.serve:serve_command", "Run the exporter, the discovery and the runbook pages."),
     "silence": ("compose.commands.silence:silence_group", "Silence alerts during maintenance."),

@@ -10,8 +10,8 @@ from typing import Any
 
 import requests
 
-from telemetry.answer_time import cause_of
-from telemetry.tokens import without_token
+from telemetry.apis.answer_time import cause_of
+from telemetry.apis.tokens import without_token
 
 CONNECT_SECONDS = 3.0
 ANSWER_SECONDS = 20.0

@@ -12,8 +12,8 @@ from alert_rules.runbooks import Subject, runbook_page
 from alert_rules.runbooks.pages import own_labels, runbook_names
 from compose.api_access import credentials_for
 from compose.settings.file import Settings
-from telemetry.prometheus_api import Credentials, Prometheus, PrometheusFailure
-from telemetry.scrape.address import watcher
+from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure
+from telemetry.shared.address import watcher
 
 ASK_SECONDS = 3.0
 """How long a page waits for Prometheus, which may be the thing that is broken."""

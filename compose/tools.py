@@ -17,7 +17,7 @@ import click
 
 from alert_rules.versions import OLDEST
 from compose.settings.scrape import OLDEST_PROMETHEUS
-from telemetry.whole_files import File, Way, write_files
+from telemetry.shared.whole_files import File, Way, write_files
 
 TOOLS_FOLDER = Path(".outrider/tools")
 """Where the packages are unpacked, relative to the folder the command is run in."""

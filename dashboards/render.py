@@ -30,7 +30,7 @@ from dashboards.review import REVIEW
 from dashboards.scheduler_heartbeats import SCHEDULER_HEARTBEATS
 from dashboards.shapes import legend, query, ref_id, shape
 from dashboards.telemetry_health import TELEMETRY_HEALTH
-from telemetry.whole_files import File, write_files
+from telemetry.shared.whole_files import File, write_files
 
 SCHEMA_VERSION = 39
 DASHBOARDS = (

@@ -8,7 +8,7 @@ Each package has one table, `FORMER_NAMES` in `former/__init__.py`. The names in
     "old:Class.member": "new:function"  a method or property that the class lost
     "old:function(a, b)": "new:other"   `function` lost these parameters, and `other` takes the calls in the former form
 
-A module of another package begins with two dots: "..telemetry.clock". The other entries follow a module that moves, so
+A module of another package begins with two dots: "..telemetry.shared.clock". The other entries follow a module that moves, so
 a move needs only its own entry. Code that only former names need is in the modules beside the table, and loads on
 first use.
 """

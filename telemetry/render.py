@@ -10,7 +10,7 @@ from pathlib import Path
 from telemetry.catalogue import CATALOGUE, MODULES, Absent, Metric, Presence, Role, metrics_of
 from telemetry.catalogue.cardinality import per
 from telemetry.catalogue.deviations import DEVIATIONS
-from telemetry.nomad_version import OLDEST_NOMAD
+from telemetry.shared.nomad_version import OLDEST_NOMAD
 
 DOCUMENT = Path(__file__).parent / "METRICS.md"
 

@@ -7,8 +7,8 @@ Source: the telemetry block of Nomad's agent configuration; the defaults are Nom
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from telemetry.sinks.address import UNIX, split_address
-from telemetry.windows import Frame
+from telemetry.shared.sink_address import UNIX, split_address
+from telemetry.shared.windows import Frame
 
 # Nomad's: a collection each second; the in-memory sink keeps intervals of 10 s for a minute.
 DEFAULT_COLLECTION_INTERVAL_SECONDS = 1.0

@@ -8,7 +8,7 @@ from pathlib import Path
 import hypothesis
 import pytest
 
-from agent.client.mounts import unmount_below
+from agent.shared.mounts import unmount_below
 from compose.tools import TOOLS_FOLDER
 from tests.figures import FIGURES
 from tests.workers import BACKGROUND_NICENESS, BACKGROUND_TIMEOUT_SECONDS, Scheduler, is_background

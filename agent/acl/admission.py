@@ -26,7 +26,7 @@ from agent.model.acl import (
 )
 from agent.model.ids import random_id
 from agent.model.kinds import pack
-from agent.model.times import rfc3339_nanoseconds
+from agent.shared.times import rfc3339_nanoseconds
 from agent.state.store import State
 
 RECORD_BYTES_MAX = 128 * 1024

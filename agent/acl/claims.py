@@ -13,8 +13,8 @@ from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
 from agent.config.units import parse_duration_nanoseconds
 from agent.errors import RequestRefused
-from agent.http.filters import Keeps, keeps
 from agent.model.acl import CLIENT, MANAGEMENT, AuthConfig, AuthMethod, BindingRule, Link, Policy, Role, Token
+from agent.shared.filters import Keeps, keeps
 from agent.state.store import State
 
 NAME_FORMAT = "${auth_method_type}-${auth_method_name}"

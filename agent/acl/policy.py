@@ -6,10 +6,10 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from agent.config import hcl_ast as ast
-from agent.config.hcl_ast import HclError
-from agent.config.hcl_parser import Dialect, body_of_object, parse, parse_json_object
 from agent.config.reader import nearest, plain
+from agent.hcl import ast
+from agent.hcl.ast import HclError
+from agent.hcl.parser import Dialect, body_of_object, parse, parse_json_object
 from agent.model.records import scoped
 
 RULES_BYTES_MAX = 64 * 1024

@@ -13,8 +13,8 @@ from agent.acl.rights import Rights
 from agent.errors import NotFound, PermissionDenied
 from agent.model.acl import ANONYMOUS, MANAGEMENT, Policy, Role, ServerSecret, Token, Workload
 from agent.model.records import scoped
-from agent.model.times import unix_nanoseconds
 from agent.rpc.caller import NODE_MARK
+from agent.shared.times import unix_nanoseconds
 from agent.state.store import State, Table
 
 REMEMBERED_MAX = 10_000

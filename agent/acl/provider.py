@@ -14,7 +14,7 @@ from yarl import URL
 
 from agent.acl import claims
 from agent.model.acl import AuthConfig
-from telemetry.clock import Clock
+from telemetry.shared.clock import Clock
 
 ASK_SECONDS = 3.0
 ANSWER_BYTES_MAX = 1 << 20

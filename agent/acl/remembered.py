@@ -7,7 +7,7 @@ from agent.errors import PermissionDenied, RetryElsewhere, RetryLater
 from agent.rpc.acl import WHO_AM_I, WhoResponse
 from agent.rpc.caller import Caller
 from agent.rpc.methods import Request
-from telemetry.clock import Clock
+from telemetry.shared.clock import Clock
 
 TOKENS_MAX = 1024
 CALL_SECONDS = 6.0

@@ -7,7 +7,7 @@ else the pattern with the most characters other than `*`.
 from collections.abc import Iterable
 
 from agent.acl.policy import DENY, read_policy
-from agent.patterns import wildcard_matches
+from agent.shared.patterns import wildcard_matches
 
 ANYTHING = ""
 """In place of a capability: whether there is any."""

@@ -8,12 +8,12 @@ from urllib.parse import quote
 
 import click
 
-from agent.cli.dashes import DashedGroup
 from agent.cli.formats import boolean
 from agent.cli.session import AS_JSON, World, show, told, uses_api
 from agent.cli.tables import columns, key_values
-from telemetry.nomad_api import NomadApi
-from telemetry.terminal import say
+from telemetry.apis.nomad_api import NomadApi
+from telemetry.cli.dashes import DashedGroup
+from telemetry.shared.terminal import say
 
 
 @dataclass(frozen=True, slots=True)

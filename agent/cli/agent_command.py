@@ -8,9 +8,9 @@ from pathlib import Path
 
 import click
 
-from agent.cli.dashes import DashedCommand
 from agent.errors import ConfigError
-from telemetry.terminal import say_lines
+from telemetry.cli.dashes import DashedCommand
+from telemetry.shared.terminal import say_lines
 
 
 @click.command("agent", cls=DashedCommand)
@@ -61,7 +61,7 @@ def agent(configs: tuple[str, ...], meta: tuple[str, ...], **given: object) -> N
     # Modules stay until the process ends, so a garbage collection would only slow their import.
     gc.disable()
     from agent.config.load import AgentFlags, LoadedConfig, load  # noqa: PLC0415 - `outrider --help` needs none of it
-    from agent.process import run  # noqa: PLC0415
+    from agent.process.process import run  # noqa: PLC0415
 
     gc.freeze()
     gc.enable()

@@ -2,10 +2,10 @@
 
 import click
 
-from agent.cli.dashes import DashedCommand
 from agent.cli.session import World, show_json, told, uses_api
-from telemetry.nomad_api import NomadApi
-from telemetry.terminal import say
+from telemetry.apis.nomad_api import NomadApi
+from telemetry.cli.dashes import DashedCommand
+from telemetry.shared.terminal import say
 
 
 @click.command("agent-info", cls=DashedCommand)

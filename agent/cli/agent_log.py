@@ -5,11 +5,11 @@ import json
 
 import click
 
-from agent.cli.dashes import DashedCommand
 from agent.cli.node_choice import found
 from agent.cli.session import World, told, uses_api
-from telemetry.nomad_api import NomadApi
-from telemetry.terminal import say_lines
+from telemetry.apis.nomad_api import NomadApi
+from telemetry.cli.dashes import DashedCommand
+from telemetry.shared.terminal import say_lines
 
 
 @click.command(cls=DashedCommand)

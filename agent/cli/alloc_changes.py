@@ -6,11 +6,11 @@ import sys
 import click
 
 from agent.cli.alloc_files import alloc_of_job, find_alloc, task_of
-from agent.cli.dashes import DashedCommand
 from agent.cli.monitor import Monitor
 from agent.cli.session import World, fail, told, uses_api
-from telemetry.nomad_api import NomadApi
-from telemetry.terminal import say
+from telemetry.apis.nomad_api import NomadApi
+from telemetry.cli.dashes import DashedCommand
+from telemetry.shared.terminal import say
 
 
 @click.command(cls=DashedCommand)

@@ -7,13 +7,13 @@ import click
 
 from agent.cli.alloc_changes import execute, restart, signal_tasks, stop
 from agent.cli.alloc_files import find_alloc, fs, logs
-from agent.cli.dashes import DashedGroup
 from agent.cli.formats import MIB, ago, mebibytes, short, stamp, wall_time
 from agent.cli.job_status import allocs_table
 from agent.cli.session import World, even_prefix, one_of, show_json, told, uses_api
 from agent.cli.tables import columns, key_values
-from telemetry.nomad_api import ApiFailure, NomadApi
-from telemetry.terminal import printable, say_lines
+from telemetry.apis.nomad_api import ApiFailure, NomadApi
+from telemetry.cli.dashes import DashedGroup
+from telemetry.shared.terminal import printable, say_lines
 
 
 @click.group(cls=DashedGroup)

@@ -17,7 +17,7 @@ from typing import Any
 import aiohttp
 import click
 
-from telemetry.nomad_api import ApiSettings, ApiUnreachable
+from telemetry.apis.nomad_api import ApiSettings, ApiUnreachable
 
 
 def run(settings: ApiSettings, path: str, params: dict[str, str], *, terminal: bool) -> int:

@@ -9,13 +9,13 @@ from typing import Any, BinaryIO
 
 import click
 
-from agent.cli.dashes import DashedCommand
 from agent.cli.formats import short, stamp
 from agent.cli.job_status import allocs_table, find_job
 from agent.cli.session import World, even_prefix, fail, job_path, one_of, told, uses_api
 from agent.cli.tables import columns
-from telemetry.nomad_api import ApiFailure, NomadApi
-from telemetry.terminal import printable, say_lines
+from telemetry.apis.nomad_api import ApiFailure, NomadApi
+from telemetry.cli.dashes import DashedCommand
+from telemetry.shared.terminal import printable, say_lines
 
 TAIL_LINES = 10
 LINE_BYTES = 120

@@ -4,11 +4,11 @@ from typing import Any
 
 import click
 
-from agent.cli.dashes import DashedCommand
 from agent.cli.formats import boolean
 from agent.cli.session import World, fail, show_json, told, uses_api
-from telemetry.nomad_api import NomadApi
-from telemetry.terminal import say
+from telemetry.apis.nomad_api import NomadApi
+from telemetry.cli.dashes import DashedCommand
+from telemetry.shared.terminal import say
 
 _PATH = "/v1/operator/autopilot/configuration"
 

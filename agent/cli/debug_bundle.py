@@ -13,14 +13,14 @@ from typing import Any, BinaryIO
 
 import click
 
-from agent.cli.dashes import DashedCommand
 from agent.cli.formats import NANOSECONDS, wall_time
 from agent.cli.session import World, fail, told, uses_api
 from agent.config.units import parse_duration
-from agent.redaction import HIDDEN, without_credentials
-from telemetry.nomad_api import ApiFailure, NomadApi
-from telemetry.terminal import say
-from telemetry.whole_files import File, Way, write_files
+from agent.shared.redaction import HIDDEN, without_credentials
+from telemetry.apis.nomad_api import ApiFailure, NomadApi
+from telemetry.cli.dashes import DashedCommand
+from telemetry.shared.terminal import say
+from telemetry.shared.whole_files import File, Way, write_files
 
 _ONCE = (
     "agent/self",

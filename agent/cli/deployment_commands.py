@@ -5,14 +5,14 @@ from typing import Any
 
 import click
 
-from agent.cli.dashes import DashedCommand, DashedGroup
 from agent.cli.formats import short
 from agent.cli.job_status import Json, deployed_table, find_job
 from agent.cli.monitor import Monitor
 from agent.cli.session import AS_JSON, DETACH, World, even_prefix, fail, job_path, one_of, show, told, uses_api
 from agent.cli.tables import columns, key_values
-from telemetry.nomad_api import NomadApi
-from telemetry.terminal import say
+from telemetry.apis.nomad_api import NomadApi
+from telemetry.cli.dashes import DashedCommand, DashedGroup
+from telemetry.shared.terminal import say
 
 _HEADINGS = ("ID", "Job ID", "Job Version", "Status", "Description")
 _WANTED = click.argument("wanted", metavar="DEPLOYMENT")

@@ -5,13 +5,13 @@ from typing import Any
 
 import click
 
-from agent.cli.dashes import DashedGroup
 from agent.cli.formats import ago, boolean, short
 from agent.cli.placements import placement_reasons
 from agent.cli.session import World, even_prefix, one_of, show_json, told, uses_api
 from agent.cli.tables import columns, key_values
-from telemetry.nomad_api import NomadApi
-from telemetry.terminal import say, say_lines
+from telemetry.apis.nomad_api import NomadApi
+from telemetry.cli.dashes import DashedGroup
+from telemetry.shared.terminal import say, say_lines
 
 
 @click.group("eval", cls=DashedGroup)

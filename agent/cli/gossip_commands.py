@@ -5,11 +5,11 @@ import os
 
 import click
 
-from agent.cli.dashes import DashedGroup
 from agent.cli.session import World, told, uses_api
 from agent.cli.tables import columns
-from telemetry.nomad_api import NomadApi
-from telemetry.terminal import say, say_lines
+from telemetry.apis.nomad_api import NomadApi
+from telemetry.cli.dashes import DashedGroup
+from telemetry.shared.terminal import say, say_lines
 
 KEY_BYTES = 32
 

@@ -4,15 +4,15 @@ from typing import Any
 
 import click
 
-from agent.cli.dashes import DashedCommand
 from agent.cli.formats import boolean, wall_time
 from agent.cli.job_plan import diff_lines
 from agent.cli.job_status import find_job
 from agent.cli.monitor import Monitor
 from agent.cli.session import World, fail, job_path, show_json, told, uses_api
 from agent.cli.tables import key_values
-from telemetry.nomad_api import NomadApi
-from telemetry.terminal import printable, say_lines
+from telemetry.apis.nomad_api import NomadApi
+from telemetry.cli.dashes import DashedCommand
+from telemetry.shared.terminal import printable, say_lines
 
 
 @click.command(cls=DashedCommand)

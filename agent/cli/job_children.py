@@ -5,12 +5,12 @@ from typing import IO
 
 import click
 
-from agent.cli.dashes import DashedCommand, DashedGroup
 from agent.cli.job_status import find_job
 from agent.cli.monitor import Monitor
 from agent.cli.session import DETACH, World, job_path, pairs, told, uses_api
-from telemetry.nomad_api import NomadApi
-from telemetry.terminal import say
+from telemetry.apis.nomad_api import NomadApi
+from telemetry.cli.dashes import DashedCommand, DashedGroup
+from telemetry.shared.terminal import say
 
 
 @click.command(cls=DashedCommand)

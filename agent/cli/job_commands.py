@@ -8,7 +8,6 @@ from typing import Any
 import click
 
 from agent.cli import deployment_commands, job_changes, job_children, job_file
-from agent.cli.dashes import DashedGroup
 from agent.cli.formats import NANOSECONDS, ago, unix_seconds
 from agent.cli.job_file import JOB_BYTES_MAX, names_job_file, read_submission
 from agent.cli.job_plan import plan
@@ -16,8 +15,9 @@ from agent.cli.job_status import find_job, status
 from agent.cli.monitor import Monitor
 from agent.cli.session import World, fail, job_path, show_json, told, uses_api
 from agent.model.base import nomad_name
-from telemetry.nomad_api import ApiError, ApiFailure, NomadApi
-from telemetry.terminal import printable, say, say_lines
+from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
+from telemetry.cli.dashes import DashedGroup
+from telemetry.shared.terminal import printable, say, say_lines
 
 
 @click.group(cls=DashedGroup)

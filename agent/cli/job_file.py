@@ -7,12 +7,12 @@ from typing import Any
 
 import click
 
-from agent.cli.dashes import DashedCommand
 from agent.cli.session import World, fail, told, uses_api
 from agent.errors import ConfigError
-from telemetry.nomad_api import NomadApi
-from telemetry.terminal import say, say_lines
-from telemetry.whole_files import File, NotWritten, Way, write_files
+from telemetry.apis.nomad_api import NomadApi
+from telemetry.cli.dashes import DashedCommand
+from telemetry.shared.terminal import say, say_lines
+from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 
 JOB_BYTES_MAX = 4 * 1024 * 1024
 """As much as an agent accepts."""
@@ -80,9 +80,9 @@ def read_submission(
 ) -> tuple[dict[str, Any], dict[str, Any]]:
     """As `read_job`, and also return the texts that the servers keep for `job inspect -hcl`."""
     # Late, because every other command does without the parser.
-    from agent.config.hcl_files import FILE_FUNCTIONS  # noqa: PLC0415
-    from agent.config.jobspec import parse_job  # noqa: PLC0415
-    from agent.config.jobspec_variables import Machine, values_in  # noqa: PLC0415
+    from agent.hcl.files import FILE_FUNCTIONS  # noqa: PLC0415
+    from agent.jobspec.parser import parse_job  # noqa: PLC0415
+    from agent.jobspec.variables import Machine, values_in  # noqa: PLC0415
 
     name = "standard input" if file == "-" else file
     given: dict[str, str] = {}

@@ -9,12 +9,12 @@ from typing import Any
 
 import click
 
-from agent.cli.dashes import DashedCommand
 from agent.cli.job_file import names_job_file, read_job
 from agent.cli.placements import placement_reasons
 from agent.cli.session import World, fail, job_path, uses_api
-from telemetry.nomad_api import ApiFailure, NomadApi
-from telemetry.terminal import say, say_lines
+from telemetry.apis.nomad_api import ApiFailure, NomadApi
+from telemetry.cli.dashes import DashedCommand
+from telemetry.shared.terminal import say, say_lines
 
 Json = Mapping[str, Any]
 

@@ -5,13 +5,13 @@ from typing import Any
 
 import click
 
-from agent.cli.dashes import DashedCommand
 from agent.cli.formats import NANOSECONDS, ago, boolean, job_status, job_type, short, stamp, unix_seconds, wall_time
 from agent.cli.placements import placement_reasons
 from agent.cli.session import World, fail, job_path, show_json, told, uses_api
 from agent.cli.tables import NONE, columns, key_values
-from telemetry.nomad_api import ApiError, NomadApi
-from telemetry.terminal import printable, say_lines
+from telemetry.apis.nomad_api import ApiError, NomadApi
+from telemetry.cli.dashes import DashedCommand
+from telemetry.shared.terminal import printable, say_lines
 
 Json = Mapping[str, Any]
 

@@ -9,8 +9,8 @@ from typing import Any
 from agent.cli.formats import NANOSECONDS, short, wall_time
 from agent.cli.placements import placement_reasons
 from agent.cli.session import World, job_path, told
-from telemetry.nomad_api import NomadApi
-from telemetry.terminal import say
+from telemetry.apis.nomad_api import NomadApi
+from telemetry.shared.terminal import say
 
 POLL_SECONDS = 0.25
 """Between two looks; a placement on an idle cluster takes less."""

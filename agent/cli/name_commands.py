@@ -7,18 +7,18 @@ from urllib.parse import quote
 import click
 
 from agent.cli import node_choice
-from agent.cli.dashes import DashedGroup
 from agent.cli.formats import short
 from agent.cli.session import AS_JSON, World, fail, show, text_of, told, uses_api
 from agent.cli.tables import columns, key_values
-from agent.config.hcl_ast import Block, Body, HclError
-from agent.config.hcl_parser import Dialect, parse
 from agent.config.reader import convert, plain
 from agent.config.schema_keys import Kind
+from agent.hcl.ast import Block, Body, HclError
+from agent.hcl.parser import Dialect, parse
 from agent.model.base import nomad_name
-from telemetry.nomad_api import NomadApi
-from telemetry.scrape.address import join_host_port
-from telemetry.terminal import say
+from telemetry.apis.nomad_api import NomadApi
+from telemetry.cli.dashes import DashedGroup
+from telemetry.shared.address import join_host_port
+from telemetry.shared.terminal import say
 
 _KEYS = {
     "name", "description", "quota", "meta", "capabilities", "node_identity_ttl", "enabled_task_drivers",

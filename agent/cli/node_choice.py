@@ -6,7 +6,7 @@ from typing import Any
 from agent.cli.formats import boolean, short
 from agent.cli.session import even_prefix, fail, one_of, told
 from agent.cli.tables import columns
-from telemetry.nomad_api import NomadApi
+from telemetry.apis.nomad_api import NomadApi
 
 
 def chosen(api: NomadApi, node_id: str | None, *, itself: bool, help_line: str) -> str:

@@ -7,7 +7,6 @@ from typing import Any
 import click
 
 from agent.cli.autopilot_commands import get_config, set_config
-from agent.cli.dashes import DashedGroup
 from agent.cli.debug_bundle import debug
 from agent.cli.formats import boolean, stamp
 from agent.cli.gossip_commands import gossip
@@ -16,8 +15,9 @@ from agent.cli.scheduler_commands import scheduler
 from agent.cli.session import World, fail, show_json, told, uses_api
 from agent.cli.snapshot_commands import snapshot
 from agent.cli.tables import columns
-from telemetry.nomad_api import NomadApi
-from telemetry.terminal import say, say_lines
+from telemetry.apis.nomad_api import NomadApi
+from telemetry.cli.dashes import DashedGroup
+from telemetry.shared.terminal import say, say_lines
 
 
 @click.group(cls=DashedGroup)

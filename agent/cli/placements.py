@@ -6,7 +6,7 @@ Source: Nomad, command/monitor.go (formatAllocMetrics).
 from collections.abc import Mapping
 from typing import Any
 
-from telemetry.terminal import printable
+from telemetry.shared.terminal import printable
 
 
 def placement_reasons(metric: Mapping[str, Any], prefix: str = "  ") -> list[str]:

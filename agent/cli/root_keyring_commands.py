@@ -5,12 +5,12 @@ from urllib.parse import quote
 
 import click
 
-from agent.cli.dashes import DashedGroup
 from agent.cli.formats import wall_time
 from agent.cli.session import World, told, uses_api
 from agent.cli.tables import columns
-from telemetry.nomad_api import NomadApi
-from telemetry.terminal import say, say_lines
+from telemetry.apis.nomad_api import NomadApi
+from telemetry.cli.dashes import DashedGroup
+from telemetry.shared.terminal import say, say_lines
 
 
 @click.group(cls=DashedGroup)

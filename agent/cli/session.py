@@ -11,9 +11,9 @@ from urllib.parse import quote
 
 import click
 
-from telemetry.clock import Clock, SystemClock
-from telemetry.nomad_api import ApiFailure, NomadApi, from_options
-from telemetry.terminal import say_lines
+from telemetry.apis.nomad_api import ApiFailure, NomadApi, from_options
+from telemetry.shared.clock import Clock, SystemClock
+from telemetry.shared.terminal import say_lines
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,12 +7,12 @@ from pathlib import Path
 
 import click
 
-from agent.cli.dashes import DashedGroup
 from agent.cli.session import World, fail, told, uses_api
 from agent.cli.tables import columns
-from telemetry.nomad_api import NomadApi
-from telemetry.terminal import say, say_lines
-from telemetry.whole_files import File, NotWritten, Way, write_files
+from telemetry.apis.nomad_api import NomadApi
+from telemetry.cli.dashes import DashedGroup
+from telemetry.shared.terminal import say, say_lines
+from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 
 
 @click.group(cls=DashedGroup)

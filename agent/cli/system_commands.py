@@ -2,9 +2,9 @@
 
 import click
 
-from agent.cli.dashes import DashedGroup
 from agent.cli.session import World, told, uses_api
-from telemetry.nomad_api import NomadApi
+from telemetry.apis.nomad_api import NomadApi
+from telemetry.cli.dashes import DashedGroup
 
 
 @click.group(cls=DashedGroup)

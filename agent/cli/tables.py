@@ -5,7 +5,7 @@ Source: github.com/ryanuber/columnize as Nomad configures it: columns two spaces
 
 from collections.abc import Iterable, Sequence
 
-from telemetry.terminal import printable
+from telemetry.shared.terminal import printable
 
 NONE = "<none>"
 

@@ -9,7 +9,6 @@ from typing import Any
 
 import click
 
-from agent.cli.dashes import DashedGroup
 from agent.cli.session import fail
 from agent.tls.identity import TlsRole
 from agent.tls.issue import (
@@ -21,9 +20,10 @@ from agent.tls.issue import (
     issue_certificate,
     outlives,
 )
-from telemetry.clock import SystemClock
-from telemetry.terminal import say, say_lines
-from telemetry.whole_files import File, NotWritten, Way, write_files
+from telemetry.cli.dashes import DashedGroup
+from telemetry.shared.clock import SystemClock
+from telemetry.shared.terminal import say, say_lines
+from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 
 DOMAIN = "nomad"
 CA_DAYS = 1825

@@ -4,8 +4,8 @@ from importlib.metadata import version as installed_version
 
 import click
 
-from agent.cli.dashes import DashedCommand
-from telemetry.terminal import say
+from telemetry.cli.dashes import DashedCommand
+from telemetry.shared.terminal import say
 
 
 @click.command(cls=DashedCommand)

@@ -13,8 +13,8 @@ from dataclasses import dataclass
 from enum import Enum
 from pathlib import Path
 
-from agent.client import mounts
 from agent.model.base import AllocID
+from agent.shared import mounts
 
 SHARED = ("data", "logs", "tmp")
 SHARED_DIR = "alloc"

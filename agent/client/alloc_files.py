@@ -16,10 +16,10 @@ from typing import Any
 
 from agent.client.alloc_dir import SHARED_DIR, AllocDir
 from agent.errors import RequestRefused
-from agent.model.times import rfc3339_nanoseconds
+from agent.shared.times import rfc3339_nanoseconds
 from telemetry.catalogue import client as catalogue
-from telemetry.clock import Clock
-from telemetry.recorder import Recorder, timed
+from telemetry.metrics.recorder import Recorder, timed
+from telemetry.shared.clock import Clock
 
 PART_BYTES = 64 * 1024
 ENTRIES_MAX = 100_000

@@ -11,7 +11,7 @@ from typing import Any
 from agent.client.drivers.base import Driver, TaskHandle, TaskUsage
 from agent.client.telemetry import Disk, core_mhz, core_shares, disk_at, host_sample, task_shares
 from agent.model.node import Node
-from telemetry.clock import Clock
+from telemetry.shared.clock import Clock
 
 MOMENT_SECONDS = 0.25
 """Time over which CPU use is measured; the kernel counts in hundredths of a second."""

@@ -18,11 +18,11 @@ from weakref import WeakValueDictionary
 import msgspec
 
 from agent.client import getter
-from agent.client.mounts import remove_tree
 from agent.client.task_files import TaskFiles
 from agent.config.schema import ArtifactLimits
 from agent.model.blocks import Artifact
-from agent.redaction import public_url
+from agent.shared.mounts import remove_tree
+from agent.shared.redaction import public_url
 
 DOWNLOADS_PER_CPU = 8
 """At nice 10, these together get no more of a CPU than the agent does."""

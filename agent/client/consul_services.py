@@ -13,7 +13,7 @@ from agent.consul.registrar import CheckState, Registrar, Registration
 from agent.errors import OutriderError
 from agent.model.blocks import Check
 from agent.model.job import SECOND_NS
-from telemetry.scrape.address import join_host_port
+from telemetry.shared.address import join_host_port
 
 _TTL_MARGIN_NS = 31 * SECOND_NS
 """How long the result of a script stays valid beyond its interval, as in Nomad: the agent may be restarting."""

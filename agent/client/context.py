@@ -19,10 +19,10 @@ from agent.consul.registrar import Registrar
 from agent.model.alloc import Allocation
 from agent.model.node import Node
 from agent.rpc.caller import Caller
-from agent.tasks import Tasks
+from agent.shared.tasks import Tasks
 from agent.vault.api import VaultApi
-from telemetry.clock import Clock
-from telemetry.recorder import NullRecorder, Recorder
+from telemetry.metrics.recorder import NullRecorder, Recorder
+from telemetry.shared.clock import Clock
 
 
 @dataclass(frozen=True, slots=True)

@@ -13,7 +13,7 @@ from agent.model.alloc import Allocation
 from agent.model.blocks import Parameterized, ports_seen_by, read
 from agent.model.job import Task
 from agent.model.node import Node
-from telemetry.scrape.address import join_host_port
+from telemetry.shared.address import join_host_port
 
 REFERENCES_MAX, FILLED_MAX = 10_000, 8 * 1024 * 1024
 """References that are filled in at once, on the event loop, and the characters that they may add."""

@@ -26,7 +26,7 @@ from agent.client.task_files import TaskFiles
 from agent.client.unpacking import COUNT_LIMIT, Disk, Placing, within
 from agent.config.schema import ArtifactLimits
 from agent.model.blocks import Artifact
-from agent.redaction import without_credentials, without_words
+from agent.shared.redaction import without_credentials, without_words
 
 _OPTIONS = ("checksum", "archive", "filename")
 _GIT_OPTIONS = ("ref", "depth", "sshkey")

@@ -4,9 +4,9 @@ import uuid
 from dataclasses import dataclass
 from pathlib import Path
 
-from agent.client.files import write_atomically
 from agent.errors import ConfigError
 from agent.model.base import NodeID
+from agent.shared.files import write_atomically
 
 
 @dataclass(frozen=True, slots=True)

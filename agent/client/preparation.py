@@ -17,7 +17,6 @@ from agent.client.drivers.docker import Docker
 from agent.client.drivers.exec import Exec
 from agent.client.drivers.mock import MockDriver
 from agent.client.environment import TaskPaths, Words, task_env
-from agent.client.mounts import is_sandboxed, shares_mounts, unmount
 from agent.client.task_files import TaskFiles
 from agent.client.task_identities import TaskIdentities
 from agent.client.task_vault import TaskVault, TokenFile
@@ -28,6 +27,7 @@ from agent.model.alloc import Allocation
 from agent.model.job import LogConfig, Resources, Task, TaskGroup
 from agent.rpc.acl import SIGN_IDENTITY, SignRequest
 from agent.rpc.caller import WithToken, node_token
+from agent.shared.mounts import is_sandboxed, shares_mounts, unmount
 from agent.vault.secrets import Session
 
 SECRETS_MB = 16

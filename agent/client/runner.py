@@ -47,10 +47,10 @@ from agent.model.alloc import Allocation, AllocDeploymentStatus, ClientStatus, T
 from agent.model.blocks import Check, Update, identities_of, read
 from agent.model.health import verdict
 from agent.model.job import SECOND_NS, LogConfig, Task, TaskGroup
-from agent.model.times import unix_nanoseconds
 from agent.scheduler.ports import held_by
+from agent.shared.times import unix_nanoseconds
 from telemetry.catalogue import client as catalogue
-from telemetry.recorder import timed
+from telemetry.metrics.recorder import timed
 
 HEALTH_LOOK_SECONDS = 0.25
 

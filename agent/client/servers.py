@@ -10,7 +10,7 @@ from typing import Protocol, TypeVar
 from agent.client.settings import DEFAULT_RPC_PORT
 from agent.errors import NotLeader, OutriderError, RetryElsewhere, UnknownOutcome, Unreachable
 from agent.rpc.methods import Method, Request, Response
-from telemetry.clock import Clock
+from telemetry.shared.clock import Clock
 
 Q = TypeVar("Q", bound=Request)
 R = TypeVar("R", bound=Response)

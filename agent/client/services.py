@@ -16,9 +16,9 @@ from agent.model import blocks
 from agent.model.alloc import Allocation, PortMapping
 from agent.model.job import SECOND_NS, TaskGroup
 from agent.model.records import ServiceRegistration
-from agent.tasks import Tasks
-from telemetry.clock import Clock
-from telemetry.scrape.address import join_host_port
+from agent.shared.tasks import Tasks
+from telemetry.shared.address import join_host_port
+from telemetry.shared.clock import Clock
 
 OUTPUT_BYTES_MAX = 3 * 1024
 

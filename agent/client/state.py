@@ -10,10 +10,10 @@ from pathlib import Path
 
 import msgspec
 
-from agent.client.files import write_atomically
 from agent.client.task_runner import TaskLife
 from agent.model.alloc import Allocation
 from agent.model.base import AllocID
+from agent.shared.files import write_atomically
 
 VERSION = 1
 

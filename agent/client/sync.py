@@ -16,7 +16,7 @@ from agent.errors import NotFound, OutriderError
 from agent.model.node import Eligibility, Node, NodeStatus
 from agent.rpc import methods as m
 from agent.rpc.caller import Caller
-from telemetry.clock import Clock
+from telemetry.shared.clock import Clock
 
 CALL_SECONDS = 5.0
 """Deadline of a heartbeat: less than half of the shortest time to live, 10 s, so that a lost call can be repeated."""

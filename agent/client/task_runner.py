@@ -23,7 +23,7 @@ from agent.client.restarts import Decision, Outcome, RestartTracker, decide
 from agent.config.units import format_duration
 from agent.model.alloc import TASK_EVENTS_MAX, TaskEvent, TaskState, TaskStateInfo
 from agent.model.job import RestartPolicy
-from agent.model.times import rfc3339
+from agent.shared.times import rfc3339
 
 NS = 1_000_000_000
 

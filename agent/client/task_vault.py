@@ -8,15 +8,15 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from pathlib import Path
 
-from agent.client.files import write_atomically
 from agent.client.task_files import TaskFiles
 from agent.client.task_runner import Event, Kill, Note, Notify, Restart
 from agent.errors import OutriderError
 from agent.model.blocks import Vault
+from agent.shared.files import write_atomically
 from agent.vault.api import Access, Auth, VaultError, pauses
 from agent.vault.secrets import Session, is_running_out
 from telemetry.catalogue import vault as catalogue
-from telemetry.recorder import Recorder
+from telemetry.metrics.recorder import Recorder
 
 TOKEN_FILE = "secrets/vault_token"  # noqa: S105 - a path
 _TOKEN = re.compile(r"[!-~]{1,8192}")

@@ -19,8 +19,8 @@ from agent.model.alloc import Allocation, ClientStatus, TaskState
 from agent.model.base import AllocID
 from agent.model.node import Node
 from telemetry.catalogue import client as catalogue
-from telemetry.clock import Clock
-from telemetry.recorder import Recorder
+from telemetry.metrics.recorder import Recorder
+from telemetry.shared.clock import Clock
 
 MB = 1 << 20
 _MOUNT_OF_DEVICE = re.compile(r"^(?:\S+ ){4}(?P<path>\S+) .* - \S+ (?P<device>/\S+)", re.MULTILINE)

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import msgspec
 
-from agent.client.mounts import remove_tree
 from agent.client.settings import ClientSettings
 from agent.model.records import HostVolume, VolumeState
 from agent.rpc import records as r
 from agent.rpc.caller import Caller
+from agent.shared.mounts import remove_tree
 
 CALL_SECONDS = 5.0
 

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 
 from agent.config.schema import AgentConfig, Ports
 from agent.config.sockaddr import Interface, fill
-from telemetry.scrape.address import join_host_port
+from telemetry.shared.address import join_host_port
 
 
 @dataclass(frozen=True, slots=True)

@@ -20,7 +20,6 @@ from agent.config.addresses import (
     srv_name,
 )
 from agent.config.gossip_keys import LABEL_BYTES_MAX, BadKey, parse_key
-from agent.config.hcl_ast import Position
 from agent.config.options import read_options
 from agent.config.reader import Problem, Setting, Value, show_value
 from agent.config.schema import (
@@ -60,8 +59,9 @@ from agent.config.schema_keys import BlockSpec, Key, Kind
 from agent.config.schema_server import AUTOPILOT, SERVER, SERVER_JOIN
 from agent.config.schema_telemetry import TELEMETRY
 from agent.config.schema_vault import DEFAULT_IDENTITY, VAULT
+from agent.hcl.ast import Position
 from agent.tls.settings import TlsSettings
-from telemetry.scrape.address import join_host_port
+from telemetry.shared.address import join_host_port
 from telemetry.stanza import TelemetryConfig
 
 _RAW_EXEC_PATH = "plugin.raw_exec.config.enabled"

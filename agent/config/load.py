@@ -15,8 +15,6 @@ from typing import TYPE_CHECKING
 
 from agent.config.addresses import Host, ServerAddress, client_servers, server_addresses
 from agent.config.build import build, without_effect
-from agent.config.hcl_ast import HclError, Position
-from agent.config.hcl_parser import Dialect, parse, parse_json_object
 from agent.config.reader import Problem, Reading, Setting, Value, convert, nearest, read_body
 from agent.config.schema import AgentConfig
 from agent.config.schema_agent import AGENT, LOG_LEVELS
@@ -24,8 +22,10 @@ from agent.config.schema_consul import CONSUL, ENVIRONMENT, TOKEN_FILE
 from agent.config.schema_keys import Key, Merge
 from agent.config.sockaddr import Interface
 from agent.errors import ConfigError
+from agent.hcl.ast import HclError, Position
+from agent.hcl.parser import Dialect, parse, parse_json_object
 from agent.tls.identity import TlsRole
-from telemetry.clock import SystemClock
+from telemetry.shared.clock import SystemClock
 
 if TYPE_CHECKING:
     from agent.tls.contexts import Tls

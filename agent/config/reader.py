@@ -9,11 +9,11 @@ import re
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from agent.config import hcl_ast as ast
-from agent.config.hcl_ast import HclError, Position
-from agent.config.hcl_parser import body_of_object
 from agent.config.schema_keys import BlockSpec, Key, Kind, Merge, State
 from agent.config.units import parse_duration
+from agent.hcl import ast
+from agent.hcl.ast import HclError, Position
+from agent.hcl.parser import body_of_object
 
 Value = str | bool | int | float | tuple[str, ...] | dict[str, str]
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any
 
-from agent.patterns import Matcher
+from agent.shared.patterns import Matcher
 
 _ACTION = re.compile(r"\s*\{\{-\s|\{\{")
 _TOKEN = re.compile(r'\s*(?:(?P<end>-\}\}\s*|\}\})|(?P<word>"(?:[^"\\]|\\.)*"|`[^`]*`|[-+]?\w+|\|))')

@@ -3,11 +3,11 @@
 import json
 from dataclasses import dataclass, field
 
-from agent.config import hcl_ast as ast
-from agent.config.hcl_ast import HclError, Position
-from agent.config.hcl_parser import Dialect, parse
 from agent.config.reader import convert, plain
 from agent.config.schema_keys import Kind
+from agent.hcl import ast
+from agent.hcl.ast import HclError, Position
+from agent.hcl.parser import Dialect, parse
 
 _KINDS = {"namespace": Kind.STRING, "path": Kind.STRING, "items": Kind.STRING_MAP, "modify_index": Kind.INT}
 _SET_BY_SERVERS = ("create_index", "create_time", "modify_time", "lock")

@@ -8,8 +8,8 @@ from collections.abc import Callable
 from agent.consensus import codec
 from agent.consensus.codec import AppendEntries, Message, decode_message
 from telemetry.catalogue import raft
-from telemetry.clock import Clock
-from telemetry.recorder import Recorder
+from telemetry.metrics.recorder import Recorder
+from telemetry.shared.clock import Clock
 
 _CALLS = {
     codec.InstallSnapshot: "InstallSnapshot",

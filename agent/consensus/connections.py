@@ -18,7 +18,7 @@ from agent.consensus.streams import TlsStream
 from agent.consensus.waker import Waker
 from agent.tls.contexts import TlsKeeper
 from agent.tls.reasons import reason_of
-from telemetry.clock import Clock
+from telemetry.shared.clock import Clock
 
 _HANDSHAKE_SECONDS = 2.0
 _OUTCOME_SECONDS = 1.0

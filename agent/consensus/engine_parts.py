@@ -12,8 +12,8 @@ from agent.consensus.codec import Hello, Message
 from agent.consensus.replicator import Peer
 from agent.errors import OutriderError
 from telemetry.catalogue.metric import Metric
-from telemetry.clock import Clock
-from telemetry.recorder import Recorder
+from telemetry.metrics.recorder import Recorder
+from telemetry.shared.clock import Clock
 
 Finish = Callable[[bytes | OutriderError], None]
 """Called once, in the Raft thread, with the result of a request or the reason why it failed."""

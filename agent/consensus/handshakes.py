@@ -18,7 +18,7 @@ from agent.consensus.streams import TlsStream
 from agent.consensus.waker import Waker
 from agent.tls.contexts import Tls, TlsKeeper
 from agent.tls.reasons import reason_of
-from telemetry.clock import Clock
+from telemetry.shared.clock import Clock
 
 _IDLE_SECONDS = 60.0
 

@@ -32,8 +32,8 @@ from agent.consensus.wal import FileLog
 from agent.errors import ConfigError, NotLeader, Overloaded, RequestRefused, UnknownOutcome
 from agent.tls.contexts import TlsKeeper
 from telemetry.catalogue import raft, rpc
-from telemetry.clock import Clock
-from telemetry.recorder import Recorder
+from telemetry.metrics.recorder import Recorder
+from telemetry.shared.clock import Clock
 
 QUEUE_MAX = 16_384
 """Proposals that may wait for the Raft thread; above it callers are told to come back later."""

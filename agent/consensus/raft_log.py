@@ -4,7 +4,7 @@ import errno
 
 from agent.consensus.codec import CommandKind
 from agent.consensus.wal_format import Damage
-from telemetry.clock import Clock
+from telemetry.shared.clock import Clock
 
 REMEDY = "restore this server's data directory or remove it and rejoin"
 

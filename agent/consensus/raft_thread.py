@@ -15,7 +15,7 @@ from agent.consensus.engine_parts import POLL_SECONDS_MAX, Finish, RecentWorst
 from agent.consensus.replicator import RaftState
 from agent.consensus.transport import TcpTransport
 from agent.errors import OutriderError
-from agent.wakeups import wakeups_of
+from agent.shared.wakeups import wakeups_of
 from telemetry.catalogue import raft
 
 GATHER_SECONDS = 0.001

@@ -28,7 +28,7 @@ from agent.consensus.resolver import Resolver, split_address
 from agent.errors import ConfigError
 from agent.tls.contexts import TlsKeeper
 from agent.tls.refusals import Refusals
-from telemetry.clock import Clock
+from telemetry.shared.clock import Clock
 
 SEND_BUFFER_BYTES_MAX = 32 * 1024 * 1024
 """What a peer may leave unread here before its connection is dropped: several of the largest appends."""

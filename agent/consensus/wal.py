@@ -16,7 +16,7 @@ from agent.consensus.durable_files import replace_durably, sync_folder, write_du
 from agent.consensus.raft_log import RaftLog, lacks_room
 from agent.consensus.wal_format import RecordKind, Vote, pack_record, read_record, segment_header
 from agent.consensus.wal_replay import DAMAGE_FILE, Segment, replay, segment_path
-from telemetry.clock import Clock
+from telemetry.shared.clock import Clock
 
 SEGMENT_BYTES = 16 * 1024 * 1024
 """A larger segment is closed. Compaction frees space in steps of this size."""

@@ -8,7 +8,7 @@ from agent.consul.api import ConsulApi
 from agent.consul.registrar import Registration
 from agent.model.base import Model
 from agent.model.ids import derived_id
-from telemetry.scrape.address import join_host_port
+from telemetry.shared.address import join_host_port
 
 _PORTS = {"http": "HTTP", "rpc": "RPC", "serf": "Serf"}
 

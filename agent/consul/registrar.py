@@ -16,7 +16,7 @@ import msgspec
 from agent.consul.api import ConsulApi, ConsulError
 from agent.model.base import Model
 from telemetry.catalogue import consul as catalogue
-from telemetry.recorder import Recorder
+from telemetry.metrics.recorder import Recorder
 
 ROUND_SECONDS = 2.0
 _OWNER, _HASH = "outrider-agent", "outrider-hash"

@@ -23,8 +23,8 @@ from agent.model.records import Identified, Record
 from agent.rpc.methods import Method, Request, Response
 from agent.rpc.records import Asked, Found
 from agent.state.store import State, Table
-from telemetry.clock import Clock
-from telemetry.recorder import Recorder
+from telemetry.metrics.recorder import Recorder
+from telemetry.shared.clock import Clock
 
 R = TypeVar("R", bound=Response)
 T = TypeVar("T", bound=Identified)

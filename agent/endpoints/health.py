@@ -6,11 +6,11 @@ from agent.config.units import format_duration
 from agent.consensus.replicator import Peer, PeerStatus, RaftState, ReplicatorStatus
 from agent.leader.autopilot import DEFAULTS, INTERVAL_SECONDS, ServerView, Verdict, judge
 from agent.model.autopilot import AutopilotConfig
-from agent.model.times import rfc3339_seconds
 from agent.rpc import methods as m
+from agent.shared.times import rfc3339_seconds
 from telemetry.catalogue import autopilot as metrics
-from telemetry.clock import Clock
-from telemetry.recorder import Recorder
+from telemetry.metrics.recorder import Recorder
+from telemetry.shared.clock import Clock
 
 
 class HealthWatch:

@@ -20,9 +20,9 @@ from agent.model.command import (
 from agent.model.evaluation import Evaluation, Trigger
 from agent.model.node import Eligibility, Node, NodeEvent, NodeStatus, NodeStub
 from agent.model.records import HostVolume
-from agent.model.times import rfc3339_seconds
 from agent.rpc import methods as m
 from agent.rpc.records import NODE_PURGE, Asked
+from agent.shared.times import rfc3339_seconds
 from agent.state.drains import NODE_NOT_FOUND
 from agent.state.nodes import DRAINING
 from agent.state.store import State, Table

@@ -8,8 +8,8 @@ from agent.errors import RequestRefused, RetryElsewhere, UnknownOutcome
 from agent.gossip.members import MemberView, Status
 from agent.rpc.caller import Q, R, Remote
 from agent.rpc.methods import Method
-from telemetry.clock import Clock
-from telemetry.scrape.address import join_host_port
+from telemetry.shared.address import join_host_port
+from telemetry.shared.clock import Clock
 
 NO_PATH = "No path to region"
 

@@ -6,7 +6,6 @@ from collections.abc import Callable
 from typing import TypeVar
 from weakref import WeakValueDictionary
 
-from agent import pauses
 from agent.endpoints.preparation import Preparation
 from agent.model.base import NodeID
 from agent.model.command import (
@@ -20,15 +19,16 @@ from agent.model.command import (
     encode_result,
 )
 from agent.model.records import HostVolume
+from agent.shared import pauses
+from agent.shared.wakeups import wakeups_of
 from agent.state import fsm
 from agent.state.snapshot import Chunks
 from agent.state.store import Changes, State, Table
-from agent.wakeups import wakeups_of
 from telemetry.catalogue import acl, calls
 from telemetry.catalogue import fsm as fsm_metrics
 from telemetry.catalogue.metric import Metric
-from telemetry.clock import Clock
-from telemetry.recorder import Recorder
+from telemetry.metrics.recorder import Recorder
+from telemetry.shared.clock import Clock
 
 K = TypeVar("K")
 

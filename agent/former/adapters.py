@@ -16,7 +16,7 @@ from agent.consensus.engine.reads import ReadRounds
 from agent.consensus.engine_parts import Links
 from agent.consensus.raft_log import RaftLog
 from agent.consensus.snapshot_store import SnapshotStore
-from telemetry.clock import Clock
+from telemetry.shared.clock import Clock
 
 
 def use_clock(clock: Clock) -> None:

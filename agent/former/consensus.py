@@ -18,12 +18,12 @@ from agent.consensus.codec import CommandKind, FrameReader, Hello
 from agent.consensus.engine import writes
 from agent.consensus.engine_parts import Finish
 from agent.consensus.handshakes import Handshake, Handshakes
-from agent.consensus.quorum import failures_tolerated, majority
 from agent.consensus.streams import TlsStream
 from agent.consensus.wal_format import _CRC, Damage, Vote
 from agent.consensus.wal_replay import read_vote
+from agent.shared.quorum import failures_tolerated, majority
 from agent.tls.contexts import TlsKeeper
-from telemetry.clock import Clock
+from telemetry.shared.clock import Clock
 
 TRANSITION_REASONS = (
     "started", "heartbeat timeout", "election timeout", "won election", "newer term", "leader lease timeout",

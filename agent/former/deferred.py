@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from agent.consensus.pysyncobj_replicator import _NOTHING
 from agent.consensus.replicator import Peer, Replicator, ReplicatorStatus
 from agent.errors import NotLeader
-from telemetry.clock import Clock
+from telemetry.shared.clock import Clock
 
 
 class DeferredReplicator:

@@ -25,11 +25,11 @@ from agent.gossip.swim import TICK_SECONDS_MAX, Swim, SwimSettings
 from agent.gossip.timings import LAN, WAN, Timings
 from agent.gossip.udp import PACKETS_MAX, GossipSockets
 from agent.gossip.wire import Address, WireError
-from agent.tasks import Tasks
+from agent.shared.tasks import Tasks
 from telemetry.catalogue import memberlist, outrider, serf
-from telemetry.clock import Clock
-from telemetry.recorder import Recorder
-from telemetry.registry import Sampled
+from telemetry.metrics.recorder import Recorder
+from telemetry.metrics.registry import Sampled
+from telemetry.shared.clock import Clock
 
 SERF_PORT = 4648
 JOIN_SECONDS = 10.0

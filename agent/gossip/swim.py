@@ -20,7 +20,7 @@ from agent.gossip.probes import Awareness, Probe, Probes, Relay
 from agent.gossip.timings import LAN, WAN, Timings
 from agent.gossip.wire import Address, PacketMessage
 from telemetry.catalogue import memberlist, serf
-from telemetry.recorder import Recorder
+from telemetry.metrics.recorder import Recorder
 
 TICK_SECONDS_MAX = 0.25
 """The longest time between two ticks, so that a longer pause shows that this process was stopped."""

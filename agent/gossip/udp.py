@@ -15,8 +15,8 @@ from agent.errors import ConfigError
 from agent.gossip.sealing import NONCE_BYTES, Purpose, Seal
 from agent.gossip.wire import PACKET_BYTES_MAX, Address, WireError
 from telemetry.catalogue import memberlist
-from telemetry.clock import Clock
-from telemetry.recorder import Recorder
+from telemetry.metrics.recorder import Recorder
+from telemetry.shared.clock import Clock
 
 STREAM_SECONDS = 10.0
 """For everything that one accepted connection does. Source: memberlist's `TCPTimeout`."""

@@ -13,8 +13,8 @@ from agent.model.blocks import Network, network_of
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job
 from agent.model.node import Node
-from agent.model.times import rfc3339_nanoseconds
 from agent.rpc import methods as m
+from agent.shared.times import rfc3339_nanoseconds
 
 EVALUATION_ALWAYS = frozenset({
     "CreateIndex", "CreateTime", "ID", "JobID", "ModifyIndex", "ModifyTime", "Namespace", "Priority", "SnapshotIndex",

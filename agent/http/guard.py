@@ -14,12 +14,12 @@ from collections import Counter
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from agent.pauses import forget_frames
+from agent.shared.pauses import forget_frames
 from agent.tls.contexts import TlsKeeper
 from agent.tls.reasons import CLOSED, reason_of
 from agent.tls.refusals import Refusals
 from telemetry.catalogue.http import CONNECTIONS
-from telemetry.recorder import Recorder
+from telemetry.metrics.recorder import Recorder
 
 _TOO_MANY = b"Your IP is issuing too many concurrent connections, please rate limit your calls\n"
 _REFUSAL = (

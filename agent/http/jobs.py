@@ -160,8 +160,8 @@ async def parse(_api: AgentApi, request: web.Request) -> Reply:
 
 def _parsed(posted: ParseBody) -> Reply:
     # Imported here, because the parser of job files is large and few agents need it.
-    from agent.config.jobspec import parse_job  # noqa: PLC0415
-    from agent.config.jobspec_variables import values_in  # noqa: PLC0415
+    from agent.jobspec.parser import parse_job  # noqa: PLC0415
+    from agent.jobspec.variables import values_in  # noqa: PLC0415
 
     try:
         job = parse_job(posted.job_hcl, "input.hcl", values_in(posted.variables, "variables"))

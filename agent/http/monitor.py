@@ -8,13 +8,13 @@ from collections.abc import AsyncIterator
 import msgspec
 from aiohttp import web
 
-from agent import logs
 from agent.errors import RequestRefused
 from agent.http.access import on_agent
 from agent.http.api import AgentApi
 from agent.http.query import boolean
 from agent.http.relay import RELAYED, relay_to_node
 from agent.http.reply import JSON, TEXT, Reply, get
+from agent.shared import logs
 
 LINES_MAX = 512
 """A reader that is slower loses the oldest lines."""

@@ -15,11 +15,11 @@ import msgspec
 from aiohttp import web
 
 from agent.http.api import AgentApi
-from agent.http.filters import keeps
 from agent.http.query import Query
 from agent.model.alloc import AllocStub
 from agent.model.evaluation import Evaluation
 from agent.rpc.methods import Response
+from agent.shared.filters import keeps
 
 JSON = "application/json"
 TEXT = "text/plain; charset=utf-8"

@@ -46,10 +46,10 @@ from agent.http.failures import INVALID_METHOD, failure_reply
 from agent.http.guard import Door, HttpLimits
 from agent.http.reply import JSON, Handler, Reply, Route, indented, takes_gzip, text_reply, wants_indented
 from agent.http.unread import reviewed, with_warnings
-from agent.pauses import forget_frames
+from agent.shared.pauses import forget_frames
 from agent.tls.contexts import TlsKeeper
 from agent.tls.refusals import Refusals
-from telemetry.recorder import Recorder
+from telemetry.metrics.recorder import Recorder
 
 ROUTES: tuple[Route, ...] = (
     *agent.ROUTES, *status.ROUTES, *names.ROUTES, *nodes.ROUTES, *absent.ROUTES, *deployments.ROUTES, *services.ROUTES,

@@ -8,8 +8,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from agent.consensus.quorum import failures_tolerated
 from agent.model.autopilot import AutopilotConfig
+from agent.shared.quorum import failures_tolerated
 
 DEFAULTS = AutopilotConfig()
 

@@ -13,7 +13,7 @@ from agent.model.evaluation import Evaluation, Trigger
 from agent.model.health import verdict
 from agent.model.job import Job
 from agent.model.records import Deployment, DeploymentStatus, GroupDeployment
-from agent.model.times import unix_nanoseconds
+from agent.shared.times import unix_nanoseconds
 from agent.state.store import State
 
 UNHEALTHY = "Failed due to unhealthy allocations"

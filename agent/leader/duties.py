@@ -42,9 +42,9 @@ from agent.model.evaluation import EvalStatus, Evaluation
 from agent.model.kinds import pack
 from agent.model.node import NodeEvent, NodeStatus
 from agent.model.plan import Plan, PlanResult
-from agent.model.times import rfc3339_seconds
+from agent.shared.tasks import Tasks
+from agent.shared.times import rfc3339_seconds
 from agent.state.store import Changes, State, Table
-from agent.tasks import Tasks
 from telemetry.catalogue import heartbeat as heartbeat_metrics
 from telemetry.catalogue import leader as leader_metrics
 from telemetry.catalogue import plan as plan_metrics

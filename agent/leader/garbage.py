@@ -15,7 +15,7 @@ from agent.model.base import AllocID, EvalID, JobKey, NodeID
 from agent.model.job import SECOND_NS, Job, JobStatus, JobType
 from agent.model.node import NodeStatus
 from agent.model.records import Deployment
-from agent.model.times import unix_nanoseconds
+from agent.shared.times import unix_nanoseconds
 from agent.state.store import State
 
 _ENDING = frozenset({JobType.BATCH, JobType.SYSBATCH})

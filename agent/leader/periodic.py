@@ -17,7 +17,7 @@ from agent.model.evaluation import Evaluation, Trigger
 from agent.model.job import Job
 from agent.model.records import Launch, scoped
 from agent.state.store import Changes
-from telemetry.exporting.cron import CronError
+from telemetry.shared.cron import CronError
 
 PACE_SECONDS = 0.5
 

@@ -8,8 +8,8 @@ from dataclasses import dataclass, field
 from agent.config.schema import AgentConfig
 from agent.model.command import AnyCommand, Result
 from agent.state.store import State
-from telemetry.clock import Clock
-from telemetry.recorder import Recorder
+from telemetry.metrics.recorder import Recorder
+from telemetry.shared.clock import Clock
 
 Propose = Callable[[AnyCommand], Awaitable[Result]]
 

@@ -11,8 +11,8 @@ from typing import Any
 from agent.model import blocks
 from agent.model.blocks import read, read_all
 from agent.model.job import SECOND_NS, Constraint, Job, JobType, Task, TaskGroup
-from agent.patterns import Matcher, PatternError
-from telemetry.exporting.cron import Cron, CronError
+from agent.shared.patterns import Matcher, PatternError
+from telemetry.shared.cron import Cron, CronError
 
 PORT_MAX = 65_535
 _USUAL_VALUE = "x" * 64

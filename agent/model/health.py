@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from agent.model.alloc import TaskState, TaskStateInfo
 from agent.model.blocks import Lifecycle, Update, read
 from agent.model.job import TaskGroup
-from agent.model.times import unix_nanoseconds
+from agent.shared.times import unix_nanoseconds
 
 
 def verdict(

@@ -21,7 +21,7 @@ from agent.rpc.methods import Access, EvalDequeueRequest, Method, Request, Respo
 from agent.tls.contexts import Tls, TlsKeeper
 from agent.tls.identity import TlsRole, name_of
 from agent.tls.refusals import Refusals
-from telemetry.recorder import Recorder
+from telemetry.metrics.recorder import Recorder
 
 Q = TypeVar("Q", bound=Request)
 R = TypeVar("R", bound=Response)

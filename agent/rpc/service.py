@@ -23,8 +23,8 @@ from agent.tls.identity import is_server
 from agent.tls.refusals import Refusals
 from telemetry.catalogue import rpc as catalogue
 from telemetry.catalogue.metric import Metric
-from telemetry.recorder import Recorder
-from telemetry.scrape.address import join_host_port
+from telemetry.metrics.recorder import Recorder
+from telemetry.shared.address import join_host_port
 
 CALLS_MAX = 16_384
 """The most calls at the same time, including blocking queries. Further ones get RESOURCE_EXHAUSTED, which callers see

@@ -11,10 +11,10 @@ from agent.model.base import JobKey
 from agent.model.job import Constraint, Job, TaskGroup
 from agent.model.node import Node
 from agent.model.records import HostVolume, VolumeState
-from agent.patterns import Matcher, PatternError, wildcard_matches
 from agent.scheduler.ports import address_of
 from agent.scheduler.targets import resolve as resolve  # noqa: PLC0414 - a released name
 from agent.scheduler.versions import satisfies
+from agent.shared.patterns import Matcher, PatternError, wildcard_matches
 from agent.state.store import State
 
 DISTINCT_HOSTS = "distinct_hosts"

@@ -6,7 +6,7 @@ from agent.model.alloc import Allocation, AllocDeploymentStatus
 from agent.model.command import RegisterJob, Result, UpdateDeployment
 from agent.model.job import Job
 from agent.model.records import Deployment, DeploymentStatus, GroupDeployment
-from agent.model.times import rfc3339_nanoseconds
+from agent.shared.times import rfc3339_nanoseconds
 from agent.state import jobs
 from agent.state.draft import Draft
 

@@ -13,7 +13,7 @@ from agent.model.node import (
     Node,
     NodeEvent,
 )
-from agent.model.times import rfc3339_nanoseconds, unix_nanoseconds
+from agent.shared.times import rfc3339_nanoseconds, unix_nanoseconds
 from agent.state.draft import Draft
 from agent.state.nodes import rfc3339, with_event
 

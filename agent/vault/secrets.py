@@ -11,7 +11,7 @@ import msgspec
 
 from agent.vault.api import Access, Secret, VaultApi, VaultError, pauses
 from agent.vault.query import VaultQuery
-from telemetry.clock import Clock
+from telemetry.shared.clock import Clock
 
 READ_AGAIN_SECONDS = 300.0
 """For a secret without a lease, as in Nomad."""

@@ -12,8 +12,8 @@ from alert_rules.rule_types import AlertRule
 from alert_rules.settings import SHIPPED, RuleSettings, Times
 from alert_rules.spec import AlertSpec, Number
 from telemetry.catalogue.metric import Unit
-from telemetry.nomad_version import OLDEST_NOMAD, ordered
 from telemetry.scrape.duration import format_duration
+from telemetry.shared.nomad_version import OLDEST_NOMAD, ordered
 
 _WIDTH = 110
 _HEAD = """\

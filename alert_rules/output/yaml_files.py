@@ -9,7 +9,7 @@ from typing import Any
 import yaml
 from yaml.representer import SafeRepresenter
 
-from telemetry.whole_files import File, write_files
+from telemetry.shared.whole_files import File, write_files
 
 try:
     from yaml import CSafeDumper

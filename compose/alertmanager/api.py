@@ -13,7 +13,7 @@ from urllib.parse import urlencode
 import requests
 import urllib3
 
-from telemetry.answer_time import AnswerTooLarge, body_of, cause_of
+from telemetry.apis.answer_time import AnswerTooLarge, body_of, cause_of
 
 CONNECT_SECONDS = 3.0
 """How long one that does not answer may take before the next one is asked."""

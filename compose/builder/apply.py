@@ -15,10 +15,10 @@ import requests
 
 from alert_rules.alertmanager.routes import START_DELAY
 from compose.builder.merged import PROMETHEUS, Merged
-from telemetry.answer_time import cause_of
-from telemetry.clock import SystemClock
-from telemetry.prometheus_api import Prometheus, PrometheusFailure
-from telemetry.whole_files import File, write_files
+from telemetry.apis.answer_time import cause_of
+from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.shared.clock import SystemClock
+from telemetry.shared.whole_files import File, write_files
 
 BACKUP = ".before-outrider"
 RELOAD_SECONDS = 180.0

@@ -37,7 +37,6 @@ from compose.settings.topology import read_text
 from compose.settings.yaml_reader import read_nodes
 from compose.tools import Tool, ToolError, find_tool
 from dashboards.render import dashboard_files
-from telemetry.scrape.address import watcher
 from telemetry.scrape.configuration import (
     JOB_ALERTMANAGER,
     JOB_PROMETHEUS,
@@ -45,7 +44,8 @@ from telemetry.scrape.configuration import (
     prometheus_config,
     target_files,
 )
-from telemetry.whole_files import File, write_files
+from telemetry.shared.address import watcher
+from telemetry.shared.whole_files import File, write_files
 
 TEST_ALERT = "OutriderTest"
 """The alert that `outrider alert test` sends, which no rule gives."""

@@ -12,8 +12,8 @@ from typing import Any
 import promql_parser
 
 from compose.settings.yaml_loader import YamlError, load_values
-from telemetry.scrape.address import is_host_port
 from telemetry.scrape.duration import parse_duration
+from telemetry.shared.address import is_host_port
 
 _LABEL = re.compile(r"[a-zA-Z_][a-zA-Z0-9_]*\Z")
 

@@ -7,9 +7,9 @@ from typing import Any
 
 from alert_rules.output.yaml_files import to_yaml
 from dashboards.render import FOLDER
-from telemetry.scrape.address import watcher
 from telemetry.scrape.description import ClusterDescription
 from telemetry.scrape.duration import format_duration
+from telemetry.shared.address import watcher
 
 TITLE, UID = "Outrider", "outrider"
 """Of the folder and of the data source: an operator's own, mostly called Prometheus, is left as it is."""

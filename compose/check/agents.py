@@ -7,9 +7,9 @@ from compose.check.facts import AgentFacts, Facts, go_seconds
 from compose.check.targets import target_of
 from telemetry.catalogue import CATALOGUE, Metric, Presence, Role
 from telemetry.catalogue.comparison import required, seen_names
-from telemetry.filters import Filters
-from telemetry.finding import Weight
-from telemetry.nomad_version import is_older, ordered
+from telemetry.metrics.filters import Filters
+from telemetry.shared.finding import Weight
+from telemetry.shared.nomad_version import is_older, ordered
 from telemetry.stanza import PROMETHEUS_EXPIRY_SECONDS
 
 _CLOCK_SECONDS_MAX = 2.0

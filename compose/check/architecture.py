@@ -11,7 +11,7 @@ from compose.check.facts import AgentFacts, Facts, RegionFacts
 from compose.check.region import DISK_TIMERS, REGION_CHECKS, typical
 from telemetry.catalogue import client, raft
 from telemetry.catalogue.metric import Role
-from telemetry.finding import Weight
+from telemetry.shared.finding import Weight
 
 SMALL_SERVER = {"cores": 2, "GB of memory": 8, "GB of disk": 50}
 _NOMINAL = 0.9

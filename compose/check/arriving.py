@@ -13,7 +13,7 @@ from typing import Any
 from alert_rules.backend import GAP_SECONDS, Kind
 from alert_rules.matchers import quoted
 from compose.check.facts import ScrapeTarget
-from telemetry.prometheus_api import Prometheus, PrometheusFailure, Result
+from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure, Result
 from telemetry.scrape.configuration import JOB_CLIENTS, JOB_SERVERS
 
 _AGES = "time() - timestamp(up)"

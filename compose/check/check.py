@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from compose.check.facts import Facts
-from telemetry.finding import Finding, Weight
+from telemetry.shared.finding import Finding, Weight
 
 
 @dataclass(frozen=True, slots=True)

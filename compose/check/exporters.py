@@ -7,13 +7,13 @@ from alert_rules.dialect import CLUSTER, EXPORTER_ROLE, INSTANCE, REGION
 from compose.check.check import Check, Seen, some
 from compose.check.facts import Facts, PrometheusFacts, ScrapeTarget
 from compose.check.targets import answering, from_build, of_clusters, takes
+from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue import conditions, exporter, outrider, workload
 from telemetry.catalogue.catalogue import metrics_of
 from telemetry.catalogue.metric import Metric
 from telemetry.exporting.source import Source
 from telemetry.exporting.state_file import StateWriter
-from telemetry.finding import Weight
-from telemetry.prometheus_api import Result
+from telemetry.shared.finding import Weight
 
 ROUND_SECONDS_MAX = 10.0
 """What the 60 s of a page leave for reading checks, after 30 s of outage, scrape, evaluation and group_wait."""

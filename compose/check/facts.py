@@ -15,12 +15,12 @@ from alert_rules.dialect import SELECTORS_WITH_BOTH, SHIPPED_SELECTORS, Dialect
 from alert_rules.promql import canonical
 from alert_rules.settings import RuleSettings
 from compose.alertmanager.notified import Routing
+from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue.comparison import AgentState
 from telemetry.catalogue.metric import Role
-from telemetry.prometheus_api import Result
-from telemetry.scrape.address import is_host_port
 from telemetry.scrape.duration import parse_duration
-from telemetry.scraped import Scrape
+from telemetry.shared.address import is_host_port
+from telemetry.shared.scraped import Scrape
 
 _OUR_SERIES = "outrider_agent_info"
 _ELECTED = "nomad_nomad_leader_establish_leadership_count"

@@ -17,12 +17,12 @@ from compose.check.exporters import VIEW_QUERY
 from compose.check.facts import AgentFacts, AlertmanagerFacts, LoadedRule, PrometheusFacts, RegionFacts, ScrapeTarget
 from compose.check.needed import SeriesQueries
 from compose.settings.yaml_loader import YamlError, load_values
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi, with_overrides
+from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure
 from telemetry.catalogue.metric import Role
 from telemetry.catalogue.workload import SETTING_REFUSED
-from telemetry.clock import Clock, SystemClock
-from telemetry.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi, with_overrides
-from telemetry.prometheus_api import Credentials, Prometheus, PrometheusFailure
-from telemetry.scraped import NotAnExposition, read_exposition
+from telemetry.shared.clock import Clock, SystemClock
+from telemetry.shared.scraped import NotAnExposition, read_exposition
 
 _AT_ONCE_MAX = 16
 

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Sequence
 
 from compose.check.check import Check, Seen
 from compose.check.facts import Facts
-from telemetry.finding import Weight
+from telemetry.shared.finding import Weight
 
 
 def _asked(facts: Facts) -> Sequence[Facts]:

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from alert_rules.backend import Kind
 from compose.check.check import Check, Seen
 from compose.check.facts import AlertmanagerFacts, Facts
-from telemetry.finding import Weight
+from telemetry.shared.finding import Weight
 
 _VALIDITY_SECONDS_MIN = 120.0
 """Longer than a restart of the ruler. Prometheus makes each alert valid for 240 s."""

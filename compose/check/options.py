@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from agent.cli.session import CREDENTIALS, taken_credentials
-from telemetry.nomad_api import ApiSettings, from_options, with_overrides
+from telemetry.apis.nomad_api import ApiSettings, from_options, with_overrides
 
 _OPTIONS = (
     click.option(

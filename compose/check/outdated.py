@@ -12,8 +12,8 @@ from alert_rules.rule_set import NOMAD_FILE, rule_files
 from compose.check.check import Check, Seen, some
 from compose.check.facts import AlertmanagerFacts, Facts, PrometheusFacts
 from compose.check.targets import with_settings
-from telemetry.finding import Weight
 from telemetry.scrape.duration import parse_duration
+from telemetry.shared.finding import Weight
 
 
 def _alerts(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:

@@ -9,8 +9,8 @@ from compose.check.check import Check, Seen
 from compose.check.facts import AgentFacts, Facts, PrometheusFacts
 from compose.check.needed import written_rules
 from compose.check.targets import agents_among, answering, with_settings
-from telemetry.finding import Weight
 from telemetry.scrape.duration import format_duration
+from telemetry.shared.finding import Weight
 from telemetry.stanza import PROMETHEUS_EXPIRY_SECONDS
 
 SCRAPES_OF_AN_EVENT = 2

@@ -14,7 +14,7 @@ from compose.check.silent import has_exporter
 from compose.check.targets import agents_among, roles_of, target_of, with_settings
 from telemetry.catalogue import CATALOGUE, Presence, Role
 from telemetry.catalogue.comparison import required
-from telemetry.finding import Weight
+from telemetry.shared.finding import Weight
 
 _SETTLED_SECONDS = 60.0
 """Prometheus has scraped an agent several times by then, also one that it finds late."""

@@ -8,8 +8,8 @@ from compose.check.check import Check, Seen, counted
 from compose.check.facts import AgentFacts, Facts, RegionFacts
 from telemetry.catalogue import outrider, raft
 from telemetry.catalogue.metric import Metric
-from telemetry.finding import Weight
-from telemetry.scraped import Scrape
+from telemetry.shared.finding import Weight
+from telemetry.shared.scraped import Scrape
 
 ROUND_TRIP_MILLISECONDS_MAX = 10.0
 """Between servers of a region. Source: Nomad's reference architecture."""

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from compose.check.check import counted
-from telemetry.finding import Finding, Weight
+from telemetry.shared.finding import Finding, Weight
 
 FOUND_NOTHING, FOUND, COULD_NOT_LOOK = 0, 1, 2
 """Exit codes."""

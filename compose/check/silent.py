@@ -7,8 +7,8 @@ from alert_rules.alerts import SPECS
 from alert_rules.alerts.regions import BETWEEN_REGIONS
 from alert_rules.output.alerts_page import needed_nomad
 from compose.check.facts import Facts, RegionFacts
-from telemetry.nomad_version import ordered
 from telemetry.scrape.description import AgentRole
+from telemetry.shared.nomad_version import ordered
 
 
 @dataclass(frozen=True, slots=True)

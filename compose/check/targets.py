@@ -22,8 +22,8 @@ from alert_rules.dialect import (
 from compose.check.check import Check, Seen, counted, some
 from compose.check.facts import AgentFacts, Facts, PrometheusFacts, ScrapeTarget
 from telemetry.catalogue.metric import Role
-from telemetry.finding import Weight
 from telemetry.scrape.configuration import JOB_ALERTMANAGER, JOB_DISCOVERY, JOB_EXPORTERS, JOB_PROMETHEUS
+from telemetry.shared.finding import Weight
 
 _WATCHERS = (JOB_PROMETHEUS, JOB_ALERTMANAGER, JOB_EXPORTERS, JOB_DISCOVERY)
 _ROLES = {SERVER_ROLE: Role.SERVER, CLIENT_ROLE: Role.CLIENT}

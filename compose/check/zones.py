@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from compose.check.check import Check, Seen, some
 from compose.check.facts import Facts, PrometheusFacts
 from compose.check.targets import answering, target_of
-from telemetry.finding import Weight
+from telemetry.shared.finding import Weight
 
 
 def _merged_zones(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:

@@ -17,9 +17,9 @@ from compose.commands.runbook import runbook_command
 from compose.commands.shared import errors_as_sentences, given_labels, settings_file
 from compose.settings.file import load_settings
 from compose.settings.yaml_reader import SettingsError
-from telemetry.clock import Clock, SystemClock
-from telemetry.scrape.address import watcher
 from telemetry.scrape.duration import format_duration
+from telemetry.shared.address import watcher
+from telemetry.shared.clock import Clock, SystemClock
 
 TEST_LASTS_SECONDS = 60.0
 

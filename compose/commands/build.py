@@ -32,9 +32,9 @@ from compose.settings.telling_apart import are_known_by_instance
 from compose.settings.topology import read_text
 from compose.settings.yaml_reader import SettingsError
 from dashboards.render import DASHBOARDS
-from telemetry.scrape.address import watcher
-from telemetry.terminal import say
-from telemetry.whole_files import NotWritten
+from telemetry.shared.address import watcher
+from telemetry.shared.terminal import say
+from telemetry.shared.whole_files import NotWritten
 
 _SMALL, _MOST = 2, 7
 """Servers of a region: up to the first number, the loss of one is an outage; above the second, writes become slow."""

@@ -29,12 +29,12 @@ from compose.commands.shared import DEFAULT_FILE, errors_as_sentences
 from compose.settings.file import Settings, load_settings
 from compose.settings.topology import read_text
 from compose.settings.yaml_reader import SettingsError, read_sections
+from telemetry.apis.nomad_api import ApiSettings
 from telemetry.catalogue.comparison import Difference, Problem, compare, required
 from telemetry.catalogue.metric import Role
-from telemetry.nomad_api import ApiSettings
-from telemetry.scrape.address import watcher
 from telemetry.scrape.description import Discovery
-from telemetry.terminal import say
+from telemetry.shared.address import watcher
+from telemetry.shared.terminal import say
 
 SECOND_LOOK_SECONDS = 5.0
 """Pause before missing series are looked for again: those that are updated once a minute may expire for a moment."""

@@ -22,10 +22,10 @@ from compose.settings.backend import Login
 from compose.settings.file import Settings, parse_settings
 from compose.settings.yaml_loader import BYTES_MAX
 from compose.settings.yaml_reader import SettingsError
-from telemetry.saved_text import NoText, read_saved
 from telemetry.scrape.description import Discovery
-from telemetry.terminal import say_lines
-from telemetry.whole_files import NotWritten
+from telemetry.shared.saved_text import NoText, read_saved
+from telemetry.shared.terminal import say_lines
+from telemetry.shared.whole_files import NotWritten
 
 
 @click.command("configure")

@@ -16,7 +16,7 @@ from compose.settings.file import load_settings
 from compose.settings.yaml_reader import SettingsError
 from dashboards.lint import lint
 from dashboards.render import DASHBOARDS, TAG, dashboard_files, document_of
-from telemetry.tokens import GRAFANA_NAMES, TokenError, read_token, shown_path
+from telemetry.apis.tokens import GRAFANA_NAMES, TokenError, read_token, shown_path
 
 FOLDER_UID = "outrider"
 _KEPT_BY_GRAFANA = frozenset({"id", "version", "iteration"})

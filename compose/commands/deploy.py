@@ -29,9 +29,9 @@ from compose.settings.deploy import Driver
 from compose.settings.file import Settings, parse_settings
 from compose.settings.topology import read_text
 from compose.settings.yaml_reader import SettingsError
-from telemetry.nomad_api import ApiFailure, ApiSettings, NomadApi, from_options, with_overrides
-from telemetry.terminal import say
-from telemetry.whole_files import File, write_files
+from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi, from_options, with_overrides
+from telemetry.shared.terminal import say
+from telemetry.shared.whole_files import File, write_files
 
 _SAVED = {
     "client": ("client",),

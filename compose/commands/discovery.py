@@ -18,14 +18,14 @@ from compose.commands.shared import DEFAULT_OUT, Duration, errors_as_sentences, 
 from compose.local.receiver import split_address
 from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError
-from telemetry.clock import SystemClock
-from telemetry.nomad_api import ApiSettings, NomadApi
+from telemetry.apis.nomad_api import ApiSettings, NomadApi
 from telemetry.scrape.access import Access
 from telemetry.scrape.discovery import ROUND_SECONDS, TIMEOUT_SECONDS, Discovery, Place
 from telemetry.scrape.duration import format_duration
 from telemetry.scrape.endpoint import DiscoveryServer, read_found, write_found
 from telemetry.scrape.members import ABSENT_ANSWERS, Known
-from telemetry.whole_files import NotWritten
+from telemetry.shared.clock import SystemClock
+from telemetry.shared.whole_files import NotWritten
 
 DEFAULT_LISTEN = "127.0.0.1:4651"
 

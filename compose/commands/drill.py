@@ -43,10 +43,10 @@ from compose.drill.stacks.table import STACKS
 from compose.local.cluster import LocalError
 from compose.settings.yaml_reader import SettingsError
 from compose.tools import ToolError
-from telemetry.clock import SystemClock
-from telemetry.nomad_api import ApiFailure
+from telemetry.apis.nomad_api import ApiFailure
 from telemetry.scrape.duration import format_duration
-from telemetry.whole_files import File, write_files
+from telemetry.shared.clock import SystemClock
+from telemetry.shared.whole_files import File, write_files
 
 PROCESSES = "processes"
 COMPOSE = "compose"

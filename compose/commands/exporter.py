@@ -14,19 +14,19 @@ from typing import Any
 
 import click
 
-from agent.cli.dashes import DashedCommand
 from agent.cli.session import CREDENTIALS, taken_credentials
 from compose.api_access import named, with_access
 from compose.commands.shared import Duration
 from compose.settings.jobs import load_job_defaults
 from compose.settings.topology import load_consuls, load_regions
 from compose.settings.yaml_reader import SettingsError
-from telemetry.exporter import Exporter
+from telemetry.apis.nomad_api import ApiSettings, from_options
+from telemetry.apis.tokens import read_token, shown_path
+from telemetry.cli.dashes import DashedCommand
+from telemetry.exporting.exporter import Exporter
 from telemetry.exporting.settings import CHECKS_PER_SECOND, ConsulSettings, ExporterSettings
 from telemetry.exporting.state_file import read_memory
-from telemetry.nomad_api import ApiSettings, from_options
 from telemetry.scrape.description import Region, Target
-from telemetry.tokens import read_token, shown_path
 
 DEFAULT_LISTEN = "127.0.0.1:4650"
 GC_OBJECTS = 50_000

@@ -18,7 +18,7 @@ from compose.local.demo import run_demo_jobs
 from compose.local.settings import LOCAL_FOLDER, LOOPBACK, LocalSettings
 from compose.settings.yaml_reader import SettingsError
 from compose.tools import ToolError
-from telemetry.nomad_api import ApiFailure
+from telemetry.apis.nomad_api import ApiFailure
 from telemetry.scrape.duration import format_duration
 
 _F = TypeVar("_F", bound=Callable[..., Any])

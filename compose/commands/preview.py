@@ -18,8 +18,8 @@ from agent.cli.session import fail
 from compose.api_access import credentials_in
 from compose.commands.shared import DEFAULT_FILE, DEFAULT_OUT, Duration
 from compose.local.settings import LOCAL_FOLDER
-from telemetry.clock import SystemClock
-from telemetry.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.shared.clock import SystemClock
 
 if TYPE_CHECKING:
     from dashboards.preview.server import PreviewServer

@@ -18,10 +18,10 @@ from compose.commands.shared import DEFAULT_FILE, given_labels, settings_file
 from compose.runbooks import filled_page, firing, target_url
 from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError
-from telemetry.clock import SystemClock
-from telemetry.prometheus_api import PrometheusFailure
-from telemetry.scrape.address import watcher
-from telemetry.terminal import say
+from telemetry.apis.prometheus_api import PrometheusFailure
+from telemetry.shared.address import watcher
+from telemetry.shared.clock import SystemClock
+from telemetry.shared.terminal import say
 
 OTHERS_MAX = 10
 

@@ -23,11 +23,11 @@ from compose.alertmanager.maintenance import (
 from compose.commands.shared import errors_as_sentences, settings_file
 from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError
-from telemetry.clock import Clock, SystemClock
-from telemetry.prometheus_api import Prometheus, PrometheusFailure
-from telemetry.scrape.address import watcher
+from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
 from telemetry.scrape.duration import format_duration, parse_duration
-from telemetry.terminal import say
+from telemetry.shared.address import watcher
+from telemetry.shared.clock import Clock, SystemClock
+from telemetry.shared.terminal import say
 
 LONGEST_SECONDS = 24 * 3_600.0
 """A longer silence needs --yes: if it is forgotten, it hides the next fault."""

@@ -18,11 +18,11 @@ from compose.settings.yaml_reader import SettingsError
 from compose.top.facts import Facts
 from compose.top.gather import TIMEOUT_SECONDS, NobodyAnswered, look
 from compose.top.view import as_json, screen
-from telemetry.clock import SystemClock
-from telemetry.nomad_api import ApiSettings, with_overrides
-from telemetry.prometheus_api import Prometheus
+from telemetry.apis.nomad_api import ApiSettings, with_overrides
+from telemetry.apis.prometheus_api import Prometheus
 from telemetry.scrape.duration import parse_duration
-from telemetry.terminal import printable, say
+from telemetry.shared.clock import SystemClock
+from telemetry.shared.terminal import printable, say
 
 LED, LEADERLESS, COULD_NOT_LOOK = 0, 1, 2
 """Exit codes."""

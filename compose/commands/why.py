@@ -9,16 +9,16 @@ from urllib.parse import urlsplit
 
 import click
 
-from agent.cli.dashes import DashedCommand
 from agent.cli.session import CREDENTIALS, fail, taken_credentials
 from compose.why.answer import Answer, screen
 from compose.why.gather import CannotExplain, Reader
 from compose.why.history import HistorySource
 from compose.why.job import explain
-from telemetry.clock import SystemClock
-from telemetry.nomad_api import from_options
-from telemetry.scrape.address import watcher
-from telemetry.terminal import say
+from telemetry.apis.nomad_api import from_options
+from telemetry.cli.dashes import DashedCommand
+from telemetry.shared.address import watcher
+from telemetry.shared.clock import SystemClock
+from telemetry.shared.terminal import say
 
 if TYPE_CHECKING:
     from compose.settings.file import Settings
@@ -165,7 +165,7 @@ def _of_cluster(
     from compose.settings.yaml_reader import SettingsError  # noqa: PLC0415
     from compose.why.alerts import AlertSources  # noqa: PLC0415
     from compose.why.cluster import explain_cluster  # noqa: PLC0415
-    from telemetry.prometheus_api import Prometheus  # noqa: PLC0415
+    from telemetry.apis.prometheus_api import Prometheus  # noqa: PLC0415
 
     alertmanagers, urls = [alertmanager] * bool(alertmanager), [prometheus] * bool(prometheus)
     sources = AlertSources(clusters=(cluster,) if cluster else ())

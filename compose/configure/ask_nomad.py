@@ -13,8 +13,8 @@ from compose.check.facts import AgentFacts
 from compose.configure.found import ConfigureError, FoundCluster, FoundRegion, Server
 from compose.configure.members import http_addresses, name_of, servers_among
 from compose.configure.refusals import READING_TOKEN, explained, is_denied
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
 from telemetry.catalogue.metric import Role
-from telemetry.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
 from telemetry.scrape.access import REGION, ROLE, Access
 
 PROBE_SECONDS = 3.0

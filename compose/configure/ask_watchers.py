@@ -18,10 +18,10 @@ from compose.configure.found import ConfigureError, FoundAlertmanager, FoundClus
 from compose.configure.scraping import scraping_of, selector
 from compose.settings.backend import Login
 from compose.settings.yaml_loader import YamlError, load_values
-from telemetry.clock import SystemClock
-from telemetry.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
 from telemetry.scrape.configuration import JOB_CLIENTS, JOB_SERVERS
 from telemetry.scrape.duration import format_duration, parse_duration
+from telemetry.shared.clock import SystemClock
 
 _WATCHERS = ("prometheus", "alertmanager")
 _MIMIR_PREFIX = "/prometheus"

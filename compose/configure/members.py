@@ -6,7 +6,7 @@ A member of the cluster tells its address and its port for RPC, and not that for
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from telemetry.scrape.address import join_host_port
+from telemetry.shared.address import join_host_port
 
 ALIVE, LEFT = "alive", "left"
 _HTTP_PORT, _RPC_PORT = 4646, 4647

@@ -17,8 +17,8 @@ from compose.commands.shared import DEFAULT_FILE
 from compose.configure.renewal import command_in
 from compose.settings.backend import Login
 from compose.settings.topology import read_text
-from telemetry.nomad_api import ApiSettings, from_options, with_overrides
-from telemetry.tokens import can_be_sent
+from telemetry.apis.nomad_api import ApiSettings, from_options, with_overrides
+from telemetry.apis.tokens import can_be_sent
 
 TIMEOUT_SECONDS = 10.0
 _NOT_OURS = frozenset({"NOMAD_REGION", "NOMAD_NAMESPACE"})

@@ -4,7 +4,7 @@ import re
 from http import HTTPStatus
 
 from compose.api_access import token_remedy
-from telemetry.nomad_api import ApiError, ApiFailure, ApiMalformed, ApiSettings
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiMalformed, ApiSettings
 
 READING_TOKEN = "a token with agent:read and node:read"  # noqa: S105
 MANAGEMENT_TOKEN = "a management token"  # noqa: S105

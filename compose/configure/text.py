@@ -16,8 +16,8 @@ from compose.configure.found import Found, FoundAlertmanager, FoundCluster, Foun
 from compose.settings.serve import DEFAULT_ADDRESS, DEFAULT_PORT
 from compose.settings.topology import DEFAULT_REGION
 from telemetry.scrape.access import Access
-from telemetry.scrape.address import Watcher, join_host_port
 from telemetry.scrape.duration import format_duration
+from telemetry.shared.address import Watcher, join_host_port
 
 LONGEST_INTERVAL_SECONDS = SLOWEST_SECONDS
 """The longest scrape interval that outrider.yaml takes."""

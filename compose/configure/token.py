@@ -10,9 +10,9 @@ from compose.configure.found import ConfigureError
 from compose.configure.refusals import explained, is_denied
 from compose.serve.files import POLICY_NAME, policy_text
 from compose.settings.serve import HistorySettings, ServeSettings
-from telemetry.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
-from telemetry.tokens import TokenError, read_token
-from telemetry.whole_files import File, NotWritten, Way, write_files
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
+from telemetry.apis.tokens import TokenError, read_token
+from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 
 _DESCRIPTION = "Read-only rights for Outrider; written by `outrider configure`."
 _POLICY_PATH = f"/v1/acl/policy/{POLICY_NAME}"

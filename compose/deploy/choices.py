@@ -9,7 +9,7 @@ from compose.deploy.cluster import Body
 from compose.deploy.document import Document
 from compose.deploy.errors import DeployError
 from compose.settings.deploy import DeploySettings, Driver
-from telemetry.nomad_version import is_older
+from telemetry.shared.nomad_version import is_older
 
 VOLUME = "outrider"
 OLDEST = "1.6"

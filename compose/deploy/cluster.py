@@ -9,7 +9,7 @@ from compose.configure.members import name_of
 from compose.configure.refusals import MANAGEMENT_TOKEN, explained
 from compose.deploy.errors import DeployError
 from compose.deploy.job import GROUP, JOB, MARK, variable_paths
-from telemetry.nomad_api import ApiError, ApiFailure, NomadApi, Params
+from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi, Params
 
 Body = Mapping[str, Any]
 

@@ -26,8 +26,8 @@ from compose.settings.deploy import PROGRAMS, PROMETHEUS
 from compose.settings.file import parse_settings
 from compose.settings.topology import read_text
 from dashboards.render import FOLDER
-from telemetry.scrape.address import join_host_port
-from telemetry.whole_files import File, write_files
+from telemetry.shared.address import join_host_port
+from telemetry.shared.whole_files import File, write_files
 
 _TIMEOUT_SECONDS = 20.0
 _LOADED = ("prometheus.yml", "rules/", "alertmanager.yml", "outrider.tmpl", f"{FOLDER}/")

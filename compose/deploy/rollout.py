@@ -11,8 +11,8 @@ from compose.deploy.cluster import Body, Cluster
 from compose.deploy.errors import DeployError
 from compose.deploy.job import JOB
 from compose.settings.deploy import ALERTMANAGER, GRAFANA, PROMETHEUS, SERVE
-from telemetry.clock import Clock, SystemClock
-from telemetry.scrape.address import join_host_port
+from telemetry.shared.address import join_host_port
+from telemetry.shared.clock import Clock, SystemClock
 
 _POLL_SECONDS = 1.0
 _START_SECONDS = 660.0

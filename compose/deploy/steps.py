@@ -14,7 +14,7 @@ from compose.deploy.job import GROUP, JOB, PREPARE, monitoring_job, variable_pat
 from compose.deploy.rollout import Waiting
 from compose.serve.files import policy_text
 from compose.settings.deploy import SERVE, DeploySettings, Driver
-from telemetry.saved_text import NoText, read_saved
+from telemetry.shared.saved_text import NoText, read_saved
 
 OWN_VARIABLE, OPERATORS_VARIABLE = variable_paths(JOB)
 _VARIABLE_BYTES_MAX = 64 * 1024

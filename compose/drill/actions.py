@@ -7,7 +7,7 @@ from compose.drill.fault import Action, Clients, Stage, Who
 from compose.drill.jobs import SLEEP, batch_job, job
 from compose.drill.local_stage import local
 from compose.local.cluster import LocalError
-from telemetry.nomad_api import ApiFailure
+from telemetry.apis.nomad_api import ApiFailure
 
 RETURN_SECONDS = 8.0
 """How long a process is away that comes back before anybody should be told: a restart takes as long."""

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from compose.drill.jobs import anywhere
-from telemetry.nomad_api import ApiSettings
+from telemetry.apis.nomad_api import ApiSettings
 
 _PATH = "/v1/operator/autopilot/configuration"
 _HEALTH_PATH = "/v1/operator/autopilot/health"

@@ -8,7 +8,7 @@ from collections.abc import Callable
 from compose.local.cluster import LocalCluster, LocalError
 from compose.local.settings import LOOPBACK
 from compose.local.tls import CERTIFICATE_SECONDS, files_of, renew_certificate
-from telemetry.clock import Clock
+from telemetry.shared.clock import Clock
 
 _READ_SECONDS = 30.0
 """For an agent to read its files and show what is in them, on a busy machine."""

@@ -15,7 +15,7 @@ from compose.drill.jobs import batch_job, canary_job, job, periodic_job
 from compose.drill.local_stage import LocalStage
 from compose.drill.pause import Stopped
 from compose.local.cluster import LocalError
-from telemetry.clock import Clock
+from telemetry.shared.clock import Clock
 
 ELECTIONS_MAX = 3
 """As many elections in ten minutes are no news to the rules."""

@@ -28,8 +28,8 @@ from compose.drill.runner import Watched
 from compose.local.cluster import LocalError
 from compose.local.settings import LOOPBACK
 from compose.settings.file import load_settings
-from telemetry.clock import Clock
 from telemetry.scrape.duration import format_duration
+from telemetry.shared.clock import Clock
 
 SERVERS = ("server-1", "server-2", "server-3")
 CLIENTS = ("client-1", "client-2")

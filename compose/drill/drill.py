@@ -25,7 +25,7 @@ from compose.drill.pause import Pause, Stopped
 from compose.drill.runner import FaultRunner, Unquiet, Watched
 from compose.drill.scoreboard import FORMAT, Intervals, Run, Scoreboard, Versions, Waiting, overall
 from compose.local.cluster import LocalError
-from telemetry.clock import Clock
+from telemetry.shared.clock import Clock
 
 _ASK_TIMEOUT_SECONDS = 5.0
 _UNKNOWN = "unknown"

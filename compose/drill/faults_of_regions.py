@@ -11,7 +11,7 @@ from compose.drill.jobs import TIMEOUT_SECONDS, job
 from compose.drill.local_stage import LocalStage, local
 from compose.local.cluster import LocalError
 from compose.local.tls import api_of
-from telemetry.nomad_api import ApiFailure, NomadApi
+from telemetry.apis.nomad_api import ApiFailure, NomadApi
 
 _CATCH_UP_SECONDS = 120.0
 _GOSSIP_SECONDS = 70.0

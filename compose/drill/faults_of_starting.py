@@ -9,8 +9,8 @@ from compose.drill.local_stage import NO_MEMORY_LIMIT, local
 from compose.local.tls import api_of
 from compose.serve.files import POLICY_NAME, policy_text
 from compose.settings.file import load_settings
-from telemetry.nomad_api import NomadApi
-from telemetry.whole_files import File, write_files
+from telemetry.apis.nomad_api import NomadApi
+from telemetry.shared.whole_files import File, write_files
 
 _SMALL = (3,)
 _SCHEDULER = "/v1/operator/scheduler/configuration"

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Sequence
 from typing import Any, TypeVar
 
-from telemetry.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 
 SLEEP = ("/bin/sleep", "86400")
 FAIL = ("/bin/false",)

@@ -44,9 +44,9 @@ from compose.local.settings import (
 from compose.local.tls import api_of
 from compose.settings.file import load_settings
 from compose.tools import TOOLS_FOLDER
-from telemetry.clock import Clock
-from telemetry.nomad_api import ApiFailure
-from telemetry.whole_files import File, write_files
+from telemetry.apis.nomad_api import ApiFailure
+from telemetry.shared.clock import Clock
+from telemetry.shared.whole_files import File, write_files
 
 READY_SECONDS = 180.0
 """A fresh cluster, and one that was healed: longer than on a quiet machine, because several may start at one time."""

@@ -5,7 +5,7 @@ from typing import Any
 
 from compose.drill.jobs import anywhere
 from compose.local.cluster import LocalError
-from telemetry.nomad_api import ApiSettings
+from telemetry.apis.nomad_api import ApiSettings
 
 _NANOSECONDS = 1_000_000_000
 

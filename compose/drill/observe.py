@@ -17,7 +17,7 @@ from alert_rules.alertmanager import WATCHDOG
 from alert_rules.settings import Severity
 from compose.drill.judge import Trace
 from compose.local.receiver import Record
-from telemetry.clock import Clock
+from telemetry.shared.clock import Clock
 
 POLL_SECONDS = 0.3
 """Between two questions; what is seen is late by as much."""

@@ -4,7 +4,7 @@ import threading
 from collections.abc import Callable
 from typing import TypeVar
 
-from telemetry.clock import Clock
+from telemetry.shared.clock import Clock
 
 POLL_SECONDS = 0.2
 

@@ -16,8 +16,8 @@ from compose.drill.observe import Observer
 from compose.drill.scoreboard import Run
 from compose.drill.stacks.running import RunningStack
 from compose.local.cluster import LocalError
-from telemetry.clock import Clock
-from telemetry.nomad_api import ApiFailure
+from telemetry.apis.nomad_api import ApiFailure
+from telemetry.shared.clock import Clock
 
 _OVERTIME = 1.25
 _OVERTIME_SECONDS = 20.0

@@ -12,7 +12,6 @@ import uuid
 
 from aiohttp import web
 
-from agent import pauses
 from agent.client.allocs import CALL_SECONDS, WAIT_SECONDS
 from agent.client.servers import ServerPool, Wire
 from agent.client.sync import NodeSync
@@ -22,10 +21,11 @@ from agent.model.node import DriverInfo, Node, NodeCpu, NodeDisk, NodeMemory, No
 from agent.rpc import methods as m
 from agent.rpc.caller import Caller, WithToken, node_token
 from agent.rpc.client import RpcClient
+from agent.shared import pauses
 from compose.drill.fleet import name_of
 from compose.local.settings import LOOPBACK
-from telemetry.clock import Clock, SystemClock
-from telemetry.recorder import NullRecorder
+from telemetry.metrics.recorder import NullRecorder
+from telemetry.shared.clock import Clock, SystemClock
 
 STARTING_MAX = 32
 """Clients that register at the same time. With thousands, calls would time out in this process's own queue."""

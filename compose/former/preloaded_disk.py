@@ -4,7 +4,7 @@ import shutil
 from collections.abc import Iterable, Mapping
 
 from compose.drill.disks import _COMPILERS, Disks, _run
-from telemetry.whole_files import File, write_files
+from telemetry.shared.whole_files import File, write_files
 
 _SOURCE = r"""
 #define _GNU_SOURCE

@@ -16,7 +16,7 @@ from pathlib import Path
 
 import psutil
 
-from agent.client import mounts
+from agent.shared import mounts
 from alert_rules.alertmanager.routes import START_DELAY
 from compose.local.config import options_of, recall, remember, write_configuration
 from compose.local.probes import Probes
@@ -24,7 +24,7 @@ from compose.local.processes import POLL_SECONDS, ProcessTable, Running, Sleep
 from compose.local.settings import LOOPBACK, LocalRole, LocalSettings, port_option
 from compose.local.tls import credential_flags, make_certificates
 from compose.tools import Tool, find_tool, has_start_delay, web_assets
-from telemetry.clock import Clock, SystemClock
+from telemetry.shared.clock import Clock, SystemClock
 
 READY_SECONDS = 90.0
 """How long a cluster may take from its start until it is watched: Prometheus alone takes up to 10 s by its design."""

@@ -15,7 +15,7 @@ from compose.local.receiver import RUNBOOKS_PATH
 from compose.local.settings import LOOPBACK, LocalAgent, LocalRole, LocalSettings, client_config, server_config
 from compose.settings.file import parse_settings
 from telemetry.scrape.duration import format_duration
-from telemetry.whole_files import File, write_files
+from telemetry.shared.whole_files import File, write_files
 
 _NOT_REMEMBERED = {
     "directory",

@@ -5,7 +5,7 @@ from pathlib import Path
 import compose
 from compose.local.settings import LocalSettings
 from compose.local.tls import api_of
-from telemetry.nomad_api import NomadApi
+from telemetry.apis.nomad_api import NomadApi
 
 FILES = tuple(Path(compose.__file__).parent / "agents" / f"{name}.nomad.hcl" for name in ("clock", "worker"))
 _ASK_SECONDS = 10.0
@@ -14,7 +14,7 @@ _ASK_SECONDS = 10.0
 def run_demo_jobs(settings: LocalSettings) -> None:
     """Register the jobs of `FILES`; raises ApiFailure when the first server does not take them."""
     # Late, because the other commands do without the parser.
-    from agent.config.jobspec import parse_job  # noqa: PLC0415
+    from agent.jobspec.parser import parse_job  # noqa: PLC0415
 
     with NomadApi(api_of(settings, settings.server_agents[0], _ASK_SECONDS)) as api:
         for file in FILES:

@@ -14,8 +14,8 @@ from pathlib import Path
 import msgspec
 import psutil
 
-from telemetry.clock import Clock
-from telemetry.whole_files import File, Way, write_files
+from telemetry.shared.clock import Clock
+from telemetry.shared.whole_files import File, Way, write_files
 
 TERM_SECONDS = 8.0
 """How long a process may take to end after SIGTERM before it is killed."""

@@ -20,8 +20,8 @@ import click
 import msgspec
 
 from alert_rules.runbooks import runbook_pages
-from telemetry.bounded_http import BoundedHandler, BoundedServer
-from telemetry.clock import Clock, SystemClock
+from telemetry.shared.bounded_http import BoundedHandler, BoundedServer
+from telemetry.shared.clock import Clock, SystemClock
 
 KEPT_NOTIFICATIONS = 100
 """How many the page shows; older ones are forgotten."""

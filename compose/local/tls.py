@@ -10,8 +10,8 @@ from pathlib import Path
 from agent.tls.identity import TlsRole
 from agent.tls.issue import CertificateRequest, Issued, issue_authority, issue_certificate
 from compose.local.settings import LocalAgent, LocalRole, LocalSettings, TlsFiles
-from telemetry.nomad_api import ApiSettings
-from telemetry.whole_files import File, Way, write_files
+from telemetry.apis.nomad_api import ApiSettings
+from telemetry.shared.whole_files import File, Way, write_files
 
 DAY_SECONDS = 86_400.0
 AUTHORITY_DAYS = 1_825

@@ -12,9 +12,9 @@ from typing import Any
 
 import requests
 
-from telemetry.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
-from telemetry.tokens import CONSUL_NAMES, NOMAD_NAMES, read_token
-from telemetry.whole_files import File, write_files
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
+from telemetry.apis.tokens import CONSUL_NAMES, NOMAD_NAMES, read_token
+from telemetry.shared.whole_files import File, write_files
 
 SECRETS, EXPORTER_TOKEN = Path("/secrets"), Path("/monitoring/exporter.token")
 CONSUL = "https://consul-a:8501"

@@ -12,8 +12,8 @@ from pathlib import Path
 
 from agent.tls.identity import TlsRole
 from agent.tls.issue import CertificateRequest, Issued, issue_authority, issue_certificate
-from telemetry.clock import SystemClock
-from telemetry.whole_files import File, Way, write_files
+from telemetry.shared.clock import SystemClock
+from telemetry.shared.whole_files import File, Way, write_files
 
 AUTHORITY_DAYS, CERTIFICATE_DAYS = 1825, 365
 CERTIFICATES = {

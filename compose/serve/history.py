@@ -9,14 +9,14 @@ from urllib.parse import quote
 import msgspec
 
 from compose.serve.service import Service
-from telemetry.bounded_http import PLAIN
+from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
+from telemetry.apis.tokens import can_be_sent
 from telemetry.exporting.settings import ExporterSettings
 from telemetry.history.keeper import Keeper, ask, is_refusal
 from telemetry.history.logs import stderr_of
 from telemetry.history.records import History
 from telemetry.history.store import StoreError
-from telemetry.nomad_api import ApiError, ApiFailure, NomadApi
-from telemetry.tokens import can_be_sent
+from telemetry.shared.bounded_http import PLAIN
 
 REQUESTS_MAX = 8
 """At a time. Requests that wait for Nomad or for the disk must leave connections for Prometheus."""

@@ -10,10 +10,10 @@ from compose.settings.jobs import load_job_defaults
 from compose.settings.serve import HistorySettings
 from compose.settings.topology import load_consuls
 from compose.settings.yaml_reader import SettingsError
+from telemetry.apis.nomad_api import ApiSettings
+from telemetry.apis.tokens import TokenError, read_token, shown_path
 from telemetry.exporting.settings import CHECKS_PER_SECOND, ExporterSettings
-from telemetry.nomad_api import ApiSettings
 from telemetry.scrape.description import Region
-from telemetry.tokens import TokenError, read_token, shown_path
 
 Key = tuple[str, str]
 """The names of a cluster and of one of its regions."""

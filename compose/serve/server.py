@@ -11,8 +11,8 @@ from compose.serve import runbooks
 from compose.serve.history import HistoryEndpoint
 from compose.serve.service import Service
 from compose.settings.serve import RUNBOOKS_PATH
-from telemetry.bounded_http import BoundedHandler, BoundedServer
 from telemetry.scrape.endpoint import query_of, targets_answer
+from telemetry.shared.bounded_http import BoundedHandler, BoundedServer
 
 CONNECTIONS_MAX = 64
 """Each Prometheus has up to three requests for each region at a time."""

@@ -10,16 +10,16 @@ from compose.serve.plan import Key, Plan, RegionPlan, token_from
 from compose.serve.state import RegionState
 from compose.settings.serve import HistorySettings
 from compose.settings.yaml_reader import SettingsError
-from telemetry.clock import Clock
-from telemetry.exporter import RegionExporter
+from telemetry.apis.nomad_api import NomadApi
+from telemetry.exporting.exporter import RegionExporter
 from telemetry.history.keeper import Keeper
 from telemetry.history.store import Store
-from telemetry.nomad_api import NomadApi
 from telemetry.scrape.description import ClusterDescription
 from telemetry.scrape.discovery import ROUND_SECONDS, TIMEOUT_SECONDS, Discovery, Place
 from telemetry.scrape.lookup import HttpLookup
 from telemetry.scrape.members import Known
-from telemetry.whole_files import NotWritten
+from telemetry.shared.clock import Clock
+from telemetry.shared.whole_files import NotWritten
 
 log = logging.getLogger("outrider.serve")
 

@@ -16,7 +16,7 @@ from telemetry.exporting.workload import Memory
 from telemetry.scrape.description import AgentRole, Target
 from telemetry.scrape.discovery import Place
 from telemetry.scrape.members import Known
-from telemetry.whole_files import File, Way, write_files
+from telemetry.shared.whole_files import File, Way, write_files
 
 log = logging.getLogger("outrider.serve")
 

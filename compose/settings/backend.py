@@ -21,11 +21,11 @@ from alert_rules.backend import (
 )
 from alert_rules.settings import Times
 from compose.settings.yaml_reader import Section, SettingsError
-from telemetry.prometheus_api import Credentials, PrometheusUnreachable
-from telemetry.saved_text import NoText, read_saved
-from telemetry.scrape.address import watcher
+from telemetry.apis.prometheus_api import Credentials, PrometheusUnreachable
+from telemetry.apis.tokens import TOKEN_BYTES_MAX, TokenError, can_be_sent, read_token, shown_path
 from telemetry.scrape.duration import format_duration
-from telemetry.tokens import TOKEN_BYTES_MAX, TokenError, can_be_sent, read_token, shown_path
+from telemetry.shared.address import watcher
+from telemetry.shared.saved_text import NoText, read_saved
 
 _KINDS = {kind.value: kind for kind in Kind}
 _FORMS = {form.value: form for form in Form}

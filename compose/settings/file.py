@@ -22,8 +22,8 @@ from compose.settings.serve import ServeSettings, read_serve, served
 from compose.settings.telling_apart import refuse_same_labels, selectors_apart
 from compose.settings.topology import read_clusters, read_text
 from compose.settings.yaml_reader import Section, read_sections
-from telemetry.scrape.address import watcher
 from telemetry.scrape.description import ClusterDescription, Discovery
+from telemetry.shared.address import watcher
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

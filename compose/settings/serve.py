@@ -6,8 +6,8 @@ from dataclasses import dataclass, replace
 
 from compose.settings.yaml_reader import Section
 from telemetry.exporting.settings import SyntheticJob
-from telemetry.scrape.address import is_host_port, remedy, watcher
 from telemetry.scrape.description import Region, Target
+from telemetry.shared.address import is_host_port, remedy, watcher
 
 DEFAULT_PORT = 4650
 DEFAULT_ADDRESS = f"127.0.0.1:{DEFAULT_PORT}"

@@ -8,10 +8,10 @@ from compose.settings.scrape import Lookups, read_access, read_lookups
 from compose.settings.yaml_loader import BYTES_MAX
 from compose.settings.yaml_reader import Section, SettingsError, read_sections
 from telemetry.exporting.settings import ConsulSettings
-from telemetry.saved_text import NoText, read_saved
 from telemetry.scrape.access import Access
-from telemetry.scrape.address import remedy
 from telemetry.scrape.description import AgentRole, Region, Target
+from telemetry.shared.address import remedy
+from telemetry.shared.saved_text import NoText, read_saved
 
 DEFAULT_REGION = "global"
 

@@ -23,10 +23,10 @@ from compose.top.facts import (
     nodes_of,
     servers_of,
 )
-from telemetry.clock import Clock
-from telemetry.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi, with_overrides
-from telemetry.prometheus_api import Prometheus, PrometheusFailure, Result
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi, with_overrides
+from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure, Result
 from telemetry.scrape.lookup import escape_regex
+from telemetry.shared.clock import Clock
 
 TIMEOUT_SECONDS = 3.0
 """Deadline of one answer of an agent."""

@@ -13,7 +13,7 @@ from rich.table import Table
 from rich.text import Text
 
 from compose.top.facts import ALIVE, Alert, Facts, Server
-from telemetry.terminal import printable
+from telemetry.shared.terminal import printable
 
 _GOOD, _CAUTION, _BAD, _DIM = "green", "yellow", "bold red", "dim"
 ALERTS_MAX = 10

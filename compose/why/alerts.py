@@ -9,7 +9,7 @@ import msgspec
 
 from alert_rules.dialect import CLUSTER, REGION, Dialect
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
-from telemetry.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
 
 
 class _Status(msgspec.Struct, frozen=True):

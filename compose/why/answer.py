@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
-from telemetry.terminal import printable
+from telemetry.shared.terminal import printable
 
 LETTERS_MAX = 200
 """Of a line that quotes Nomad or a log. Causes, notes and commands are never cut."""

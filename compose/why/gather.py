@@ -16,6 +16,7 @@ import msgspec
 from compose.why.answer import moment
 from compose.why.evidence import CheckResult, Evidence, Node
 from compose.why.history import HistorySource, noted
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 from telemetry.exporting.job_bodies import (
     NANOSECONDS,
     Allocation,
@@ -30,8 +31,7 @@ from telemetry.history.faults import Kind, faults_of
 from telemetry.history.keeper import is_refusal
 from telemetry.history.logs import stderr_of
 from telemetry.history.records import History, merged
-from telemetry.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
-from telemetry.terminal import printable
+from telemetry.shared.terminal import printable
 
 TIMEOUT_SECONDS = 10.0
 CLIENT_SECONDS = 3.0

@@ -6,8 +6,8 @@ from urllib.parse import urlsplit
 import msgspec
 
 from compose.settings.serve import is_loopback
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
 from telemetry.history.records import History
-from telemetry.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
 
 TIMEOUT_SECONDS = 5.0
 

@@ -11,7 +11,7 @@ from dashboards.preview.model import GRID_WIDTH, Annotation, Board, Panel, Secti
 from dashboards.preview.shown import Mark, Page, Shown
 from dashboards.preview.times import Range, Steps, interval_text, steps
 from dashboards.preview.variables import Chosen, asked, choose, fixed_values, in_query, in_text, narrowed
-from telemetry.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
 
 AT_ONCE_MAX = 6
 """Queries that are asked together; a browser asks no more of Grafana."""

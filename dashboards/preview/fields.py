@@ -12,7 +12,7 @@ from typing import Any
 
 from dashboards.preview.model import Override, Panel
 from dashboards.preview.units import formatted
-from telemetry.prometheus_api import Result
+from telemetry.apis.prometheus_api import Result
 
 PALETTE = (
     *("#73bf69", "#f2cc0c", "#8ab8ff", "#ff780a", "#f2495c", "#5794f2", "#b877d9", "#705da0", "#37872d", "#fade2a"),

@@ -16,9 +16,9 @@ from dashboards.preview import page
 from dashboards.preview.asking import ask
 from dashboards.preview.model import Board
 from dashboards.preview.times import read_range
-from telemetry.bounded_http import BoundedHandler, BoundedServer
-from telemetry.clock import Clock
-from telemetry.prometheus_api import Prometheus
+from telemetry.apis.prometheus_api import Prometheus
+from telemetry.shared.bounded_http import BoundedHandler, BoundedServer
+from telemetry.shared.clock import Clock
 
 CONNECTIONS_MAX = 50
 _HOSTS = frozenset({"127.0.0.1", "localhost", "::1"})

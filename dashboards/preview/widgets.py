@@ -22,7 +22,7 @@ from dashboards.preview.fields import (
 )
 from dashboards.preview.model import Panel
 from dashboards.preview.table import TIME, Cell, frames_of, ordered, transformed
-from telemetry.prometheus_api import Result
+from telemetry.apis.prometheus_api import Result
 
 LINES_MAX = 200
 """Lines of a table that are shown."""

@@ -12,9 +12,9 @@ from telemetry.catalogue import raft
 from telemetry.catalogue.cardinality import Per, per
 from telemetry.catalogue.catalogue import CATALOGUE, Catalogue, Entry
 from telemetry.catalogue.metric import Kind, Metric, Presence, Role
-from telemetry.finding import Finding, Weight
-from telemetry.nomad_version import is_older
-from telemetry.scraped import Sample, Scrape
+from telemetry.shared.finding import Finding, Weight
+from telemetry.shared.nomad_version import is_older
+from telemetry.shared.scraped import Sample, Scrape
 
 CHECK = "catalogue"
 

@@ -11,7 +11,7 @@ from enum import Enum, Flag, auto
 from functools import partial
 from itertools import pairwise
 
-from telemetry.nomad_version import OLDEST_NOMAD
+from telemetry.shared.nomad_version import OLDEST_NOMAD
 from telemetry.stanza import PROMETHEUS_EXPIRY_SECONDS
 
 _NAME = re.compile(r"[a-zA-Z_:][a-zA-Z0-9_:]*\Z")

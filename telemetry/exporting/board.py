@@ -17,7 +17,7 @@ from telemetry.exporting.sight import Sight
 from telemetry.exporting.source import OF_EACH_SERVER, OF_THE_CLUSTER, Source
 from telemetry.exporting.verdicts import Answer, Evidence, State, Verdicts
 from telemetry.exporting.workload import Workload
-from telemetry.registry import Sampled
+from telemetry.metrics.registry import Sampled
 
 log = logging.getLogger(__name__)
 

@@ -6,6 +6,7 @@ Nomad has no list of them and no event. Its servers ask the allocation's client,
 import logging
 from collections import deque
 
+from telemetry.apis.nomad_api import ApiFailure, ApiUnreachable, NomadApi
 from telemetry.exporting.bodies import BodyError
 from telemetry.exporting.consul import ConsulChecks
 from telemetry.exporting.job_bodies import decode_checks
@@ -14,7 +15,6 @@ from telemetry.exporting.readers import Reading
 from telemetry.exporting.service_checks import READ_SECONDS, Passes
 from telemetry.exporting.settings import ConsulSettings, ExporterSettings
 from telemetry.exporting.workload import Workload
-from telemetry.nomad_api import ApiFailure, ApiUnreachable, NomadApi
 
 log = logging.getLogger(__name__)
 

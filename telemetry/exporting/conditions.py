@@ -11,14 +11,14 @@ from urllib.parse import quote
 
 import msgspec
 
+from telemetry.apis.nomad_api import ApiError, NomadApi
 from telemetry.catalogue import conditions
 from telemetry.exporting.bodies import BodyError, Client
 from telemetry.exporting.job_bodies import Allocation, decode_list
 from telemetry.exporting.readers import Reading
 from telemetry.exporting.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
 from telemetry.exporting.source import Source
-from telemetry.nomad_api import ApiError, NomadApi
-from telemetry.registry import Sampled
+from telemetry.metrics.registry import Sampled
 
 ROUND_SECONDS = 10.0
 KEPT_SECONDS = 60.0

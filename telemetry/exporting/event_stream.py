@@ -5,8 +5,8 @@ import queue
 import threading
 from collections.abc import Iterator
 
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiUnreachable, NomadApi
 from telemetry.exporting.source import Source
-from telemetry.nomad_api import ApiError, ApiFailure, ApiUnreachable, NomadApi
 
 TOPICS = "topic=Job&topic=Allocation&topic=Deployment&topic=Evaluation"
 SILENCE_SECONDS = 65.0

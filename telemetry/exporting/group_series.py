@@ -10,7 +10,7 @@ from telemetry.exporting.members import WAITS_FOR_SECRET
 from telemetry.exporting.outages import State
 from telemetry.exporting.owner import Owner
 from telemetry.exporting.pages import GroupKey
-from telemetry.registry import Sampled
+from telemetry.metrics.registry import Sampled
 
 LETTERS_MAX = 300
 NAMES_MAX = 3

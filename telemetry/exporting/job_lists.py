@@ -5,6 +5,7 @@ from functools import partial
 from typing import Any, TypeVar
 from urllib.parse import quote
 
+from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
 from telemetry.exporting.deployments import versions_as_intended
 from telemetry.exporting.job_bodies import (
     Allocation,
@@ -21,7 +22,6 @@ from telemetry.exporting.jobs import JobKey
 from telemetry.exporting.journal import DENIED, is_denied
 from telemetry.exporting.sight import STALE_SECONDS
 from telemetry.exporting.workload import Workload
-from telemetry.nomad_api import ApiError, ApiFailure, NomadApi
 
 PAGE_ITEMS = 500
 CATCH_UP_SECONDS = 2.0

@@ -9,6 +9,7 @@ import logging
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
+from telemetry.apis.nomad_api import ApiError, ApiUnreachable, NomadApi
 from telemetry.exporting.event_stream import LINES_MAX, SILENCE_SECONDS, TOPICS, Stream
 from telemetry.exporting.job_bodies import Event, decode_events
 from telemetry.exporting.job_lists import ANY_NAMESPACE, PAGE_ITEMS, JobLists, NoLeader, T
@@ -19,7 +20,6 @@ from telemetry.exporting.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_S
 from telemetry.exporting.sight import STALE_SECONDS, Blindness
 from telemetry.exporting.source import Source
 from telemetry.exporting.workload import Workload
-from telemetry.nomad_api import ApiError, ApiUnreachable, NomadApi
 
 __all__ = ["LINES_MAX", "PAGE_ITEMS", "SILENCE_SECONDS", "TOPICS", "JobsReader", "T"]
 

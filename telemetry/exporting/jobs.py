@@ -4,7 +4,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from functools import lru_cache
 
-from telemetry import exposition
 from telemetry.catalogue import workload as series
 from telemetry.catalogue.metric import Metric
 from telemetry.exporting.deployments import ENDED, ROLLED_BACK_SECONDS, UNFINISHED, Progress, progressed_at, steps_of
@@ -13,7 +12,8 @@ from telemetry.exporting.groups import Group
 from telemetry.exporting.job_bodies import NANOSECONDS, Deployment, DeploymentGroup, Job
 from telemetry.exporting.owner import Default, Owner, owner_of, problems
 from telemetry.exporting.runs import Runs
-from telemetry.registry import Sampled
+from telemetry.metrics import exposition
+from telemetry.metrics.registry import Sampled
 
 PROBLEM_LETTERS_MAX = 500
 COUNTS = (series.WANTED, series.RUNNING, series.PENDING)

@@ -3,9 +3,9 @@
 import logging
 import threading
 
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiUnreachable
 from telemetry.exporting.bodies import BodyError
 from telemetry.exporting.source import Source
-from telemetry.nomad_api import ApiError, ApiFailure, ApiUnreachable
 
 log = logging.getLogger(__name__)
 

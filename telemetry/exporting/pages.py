@@ -13,7 +13,7 @@ from telemetry.catalogue import workload as series
 from telemetry.exporting.groups import Group
 from telemetry.exporting.outages import State
 from telemetry.exporting.owner import Owner
-from telemetry.registry import Sampled
+from telemetry.metrics.registry import Sampled
 
 TOGETHER_JOBS = 10
 """More jobs than this that go down at about the same time are one notification for operators."""

@@ -7,7 +7,6 @@ import logging
 import threading
 from typing import Protocol
 
-from telemetry.clock import Clock
 from telemetry.exporting.board import Board
 from telemetry.exporting.check_readers import ConsulChecksReader, NomadChecksReader
 from telemetry.exporting.conditions import ConditionsReader
@@ -18,6 +17,7 @@ from telemetry.exporting.readers import AutopilotReader, ListsReader, Reading, S
 from telemetry.exporting.settings import ExporterSettings
 from telemetry.exporting.state_file import StateWriter
 from telemetry.exporting.synthetic_job import TOPICS, SyntheticJobRunner
+from telemetry.shared.clock import Clock
 
 log = logging.getLogger(__name__)
 

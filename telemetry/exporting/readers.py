@@ -10,8 +10,8 @@ import threading
 from collections.abc import Callable
 from typing import Any, TypeVar
 
-from telemetry.certificate import CertificateError, authority_of, shown_by
-from telemetry.clock import Clock
+from telemetry.apis.certificate import CertificateError, authority_of, shown_by
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiUnreachable, NomadApi
 from telemetry.exporting import bodies
 from telemetry.exporting.board import Board
 from telemetry.exporting.bodies import BodyError, NotAServer
@@ -19,8 +19,8 @@ from telemetry.exporting.journal import Journal, Trouble, is_denied, is_final
 from telemetry.exporting.series import Expiry, Found, ServerView
 from telemetry.exporting.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
 from telemetry.exporting.source import LISTS, Source
-from telemetry.nomad_api import ApiError, ApiFailure, ApiUnreachable, NomadApi
 from telemetry.scrape.description import Target
+from telemetry.shared.clock import Clock
 
 T = TypeVar("T")
 

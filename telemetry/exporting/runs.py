@@ -9,7 +9,6 @@ from dataclasses import dataclass, field
 
 from telemetry.catalogue import workload as series
 from telemetry.exporting.attempts import SETTLED_SECONDS, FailedRun, Result, Run, Wait
-from telemetry.exporting.cron import Cron, CronError
 from telemetry.exporting.job_bodies import (
     NANOSECONDS,
     NO_SECRET,
@@ -21,7 +20,8 @@ from telemetry.exporting.job_bodies import (
     is_about_vault,
 )
 from telemetry.exporting.owner import Owner
-from telemetry.registry import Sampled
+from telemetry.metrics.registry import Sampled
+from telemetry.shared.cron import Cron, CronError
 
 __all__ = ["SETTLED_SECONDS", "FailedRun", "Run", "Runs", "lineage"]
 

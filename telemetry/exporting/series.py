@@ -7,7 +7,7 @@ from telemetry.catalogue import conditions, exporter, outrider
 from telemetry.catalogue.metric import Metric
 from telemetry.exporting.bodies import Autopilot, NodeCounts, OwnView, Troubles
 from telemetry.exporting.source import Source
-from telemetry.registry import Sampled
+from telemetry.metrics.registry import Sampled
 
 Counts = Mapping[str, int]
 Found = Autopilot | NodeCounts | Troubles | Counts

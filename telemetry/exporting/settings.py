@@ -3,11 +3,11 @@
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from telemetry.apis.nomad_api import ApiSettings
 from telemetry.exporting.job_lists import Observer
 from telemetry.exporting.owner import Default
 from telemetry.exporting.source import LIST_SECONDS
 from telemetry.exporting.workload import Memory
-from telemetry.nomad_api import ApiSettings
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import Target
 

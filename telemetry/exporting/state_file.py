@@ -12,7 +12,7 @@ import msgspec
 
 from telemetry.exporting.readers import Reading
 from telemetry.exporting.workload import Memory
-from telemetry.whole_files import File, NotWritten, Way, write_files
+from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 
 log = logging.getLogger(__name__)
 

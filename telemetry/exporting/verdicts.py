@@ -12,7 +12,7 @@ from enum import Enum
 
 from telemetry.catalogue import verdicts as series
 from telemetry.exporting.bodies import Autopilot, NodeCounts
-from telemetry.registry import Sampled
+from telemetry.metrics.registry import Sampled
 
 REFUSED_SECONDS = 2.0
 """Without a leader, while a majority refuses connections. No election can succeed then, so three probes are enough."""

@@ -9,7 +9,6 @@ from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, S
 
 import msgspec
 
-from telemetry import exposition
 from telemetry.catalogue import workload as series
 from telemetry.exporting.deployments import ROLLED_BACK_SECONDS, Progress, as_intended, versions_as_intended
 from telemetry.exporting.groups import Group
@@ -20,7 +19,8 @@ from telemetry.exporting.pages import GroupKey, Owned, Pages
 from telemetry.exporting.runs import Runs, lineage
 from telemetry.exporting.service_checks import UNREADABLE, Passes
 from telemetry.exporting.sight import Blindness, Sight
-from telemetry.registry import Sampled
+from telemetry.metrics import exposition
+from telemetry.metrics.registry import Sampled
 
 __all__ = ["COUNTS", "GROUPS_MAX", "PROBLEM_LETTERS_MAX", "ROLLED_BACK_SECONDS", "Known", "Progress", "Workload"]
 

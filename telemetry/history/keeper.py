@@ -7,9 +7,8 @@ from enum import Enum
 from itertools import islice
 from typing import TypeVar
 
-from telemetry import exposition
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiUnreachable, NomadApi
 from telemetry.catalogue import workload
-from telemetry.clock import Clock
 from telemetry.exporting.job_bodies import Allocation, Evaluation
 from telemetry.exporting.jobs import line_of
 from telemetry.exporting.settings import ExporterSettings
@@ -17,7 +16,8 @@ from telemetry.history.faults import faults_of
 from telemetry.history.logs import stderr_of
 from telemetry.history.records import History, Log, merged
 from telemetry.history.store import Damaged, Store, StoreError
-from telemetry.nomad_api import ApiError, ApiFailure, ApiUnreachable, NomadApi
+from telemetry.metrics import exposition
+from telemetry.shared.clock import Clock
 
 log = logging.getLogger(__name__)
 

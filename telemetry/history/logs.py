@@ -2,8 +2,8 @@
 
 from urllib.parse import quote
 
+from telemetry.apis.nomad_api import NomadApi
 from telemetry.history.records import LOG_BYTES
-from telemetry.nomad_api import NomadApi
 
 
 def stderr_of(api: NomadApi, namespace: str, allocation: str, task: str, size: int = LOG_BYTES) -> str:

@@ -14,7 +14,7 @@ import msgspec
 from telemetry.exporting.job_bodies import NANOSECONDS, Allocation, Evaluation
 from telemetry.history.faults import faults_of
 from telemetry.history.records import KEPT_SECONDS, History, Log, family_of, merged
-from telemetry.whole_files import File, Way, write_files
+from telemetry.shared.whole_files import File, Way, write_files
 
 FORMAT = 1
 """The file's `user_version`. Raise it with every change that an older release cannot read."""

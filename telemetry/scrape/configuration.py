@@ -12,11 +12,11 @@ from dataclasses import dataclass
 from typing import Any
 from urllib.parse import urlsplit
 
-from telemetry.scrape.address import watcher
 from telemetry.scrape.description import SERVER_AND_CLIENT, AgentRole, ClusterDescription, Discovery, Region, Target
 from telemetry.scrape.duration import format_duration
 from telemetry.scrape.limits import LABEL_LIMIT
 from telemetry.scrape.lookup import LISTED, HttpLookup, escape_regex
+from telemetry.shared.address import watcher
 
 JOB_SERVERS = "nomad-server"
 JOB_CLIENTS = "nomad-client"

@@ -9,8 +9,8 @@ from enum import Enum
 from typing import assert_never
 
 from telemetry.scrape.access import Access
-from telemetry.scrape.address import is_host_port
 from telemetry.scrape.lookup import Lookup
+from telemetry.shared.address import is_host_port
 
 
 class Discovery(Enum):
@@ -128,7 +128,7 @@ class ClusterDescription:
     """Clusters that one Prometheus watches, and how often; *cluster* is the name of the regions that have none.
 
     *other_prometheus* and *other_alertmanagers* are the further addresses where there is more than one of them. Each
-    is as `telemetry.scrape.address.watcher` reads it: host:port, or a URL.
+    is as `telemetry.shared.address.watcher` reads it: host:port, or a URL.
     """
 
     cluster: str

@@ -12,14 +12,14 @@ from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any
 
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiUnreachable, NomadApi
 from telemetry.catalogue import discovery as catalogue
 from telemetry.catalogue.metric import Metric
-from telemetry.clock import Clock
-from telemetry.exposition import Family, encode, header, prefix, row
-from telemetry.nomad_api import ApiError, ApiFailure, ApiUnreachable, NomadApi
+from telemetry.metrics.exposition import Family, encode, header, prefix, row
 from telemetry.scrape.configuration import Job, target_group
 from telemetry.scrape.description import AgentRole, ClusterDescription, Region, Target
 from telemetry.scrape.members import ABSENT_ANSWERS, Known, beside_listed, clients_in, left_among, node_in, servers_in
+from telemetry.shared.clock import Clock
 
 ROUND_SECONDS = 15.0
 TIMEOUT_SECONDS = 3.0

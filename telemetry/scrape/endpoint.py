@@ -18,12 +18,12 @@ from pathlib import Path
 from typing import Any, cast
 from urllib.parse import parse_qsl, urlsplit
 
-from telemetry.bounded_http import PLAIN, BoundedHandler, BoundedServer
 from telemetry.scrape.configuration import jobs
 from telemetry.scrape.description import SERVER_AND_CLIENT, AgentRole, ClusterDescription, Target
 from telemetry.scrape.discovery import FOLLOWED, Discovery, Place
 from telemetry.scrape.members import Known
-from telemetry.whole_files import File, Way, write_files
+from telemetry.shared.bounded_http import PLAIN, BoundedHandler, BoundedServer
+from telemetry.shared.whole_files import File, Way, write_files
 
 CONNECTIONS_MAX = 32
 REQUEST_TIMEOUT_SECONDS = 10.0

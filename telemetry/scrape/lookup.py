@@ -13,8 +13,8 @@ from typing import Any
 from urllib.parse import urlencode, urlsplit
 
 from telemetry.scrape.access import Access
-from telemetry.scrape.address import is_host_port, remedy
 from telemetry.scrape.duration import format_duration
+from telemetry.shared.address import is_host_port, remedy
 
 LISTED = "__tmp_listed"
 """Marks what outrider.yaml lists: it stays, and what is found of the same name or address gives way to it."""

@@ -23,8 +23,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
-from telemetry.scrape.address import join_host_port
 from telemetry.scrape.description import AgentRole, Region, Target
+from telemetry.shared.address import join_host_port
 
 ABSENT_ANSWERS = 3
 """Answers in a row that must lack a target until it is one no more."""

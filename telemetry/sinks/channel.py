@@ -5,7 +5,7 @@ import socket
 from collections.abc import Iterator
 from typing import Protocol
 
-from telemetry.sinks.address import UNIX, split_address
+from telemetry.shared.sink_address import UNIX, split_address
 
 TIMEOUT_SECONDS = 2.0
 """How long a connection may take to be made or to accept bytes; a sink is a thread of its own and bears it."""

@@ -4,8 +4,8 @@ from collections.abc import Iterator, Sequence
 from functools import partial
 
 from telemetry.catalogue import outrider
-from telemetry.registry import Sampled
-from telemetry.sinks.address import UNIX
+from telemetry.metrics.registry import Sampled
+from telemetry.shared.sink_address import UNIX
 from telemetry.sinks.channel import datagrams, resolve, stream
 from telemetry.sinks.lines import dogstatsd_line, statsd_line
 from telemetry.sinks.sender import Sender

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from telemetry.catalogue.metric import Kind, Metric
-from telemetry.exposition import float32
+from telemetry.metrics.exposition import float32
 
 PACKET_BYTES_MAX = 1_400
 """So that a packet fits the commonest MTU. Source: go-metrics statsdMaxLen; datadog-go has 1,432."""

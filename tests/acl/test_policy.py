@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from agent.acl.policy import RULES_BYTES_MAX, read_policy
 from agent.acl.rights import matches
-from agent.config.hcl_ast import HclError
+from agent.hcl.ast import HclError
 from tests.acl.matrix import POLICIES
 
 CLEAN = 'namespace "web" {\n  policy = "read"\n}\n'

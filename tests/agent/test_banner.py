@@ -4,9 +4,9 @@ from dataclasses import replace
 
 import pytest
 
-from agent import banner
 from agent.config.addresses import Host
 from agent.config.load import AgentFlags, load
+from agent.process import banner
 from agent.tls.settings import TlsSettings
 
 HOST = Host("box", 2, lambda: (("eth0", "10.0.0.5"),))

@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from agent.bootstrap import FILE, bootstrap_of
 from agent.config.load import AgentFlags, load, this_host
 from agent.consensus.replicator import Peer
 from agent.errors import ConfigError
+from agent.wiring.bootstrap import FILE, bootstrap_of
 
 ME = Peer("id-1", "s1", "10.0.0.1:4649", "10.0.0.1:4647")
 OTHERS = {"10.0.0.2:4649": "id-2", "10.0.0.3:4649": "id-3"}

@@ -6,12 +6,12 @@ import time
 
 import pytest
 
-from agent.certificates import CertificateReload, emit
 from agent.config.addresses import Host
 from agent.config.load import AgentFlags, load
+from agent.process.certificates import CertificateReload, emit
 from agent.tls.contexts import TlsKeeper
 from telemetry.catalogue import tls as catalogue
-from telemetry.clock import ManualClock
+from telemetry.shared.clock import ManualClock
 from tests.certificates import DAY_SECONDS
 from tests.facts_in_text import Says
 

@@ -4,10 +4,10 @@ import asyncio
 
 import pytest
 
-from agent.collection import Collection, next_collection
+from agent.metrics.collection import Collection, next_collection
 from telemetry.catalogue import job
-from telemetry.clock import ManualClock
-from telemetry.registry import Registry
+from telemetry.metrics.registry import Registry
+from telemetry.shared.clock import ManualClock
 
 
 class HourIsOver(Exception):
@@ -32,7 +32,7 @@ def test_series_do_not_pile_up_in_an_agent_that_nobody_scrapes(monkeypatch):
 
     collection = Collection(registry, clock, 1.0)
     collection.parts.append(ten_new_jobs)
-    monkeypatch.setattr("agent.collection.asyncio.sleep", sleep)
+    monkeypatch.setattr("agent.metrics.collection.asyncio.sleep", sleep)
 
     with pytest.raises(HourIsOver):
         asyncio.run(collection.run())

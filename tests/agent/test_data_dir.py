@@ -4,8 +4,8 @@ import os
 
 import pytest
 
-from agent.data_dir import LOCK_NAME, DataDir
 from agent.errors import ConfigError
+from agent.shared.data_dir import LOCK_NAME, DataDir
 
 
 @pytest.fixture

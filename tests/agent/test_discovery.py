@@ -6,7 +6,7 @@ import dns.asyncresolver
 import dns.message
 import dns.rrset
 
-from agent import discovery
+from agent.process import discovery
 from tests.agent.config.test_config_load import load_text
 
 NAME = "_rpc._tcp.nomad.example.org"

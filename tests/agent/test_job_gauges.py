@@ -2,14 +2,14 @@
 
 import asyncio
 
-from agent.job_gauges import SAID_AGAIN_SECONDS, JobGauges
+from agent.metrics.job_gauges import SAID_AGAIN_SECONDS, JobGauges
 from agent.model.command import DeregisterJob, RegisterJob, UpdateEvals
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job, TaskGroup
 from agent.state.fsm import apply
 from agent.state.store import State
-from telemetry.clock import ManualClock
-from telemetry.registry import EXPIRY_SECONDS, Registry
+from telemetry.metrics.registry import EXPIRY_SECONDS, Registry
+from telemetry.shared.clock import ManualClock
 
 
 class Told(Registry):
@@ -110,7 +110,7 @@ def text(registry):
 
 def test_jobs_beyond_the_limit_are_counted_and_get_room_when_others_go(monkeypatch):
     """The registry keeps room for what alerts rest on; who was there first keeps its series."""
-    monkeypatch.setattr("agent.job_gauges.GROUPS_MAX", 2)
+    monkeypatch.setattr("agent.metrics.job_gauges.GROUPS_MAX", 2)
     told = Told(ManualClock())
     gauges = JobGauges(ManualClock(), told)
     state = after(State(), *jobs("a", "b", "c"))

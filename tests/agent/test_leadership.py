@@ -6,7 +6,7 @@ import pytest
 
 from agent.consensus.replicator import RaftState
 from agent.errors import NotLeader
-from agent.leadership import Leadership, Phase
+from agent.server.leadership import Leadership, Phase
 
 
 class Duties:

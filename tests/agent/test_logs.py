@@ -6,7 +6,7 @@ import logging
 
 import pytest
 
-from agent.logs import GatedLog
+from agent.shared.logs import GatedLog
 
 WALL = 1_795_375_511.208
 

@@ -13,11 +13,11 @@ from agent.gossip.bootstrap import CLUSTER_TAG, GROUP_TAG, RAFT_TAG
 from agent.gossip.members import MemberView, Status
 from agent.gossip.wire import Address
 from agent.leader.autopilot import DEAD_SECONDS, SILENT_SECONDS
-from agent.membership import LEADERLESS_SECONDS, Membership
 from agent.model.autopilot import AutopilotConfig
-from telemetry.clock import ManualClock
-from telemetry.registry import Registry
-from telemetry.scraped import read_exposition
+from agent.server.membership import LEADERLESS_SECONDS, Membership
+from telemetry.metrics.registry import Registry
+from telemetry.shared.clock import ManualClock
+from telemetry.shared.scraped import read_exposition
 
 
 def peer(name):
@@ -126,7 +126,7 @@ def test_a_leader_measures_each_comparison_and_each_member(world, monkeypatch, l
         if next(pauses, None) is None:
             raise asyncio.CancelledError
 
-    monkeypatch.setattr("agent.membership.asyncio.sleep", once)
+    monkeypatch.setattr("agent.server.membership.asyncio.sleep", once)
     world.leads = leads
     with pytest.raises(asyncio.CancelledError):
         asyncio.run(world.membership.run())

@@ -6,7 +6,7 @@ import threading
 
 import pytest
 
-from agent.metrics_bodies import MetricsBodies
+from agent.metrics.bodies import MetricsBodies
 
 
 class SlowRegistry:

@@ -13,18 +13,18 @@ from agent.leader.duties import LeaderDuties
 from agent.leader.eval_broker import DELIVERY_LIMIT, FAILED_QUEUE
 from agent.leader.heartbeats import HeartbeatSettings
 from agent.leader.surroundings import Surroundings
+from agent.metrics.server_gauges import Observed, ServerObserver
 from agent.model.base import NodeID
 from agent.model.command import RegisterJob, RegisterNode, UpdateNodeStatus
 from agent.model.evaluation import Evaluation
 from agent.model.job import Job, TaskGroup
 from agent.model.node import Eligibility, Node, NodeStatus
-from agent.observe import Observed, ServerObserver
 from agent.state.fsm import apply
 from agent.state.store import State
 from telemetry.catalogue import outrider
-from telemetry.clock import ManualClock
-from telemetry.recorder import NullRecorder
-from telemetry.registry import Registry
+from telemetry.metrics.recorder import NullRecorder
+from telemetry.metrics.registry import Registry
+from telemetry.shared.clock import ManualClock
 
 NOW = 1_000.0
 LEADER = Peer("id-1", "s1", "127.0.0.1:1", "127.0.0.1:11")

@@ -7,15 +7,15 @@ import re
 import msgspec
 import pytest
 
-from agent.config.hcl_ast import HclError
-from agent.config.hcl_eval import Scope, evaluate
-from agent.config.hcl_parser import parse_expression
+from agent.hcl.ast import HclError
+from agent.hcl.evaluation import Scope, evaluate
+from agent.hcl.parser import parse_expression
 from agent.model.canonical import canonicalize, validate
 from agent.model.job import Constraint, Job, Task, TaskGroup
 from agent.model.node import Node
-from agent.patterns import Matcher, PatternError
 from agent.scheduler.feasible import in_datacenters, meets
 from agent.scheduler.versions import satisfies
+from agent.shared.patterns import Matcher, PatternError
 
 BACKTRACKING, ALMOST = "^([a-z0-9]+-?)+$", "ordersservicefrankfurtproductioncanary01_"
 

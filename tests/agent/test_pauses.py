@@ -3,14 +3,14 @@
 import subprocess
 import sys
 
-from agent import pauses
-from agent.pauses import forget_frames
+from agent.shared import pauses
+from agent.shared.pauses import forget_frames
 
 KEPT = 100_000
 
 GROWING = f"""
 import gc, time, weakref
-from agent import pauses
+from agent.shared import pauses
 
 pauses.keep_short()
 looked_at = []
@@ -32,7 +32,7 @@ print(first() is None)
 
 FORGETTING = """
 import gc, weakref
-from agent import pauses
+from agent.shared import pauses
 
 
 class Cycle:

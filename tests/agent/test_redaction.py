@@ -5,7 +5,7 @@ import random
 import pytest
 
 from agent.cli.debug_bundle import _redacted
-from agent.redaction import public_url, without_credentials
+from agent.shared.redaction import public_url, without_credentials
 
 
 @pytest.mark.parametrize(

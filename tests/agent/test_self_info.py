@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from agent.config.schema import AgentConfig
 from agent.consensus.replicator import Standing
-from agent.self_info import config_body, server_stats
+from agent.process.self_info import config_body, server_stats
 from telemetry.stanza import TelemetryConfig
 from tests.agent.test_observe import LEADER, LEARNER, peer, status
 

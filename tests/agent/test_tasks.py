@@ -3,10 +3,10 @@
 import asyncio
 import logging
 
-from agent import tasks as module
-from agent.tasks import Tasks
+from agent.shared import tasks as module
+from agent.shared.tasks import Tasks
 from telemetry.catalogue import outrider
-from telemetry.recorder import NullRecorder
+from telemetry.metrics.recorder import NullRecorder
 
 LOGGER = logging.getLogger("test.tasks")
 

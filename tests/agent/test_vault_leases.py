@@ -6,18 +6,18 @@ import pytest
 from aiohttp import web
 from aiohttp.test_utils import RawTestServer
 
-from agent.config.jobspec import parse_job
 from agent.config.schema import DefaultIdentity, VaultSettings
 from agent.endpoints.job import checked
 from agent.endpoints.job_vault import with_vault
 from agent.errors import RequestRefused
 from agent.http.jobs import posted_job
+from agent.jobspec.parser import parse_job
 from agent.model import blocks
 from agent.state.store import State
 from agent.vault import secrets
 from agent.vault.api import Access, Secret, VaultApi, VaultError
 from agent.vault.query import VaultQuery
-from telemetry.clock import ManualClock
+from telemetry.shared.clock import ManualClock
 from tests.agent.config.test_config_load import CLIENT, error_of, load_text
 
 ENABLED = VaultSettings(enabled=True, default_identity=DefaultIdentity(aud=("vault.io",), ttl_seconds=60))

@@ -3,7 +3,7 @@
 import asyncio
 import threading
 
-from agent.wakeups import Wakeups, wakeups_of
+from agent.shared.wakeups import Wakeups, wakeups_of
 
 
 async def test_calls_of_a_thread_are_made_in_order():

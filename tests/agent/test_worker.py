@@ -7,7 +7,6 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from agent import worker as module
 from agent.errors import NoClusterLeader, RequestRefused, UnknownOutcome
 from agent.model.base import EvalID, JobID, NodeID
 from agent.model.command import DeregisterJob, RegisterJob, RegisterNode
@@ -16,12 +15,13 @@ from agent.model.job import Job, Task, TaskGroup
 from agent.model.node import DriverInfo, Node, NodeCpu, NodeDisk, NodeMemory, NodeResources
 from agent.model.plan import PlanResult
 from agent.rpc import methods as m
+from agent.server import worker as module
+from agent.server.worker import PLAN_ATTEMPTS_MAX, Worker, WorkerSurroundings
 from agent.state.fsm import apply
 from agent.state.store import State
-from agent.worker import PLAN_ATTEMPTS_MAX, Worker, WorkerSurroundings
 from telemetry.catalogue import outrider
-from telemetry.clock import ManualClock
-from telemetry.recorder import NullRecorder
+from telemetry.metrics.recorder import NullRecorder
+from telemetry.shared.clock import ManualClock
 
 EVALUATION = Evaluation(id=EvalID("e"), job_id=JobID("web"), triggered_by="job-register")
 

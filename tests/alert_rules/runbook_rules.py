@@ -16,7 +16,7 @@ from alert_rules.runbooks.pages import own_labels, runbook_names, source
 from alert_rules.runbooks.subject import LABELS, VARIABLES
 from alert_rules.settings import Severity
 from telemetry.exporting.owner import PREFIX, SETTINGS
-from telemetry.nomad_version import is_older
+from telemetry.shared.nomad_version import is_older
 from tests.alert_rules.runbook_outputs import OUTPUTS
 
 COMMANDS = "tests/golden/nomad-commands.json"

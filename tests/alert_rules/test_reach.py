@@ -7,7 +7,7 @@ from alert_rules.reach import Reach
 from alert_rules.rule_set import rule_set
 from alert_rules.settings import ExpectedRegion, RuleSettings
 from telemetry.catalogue import CATALOGUE
-from telemetry.nomad_version import is_older
+from telemetry.shared.nomad_version import is_older
 
 ALWAYS = {"Watchdog", "NomadMetricsMissing", "NomadServerCountUnwise"}
 """They need no series of any target."""

@@ -8,7 +8,7 @@ from alert_rules.recording.series import KNOWN
 from alert_rules.rule_set import rule_set
 from alert_rules.settings import ExpectedRegion, RuleSettings
 from telemetry.catalogue import Role
-from telemetry.nomad_version import is_older
+from telemetry.shared.nomad_version import is_older
 
 RULES = rule_set(RuleSettings(cluster="demo", regions=(ExpectedRegion(name="global", expected_servers=3),)))
 RECORDED = {rule.record.name: pp.parse(rule.expr) for rule in RULES.recording}

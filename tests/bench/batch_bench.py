@@ -9,7 +9,7 @@ import tempfile
 import time
 from pathlib import Path
 
-from agent.client.mounts import unmount_below
+from agent.shared.mounts import unmount_below
 from tests.bench.figures import figure
 from tests.integration.agents import batch_job, server_agents
 from tests.integration.test_real_nomad import newest_nomad

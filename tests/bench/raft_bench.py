@@ -87,8 +87,8 @@ async def secured(address, others):
 async def ours(address, others, tls=None):
     from agent.consensus.pysyncobj_replicator import PysyncobjReplicator, RaftSettings
     from agent.consensus.replicator import Peer, RaftState
-    from telemetry.clock import SystemClock
-    from telemetry.recorder import NullRecorder
+    from telemetry.metrics.recorder import NullRecorder
+    from telemetry.shared.clock import SystemClock
     from tests.agent.consensus.raft_process import Silent
 
     class Counter:

@@ -8,10 +8,10 @@ import socket
 from prometheus_client import CollectorRegistry, Counter, Gauge, Summary
 
 from telemetry.catalogue import raft
-from telemetry.clock import SystemClock
-from telemetry.pushing import PushingRegistry
-from telemetry.registry import Registry
+from telemetry.metrics.registry import Registry
+from telemetry.shared.clock import SystemClock
 from telemetry.sinks.choose import senders
+from telemetry.sinks.pushing import PushingRegistry
 from telemetry.sinks.sender import QUEUE_MAX
 from telemetry.stanza import TelemetryConfig
 from tests.bench.scrape_bench import cpu_us, line

@@ -25,17 +25,17 @@ from agent.consensus.replicator import Peer, PeerStatus, RaftState, ReplicatorSt
 from agent.leader.duties import LeaderDuties
 from agent.leader.heartbeats import HeartbeatSettings
 from agent.leader.surroundings import Surroundings
+from agent.metrics.server_gauges import Observed, ServerObserver
 from agent.model.base import NodeID
 from agent.model.command import RegisterNode, UpdateNodeStatus
 from agent.model.node import Node
-from agent.observe import Observed, ServerObserver
 from agent.state.fsm import apply
 from agent.state.store import State
-from telemetry import exposition, process
 from telemetry.catalogue import Kind, find, job
-from telemetry.clock import ManualClock, SystemClock
-from telemetry.recorder import NullRecorder
-from telemetry.registry import Registry
+from telemetry.metrics import exposition, process
+from telemetry.metrics.recorder import NullRecorder
+from telemetry.metrics.registry import Registry
+from telemetry.shared.clock import ManualClock, SystemClock
 
 GOLDEN = Path(__file__).parent.parent / "golden" / "nomad-2.0.5" / "leader.prom"
 ROUNDS = 40

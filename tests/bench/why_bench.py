@@ -19,8 +19,8 @@ from compose.drill.pause import Pause
 from compose.drill.randomized.stage import StageSettings
 from compose.local.settings import default_agent_command
 from compose.tools import TOOLS_FOLDER
-from telemetry.clock import SystemClock
-from telemetry.nomad_api import NomadApi
+from telemetry.apis.nomad_api import NomadApi
+from telemetry.shared.clock import SystemClock
 from tests.bench.figures import figure
 from tests.why.proof import PORTS, OneServer
 

@@ -11,7 +11,7 @@ from agent.compatibility.body_fields import TYPES
 from agent.compatibility.job_fields import JOB_TYPES
 from agent.compatibility.routes import REFUSED_ROUTES, ROUTES
 from agent.compatibility.statuses import Status
-from agent.config.jobspec_schema import JOB
+from agent.jobspec.schema import JOB
 from compose.cli import LazyGroup
 from tests.compatibility.record import RECORDED
 

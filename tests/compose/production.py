@@ -14,7 +14,7 @@ from pathlib import Path
 
 import requests
 
-from telemetry.nomad_api import ApiFailure, ApiSettings, NomadApi
+from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
 from tests.bench.figures import figure
 from tests.integration.watch import wait_until
 

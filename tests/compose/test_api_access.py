@@ -6,7 +6,7 @@ import pytest
 from compose.api_access import named, with_access
 from compose.check.options import url_of
 from compose.settings.yaml_reader import SettingsError
-from telemetry.nomad_api import ApiSettings
+from telemetry.apis.nomad_api import ApiSettings
 from telemetry.scrape.access import Access
 
 FILE = Path("outrider.yaml")

@@ -19,7 +19,7 @@ from compose.builder.generate import build
 from compose.local.receiver import Record
 from compose.settings.file import load_settings
 from dashboards.render import DASHBOARDS, TAG
-from telemetry.clock import SystemClock
+from telemetry.shared.clock import SystemClock
 from tests.figures import record
 
 pytestmark = [pytest.mark.compose, pytest.mark.integration, pytest.mark.timeout(900)]

@@ -17,7 +17,7 @@ from compose.local.tls import (
     renew_certificate,
 )
 from compose.settings.file import parse_settings
-from telemetry.clock import SystemClock
+from telemetry.shared.clock import SystemClock
 
 NOW = 1_795_000_000.0
 

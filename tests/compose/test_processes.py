@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from compose.local.processes import ProcessTable, Running
-from telemetry.clock import SystemClock
+from telemetry.shared.clock import SystemClock
 
 pytestmark = pytest.mark.integration
 

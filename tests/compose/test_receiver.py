@@ -18,7 +18,7 @@ from compose.local.receiver import (
     read_records,
     split_address,
 )
-from telemetry.clock import ManualClock
+from telemetry.shared.clock import ManualClock
 
 AT = 1_700_000_000.0  # 2023-11-14 22:13:20 UTC
 

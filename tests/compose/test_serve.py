@@ -26,9 +26,9 @@ from compose.serve.service import Service
 from compose.serve.state import default_folder
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
-from telemetry.clock import SystemClock
-from telemetry.nomad_api import ApiSettings
+from telemetry.apis.nomad_api import ApiSettings
 from telemetry.scrape.configuration import scrape_configs
+from telemetry.shared.clock import SystemClock
 from tests.integration.watch import wait_until
 from tests.telemetry.scrape.recorded_nomad import RecordedNomad, member, stub
 

@@ -14,8 +14,8 @@ from compose.commands.top import top_command, watch
 from compose.top.facts import Bodies, leads_since, seconds_of, servers_of
 from compose.top.gather import NobodyAnswered, look
 from compose.top.view import screen, spoken
-from telemetry.clock import SystemClock
-from telemetry.nomad_api import ApiSettings
+from telemetry.apis.nomad_api import ApiSettings
+from telemetry.shared.clock import SystemClock
 from tests.compose.check.fakes import Answer, golden, serving
 from tests.compose.top_bodies import LEADER, healthy_paths, leaderless_paths, prometheus_paths
 from tests.facts_in_text import Says

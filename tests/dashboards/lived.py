@@ -19,9 +19,9 @@ from compose.drill.jobs import job as failing_job
 from compose.local.cluster import LocalCluster
 from compose.local.settings import LocalSettings, server_config
 from compose.tools import TOOLS_FOLDER
-from telemetry.clock import SystemClock
-from telemetry.nomad_api import ApiFailure
-from telemetry.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.apis.nomad_api import ApiFailure
+from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.shared.clock import SystemClock
 from tests.compose.free_ports import free_base
 from tests.conftest import ROOT
 from tests.telemetry.life.life import Life, Step

@@ -8,7 +8,7 @@ from pathlib import Path
 from alert_rules.promql import resolve
 from dashboards.panel import substituted
 from dashboards.render import DASHBOARDS
-from telemetry.prometheus_api import Prometheus
+from telemetry.apis.prometheus_api import Prometheus
 from tests.bench.dashboards_bench import prometheus_on
 
 FILE = Path(__file__).with_name("recording.json.gz")

@@ -17,8 +17,8 @@ from compose.local.cluster import LocalCluster
 from compose.local.settings import LocalSettings
 from compose.tools import TOOLS_FOLDER
 from dashboards.preview.model import read_folder
-from telemetry.nomad_api import ApiSettings, NomadApi
-from telemetry.prometheus_api import Prometheus
+from telemetry.apis.nomad_api import ApiSettings, NomadApi
+from telemetry.apis.prometheus_api import Prometheus
 from tests.compose.free_ports import free_base
 from tests.conftest import ROOT
 from tests.dashboards import recording

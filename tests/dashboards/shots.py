@@ -20,9 +20,9 @@ from compose.local.settings import LocalSettings
 from compose.tools import TOOLS_FOLDER
 from dashboards.preview.model import read_folder
 from dashboards.preview.server import Preview, PreviewServer
-from telemetry.clock import SystemClock
-from telemetry.nomad_api import ApiSettings
-from telemetry.prometheus_api import Prometheus
+from telemetry.apis.nomad_api import ApiSettings
+from telemetry.apis.prometheus_api import Prometheus
+from telemetry.shared.clock import SystemClock
 from tests.compose.free_ports import free_base
 from tests.conftest import ROOT
 from tests.dashboards.chromium import NoChromium, browser, fetch

@@ -12,8 +12,8 @@ from dashboards.preview.page import page
 from dashboards.preview.times import Range
 from dashboards.render import render
 from dashboards.selecting import CLUSTER, NOTES, REGION, SERVERS
+from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue.metric import Unit
-from telemetry.prometheus_api import Result
 
 STARTED = 1_800_000_000.0
 EXPR = f"process_start_time_seconds{{{SERVERS}}}"

@@ -17,7 +17,7 @@ from dashboards.preview.times import Range, read_range, steps
 from dashboards.preview.units import formatted, ticks
 from dashboards.preview.variables import ALL, Chosen, asked, choose, in_link, in_query, narrowed
 from dashboards.preview.widgets import safe, stat, table
-from telemetry.prometheus_api import Result
+from telemetry.apis.prometheus_api import Result
 from tests.conftest import ROOT
 from tests.dashboards.every_kind import EVERY_KIND, WORDS, write_folder
 from tests.dashboards.every_kind import panel as panel_json

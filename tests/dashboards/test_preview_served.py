@@ -13,8 +13,8 @@ import requests
 from compose.tools import Tool, find_tool
 from dashboards.preview.model import read_folder
 from dashboards.preview.server import Preview, PreviewServer
-from telemetry.clock import SystemClock
-from telemetry.prometheus_api import Prometheus
+from telemetry.apis.prometheus_api import Prometheus
+from telemetry.shared.clock import SystemClock
 from tests.compose.free_ports import free_base
 from tests.conftest import ROOT
 from tests.dashboards.every_kind import openmetrics, write_folder

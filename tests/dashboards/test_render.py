@@ -18,9 +18,9 @@ from dashboards.preview.fields import series_of
 from dashboards.preview.model import read_board
 from dashboards.preview.widgets import table
 from dashboards.render import DASHBOARDS, GRID_WIDTH, dashboard_files, render, render_all, render_by_hand
+from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue import CATALOGUE
 from telemetry.catalogue.metric import Presence, Role
-from telemetry.prometheus_api import Result
 
 
 def settings(**changes) -> RuleSettings:

@@ -23,7 +23,7 @@ from agent.rpc import acl
 from agent.rpc.caller import node_token
 from agent.rpc.client import RpcClient
 from agent.rpc.records import VARIABLE_READ
-from telemetry.recorder import NullRecorder
+from telemetry.metrics.recorder import NullRecorder
 from tests.acl.matrix import POLICIES, output, run, written
 from tests.acl.provider import Provider
 from tests.hostile.run import GROWTH_BYTES_MAX

@@ -24,7 +24,7 @@ from pathlib import Path
 import psutil
 import requests
 
-from agent.client.mounts import remove_tree
+from agent.shared.mounts import remove_tree
 from compose.local.settings import default_agent_command
 from tests.hostile import archives
 from tests.hostile.archives import tar_of

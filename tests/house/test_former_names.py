@@ -31,7 +31,7 @@ SHOP_NAMES = {
     "front.drawer": "front.till",
     "gone:TOTAL": "cash",
     "stock:Shelf.size": "former",
-    "time": "..telemetry.clock",
+    "time": "..telemetry.shared.clock",
     # The moves of a later release, one entry each.
     "front": "hall",
     "stock:*": "stock.shelves",
@@ -65,7 +65,7 @@ def shop(tmp_path, monkeypatch):
         ("from shop.stock.shelves import Shelf; found = Shelf().size", 7, "Shelf.size is deprecated; see compose/"),
         ("from shop.hall.till import Till; found = Till().add('tea')", ["tea"], "Till.add(name) is deprecated"),
         ("from shop.hall.till import Till; found = Till().add(name='tea')", ["tea"], "Till.add(name) is deprecated"),
-        ("import shop.time; found = shop.time.__spec__.name", "telemetry.clock", "use telemetry.clock"),
+        ("import shop.time; found = shop.time.__spec__.name", "telemetry.shared.clock", "use telemetry.shared.clock"),
     ],
 )
 @pytest.mark.usefixtures("shop")

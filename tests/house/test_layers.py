@@ -25,7 +25,7 @@ def test_the_suite_imports_without_the_agents_packages():
     """
     blocked = "import sys\nfor name in ('grpc', 'pysyncobj', 'aiohttp', 'cryptography', 'psutil', 'immutables'): sys.modules[name] = None\n"
     code = (
-        blocked + "import compose.cli, alert_rules, dashboards.render, telemetry.nomad_api, compose.builder.generate\n"
+        blocked + "import compose.cli, alert_rules, dashboards.render, telemetry.apis.nomad_api, compose.builder.generate\n"
     )
     code += "from click.testing import CliRunner\n"
     code += (
@@ -69,7 +69,7 @@ def test_a_command_of_the_agent_says_what_to_install(command):
 
 
 def test_nomads_commands_print_raw_only_json_and_bytes():
-    """Everything else goes through `say` or `say_lines` of telemetry/terminal.py, which escape control characters."""
+    """Everything else goes through `say` or `say_lines` of telemetry/shared/terminal.py, which escape control characters."""
     raw = {path.name: path.read_text().count("click.echo(") for path in (ROOT / "agent/cli").glob("*.py")}
 
     assert {

@@ -44,7 +44,7 @@ def test_no_function_is_too_long():
 
 def test_only_the_clock_module_imports_time():
     """Time comes from a clock that is handed in."""
-    assert ["telemetry/clock.py"] == _with(r"^\s*(import time|from time import)\b")
+    assert ["telemetry/shared/clock.py"] == _with(r"^\s*(import time|from time import)\b")
 
 
 def test_nothing_is_left_for_later_in_the_source():

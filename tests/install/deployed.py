@@ -22,8 +22,8 @@ from compose.drill import jobs
 from compose.drill.observe import RecordTail
 from compose.local.tls import api_of
 from compose.settings.file import load_settings
-from telemetry.nomad_api import ApiFailure, NomadApi
-from telemetry.nomad_version import is_older
+from telemetry.apis.nomad_api import ApiFailure, NomadApi
+from telemetry.shared.nomad_version import is_older
 from tests import tools
 from tests.install import stage
 from tests.integration.watch import wait_until

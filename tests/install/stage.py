@@ -16,7 +16,7 @@ from compose.drill.observe import RecordTail
 from compose.local.cluster import LocalCluster
 from compose.local.settings import LocalSettings
 from compose.local.tls import api_of
-from telemetry.nomad_api import NomadApi
+from telemetry.apis.nomad_api import NomadApi
 from tests.compose.free_ports import free_base
 from tests.integration.test_check import OF_THE_MACHINE
 from tests.integration.watch import wait_until

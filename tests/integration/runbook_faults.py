@@ -12,7 +12,7 @@ import psutil
 import yaml
 
 from compose.local.links import Cut
-from telemetry.clock import SystemClock
+from telemetry.shared.clock import SystemClock
 from tests.certificates import AUTHORITY_DAYS, DAY_SECONDS, Authority
 from tests.integration import runbook_jobs
 from tests.integration.agents import ADVERTISE, Agent

@@ -21,7 +21,7 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
 STOP_SECONDS_MAX = 2.0
 WITH_ENDLESS_START = """
 import asyncio
-from agent.process import AgentProcess
+from agent.process.process import AgentProcess
 from compose.cli import main
 AgentProcess.start = lambda _: asyncio.Event().wait()
 main()

@@ -15,7 +15,7 @@ from compose.check.outdated import OUTDATED_CHECKS
 from compose.commands.build import build_command
 from compose.commands.check import gathered
 from compose.settings.file import load_settings
-from telemetry.nomad_api import ApiSettings
+from telemetry.apis.nomad_api import ApiSettings
 from tests.compose.free_ports import free_base
 from tests.integration.watch import wait_until
 from tests.tools import find

@@ -12,7 +12,7 @@ from compose.local.cluster import LocalCluster
 from compose.local.settings import LocalSettings
 from compose.local.tls import api_of
 from compose.settings.file import load_settings
-from telemetry.nomad_api import NomadApi
+from telemetry.apis.nomad_api import NomadApi
 from tests.compose.free_ports import free_base
 from tests.integration.test_real_nomad import newest_nomad
 from tests.integration.watch import wait_until

@@ -15,7 +15,7 @@ from compose.local.settings import LocalRole, LocalSettings, default_agent_comma
 from compose.local.tls import api_of, credential_flags
 from compose.serve.files import policy_text
 from compose.settings.serve import DEFAULT_ADDRESS
-from telemetry.nomad_api import NomadApi
+from telemetry.apis.nomad_api import NomadApi
 from tests.compose.free_ports import free_base
 from tests.integration.test_check import OF_THE_MACHINE
 from tests.integration.test_real_nomad import newest_nomad

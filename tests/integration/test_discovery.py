@@ -13,9 +13,9 @@ import requests
 
 from alert_rules.output.yaml_files import to_yaml
 from compose.settings.file import parse_settings
-from telemetry.clock import SystemClock
 from telemetry.scrape.configuration import prometheus_config, target_files
 from telemetry.scrape.endpoint import write_groups
+from telemetry.shared.clock import SystemClock
 from tests.telemetry.scrape.recorded_nomad import RecordedNomad, member, stub
 from tests.tools import find_or_explain
 

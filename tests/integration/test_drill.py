@@ -24,7 +24,7 @@ from compose.drill.ports import PortBlocks
 from compose.drill.runner import times_of
 from compose.drill.scoreboard import from_json
 from compose.local.settings import default_agent_command
-from telemetry.clock import SystemClock
+from telemetry.shared.clock import SystemClock
 from tests.figures import record
 from tests.integration.watch import wait_until
 from tests.ports import lane

@@ -22,8 +22,8 @@ import requests
 from click.testing import CliRunner
 from markdown_it import MarkdownIt
 
-from agent import logs
 from agent.cli.session import World
+from agent.shared import logs
 from alert_rules.alertmanager.integrations import receiver_entry
 from alert_rules.alertmanager.templates import message_templates
 from alert_rules.receivers import Discord, Email, Opsgenie, PagerDuty, Slack, Telegram
@@ -35,11 +35,11 @@ from dashboards.job import JOB
 from dashboards.preview.model import read_board
 from dashboards.preview.server import Preview, answered
 from dashboards.render import DASHBOARDS, render
+from telemetry.apis.prometheus_api import Prometheus
 from telemetry.catalogue import exporter, workload
-from telemetry.clock import ManualClock, SystemClock
 from telemetry.exporting.owner import owner_of
-from telemetry.finding import Finding, Weight
-from telemetry.prometheus_api import Prometheus
+from telemetry.shared.clock import ManualClock, SystemClock
+from telemetry.shared.finding import Finding, Weight
 from tests.agent.cli.conftest import Recordings, listening, recorded_body
 from tests.compose.check.fakes import serving
 from tests.compose.top_bodies import prometheus_paths

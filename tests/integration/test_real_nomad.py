@@ -11,7 +11,7 @@ from compose.drill.local_stage import LocalStage, StageSettings
 from compose.drill.pause import Pause
 from compose.drill.ports import PortBlocks
 from compose.drill.runner import times_of
-from telemetry.clock import SystemClock
+from telemetry.shared.clock import SystemClock
 from tests.figures import record
 from tests.integration.watch import OF_A_BUSY_MACHINE
 from tests.ports import lane

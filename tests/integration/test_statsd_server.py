@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from compose.tools import ToolError, fetch_package
-from telemetry.scraped import read_exposition
+from telemetry.shared.scraped import read_exposition
 from tests.integration.agents import dev_agent
 from tests.integration.watch import wait_until
 

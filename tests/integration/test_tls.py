@@ -15,7 +15,7 @@ from compose.local.cluster import tasks_below
 from compose.local.settings import default_agent_command
 from telemetry.catalogue import Role, metrics_of
 from telemetry.catalogue.comparison import AgentState, compare, seen_names
-from telemetry.scraped import read_exposition
+from telemetry.shared.scraped import read_exposition
 from tests.certificates import Authority, plain_context
 from tests.figures import record
 from tests.integration.agents import ADVERTISE, Agent, Ports, batch_job

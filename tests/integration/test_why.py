@@ -14,8 +14,8 @@ from compose.serve.plan import Options, read_plan
 from compose.serve.server import Server
 from compose.serve.service import Service
 from compose.settings.serve import HistorySettings, ServeSettings
-from telemetry.clock import SystemClock
-from telemetry.nomad_api import ApiSettings
+from telemetry.apis.nomad_api import ApiSettings
+from telemetry.shared.clock import SystemClock
 from tests.integration.agents import ROOT, dev_agent
 from tests.integration.watch import wait_until
 

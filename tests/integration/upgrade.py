@@ -13,7 +13,7 @@ from pathlib import Path
 
 import psutil
 
-from agent.client.mounts import unmount_below
+from agent.shared.mounts import unmount_below
 from tests.integration.agents import ADVERTISE, Agent, Ports, batch_job, leader_of, server_agents
 from tests.integration.watch import wait_until
 from tests.integration.writers import Writer, agreed, start_all

@@ -5,7 +5,7 @@ import tempfile
 from contextlib import ExitStack
 from pathlib import Path
 
-from agent.client.mounts import unmount_below
+from agent.shared.mounts import unmount_below
 from tests.integration.agents import batch_job, server_agents
 from tests.integration.upgrade import code_of, end, task_of
 from tests.integration.watch import wait_until

@@ -24,7 +24,7 @@ from dashboards.lint import lint
 from dashboards.panel import Panel, Series
 from dashboards.render import DASHBOARDS, document_of
 from telemetry.catalogue import raft
-from telemetry.clock import ManualClock, SystemClock
+from telemetry.shared.clock import ManualClock, SystemClock
 from tests.agent.scheduler.test_process import World, job
 
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
@@ -65,9 +65,9 @@ def test_a_panel_is_made_from_a_metric_and_its_good_and_bad_values():
 
 def test_the_former_functions_of_raft_read_todays_files(tmp_path):
     """The vote, the cluster's id, and the arithmetic of quorums."""
-    from agent.consensus.quorum import has_quorum
     from agent.consensus.wal import cluster_of
     from agent.consensus.wal_format import VOTE_BODY_AT, decode_vote, encode_vote
+    from agent.shared.quorum import has_quorum
 
     cluster = "11111111-2222-4333-8444-555555555555"
     log = FileLog(tmp_path, ManualClock())

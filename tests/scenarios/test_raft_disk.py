@@ -6,7 +6,7 @@ from agent.consensus.raft_log import mark
 from agent.consensus.wal import FileLog
 from agent.consensus.wal_format import RECORD_MARKER, SEGMENT_HEADER_BYTES, Damage
 from agent.errors import ConfigError
-from telemetry.clock import ManualClock
+from telemetry.shared.clock import ManualClock
 from tests.sim.sim_disk import Disk, DiskPath, on_disks
 
 

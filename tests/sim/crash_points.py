@@ -33,8 +33,8 @@ from agent.consensus.snapshot_store import Snapshot, SnapshotStore, encode_snaps
 from agent.consensus.wal import FileLog
 from agent.consensus.wal_format import RECORD_HEADER_BYTES
 from agent.errors import ConfigError
-from telemetry.clock import ManualClock
-from telemetry.recorder import NullRecorder
+from telemetry.metrics.recorder import NullRecorder
+from telemetry.shared.clock import ManualClock
 from tests.sim.sim_disk import Disk, DiskPath, begin_of, last_record, on_disks
 
 SEGMENT_BYTES = 400

@@ -1,4 +1,4 @@
-"""Servers of a simulated cluster that find each other by gossip, wired as `agent.server_wiring` wires real ones.
+"""Servers of a simulated cluster that find each other by gossip, wired as `agent.wiring.server` wires real ones.
 
 Their own are gossip with its loops, the choice of whom to begin with, and the membership that gossip and Raft settle
 together. Simulated are the ports: packets and streams go to the world, and streams unsealed.
@@ -10,7 +10,6 @@ from contextlib import suppress
 from dataclasses import replace
 from functools import partial
 
-from agent.bootstrap import bootstrap_of
 from agent.config.schema import Advertise, ServerJoin
 from agent.consensus.replicator import Peer
 from agent.errors import OutriderError
@@ -18,9 +17,10 @@ from agent.gossip.bootstrap import CLUSTER_TAG
 from agent.gossip.service import SERF_PORT, Gossip
 from agent.gossip.udp import GossipSockets
 from agent.gossip.wire import Address, WireError
-from agent.gossip_wiring import gossip_settings
-from agent.process import LEAVE_SECONDS
-from agent.tasks import Tasks
+from agent.process.process import LEAVE_SECONDS
+from agent.shared.tasks import Tasks
+from agent.wiring.bootstrap import bootstrap_of
+from agent.wiring.gossip import gossip_settings
 from tests.sim.sim_agents import VERSION, ClusterServer, SimReplicator
 
 

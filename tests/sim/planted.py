@@ -30,13 +30,13 @@ from agent.consensus.engine.progress import Progress
 from agent.consensus.engine.reads import ReadRounds
 from agent.consensus.engine.storage import Storage
 from agent.consensus.engine.writes import Writes
-from agent.consensus.quorum import majority, majority_index
 from agent.consensus.raft_log import RaftLog
 from agent.consensus.replicator import RaftState
 from agent.consensus.snapshot_store import SnapshotStore
 from agent.consensus.wal import FileLog
 from agent.consensus.wal_format import Tail, TailKind, Vote
 from agent.errors import NotLeader
+from agent.shared.quorum import majority, majority_index
 from agent.state.store import State
 from tests.sim.run import simulate
 

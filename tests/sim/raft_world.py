@@ -24,7 +24,7 @@ from agent.consensus.identity import hello_of
 from agent.consensus.raft_log import RaftLog
 from agent.consensus.replicator import Peer, RaftState
 from agent.consensus.snapshot_store import SnapshotStore, WriteState
-from telemetry.clock import ManualClock
+from telemetry.shared.clock import ManualClock
 
 
 class SimLog(RaftLog):

@@ -11,11 +11,11 @@ import itertools
 import math
 from dataclasses import replace
 
-from agent import pauses
 from agent.config.schema import AclSettings
 from agent.model.acl import Policy
 from agent.rpc import acl
 from agent.rpc.records import Asked, Put
+from agent.shared import pauses
 from compose.drill.simulated_clients import STARTING_MAX, client
 from tests.sim.gossip_agents import GossipServer
 from tests.sim.gossip_world import GossipingWorld

@@ -29,13 +29,13 @@ from agent.consensus.codec import CommandKind, VoteReply
 from agent.consensus.engine import pysyncobj_adapter
 from agent.consensus.engine.writes import Proposal
 from agent.consensus.engine_parts import Compaction
-from agent.consensus.quorum import majority
 from agent.consensus.raft_log import lacks_room
 from agent.consensus.replicator import RaftState
 from agent.consensus.snapshot_store import SnapshotStore
 from agent.consensus.wal import FileLog
 from agent.consensus.wal_format import RECORD_HEADER_BYTES, RecordKind
 from agent.endpoints.replicated import ReplicatedState
+from agent.shared.quorum import majority
 from agent.state import fsm
 from tests.sim.configured import Watch, is_configuration, voters_of
 from tests.sim.raft_world import RaftWorld, Server

@@ -11,19 +11,19 @@ import logging
 import random
 
 from agent.client.identity import Identity
+from agent.client.node import ClientAgent
 from agent.client.servers import ServerPool
 from agent.client.settings import ClientSettings
 from agent.config.schema import AgentConfig, ServerConfig
 from agent.consensus.pysyncobj_replicator import PysyncobjReplicator, RaftSettings
 from agent.consensus.raft_thread import RaftThread
 from agent.consensus.replicator import Peer
+from agent.metrics.server_gauges import Observed, ServerObserver
 from agent.model.base import NodeID
 from agent.model.node import Node
-from agent.node import ClientAgent
-from agent.observe import Observed, ServerObserver
-from agent.server import Outside, ServerAgent, ServerIdentity
+from agent.server.server import Outside, ServerAgent, ServerIdentity
 from telemetry.catalogue import external, outrider, runtime
-from telemetry.registry import Registry, Sampled
+from telemetry.metrics.registry import Registry, Sampled
 from tests.sim.raft_world import Server
 from tests.sim.sim_wire import SimListener, SimWire
 from tests.sim.virtual_loop import VirtualLoop

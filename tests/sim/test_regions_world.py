@@ -7,7 +7,7 @@ from agent.rpc import acl
 from agent.rpc import methods as m
 from agent.rpc.records import Asked, Put
 from telemetry.catalogue import outrider, rpc
-from telemetry.scraped import read_exposition
+from telemetry.shared.scraped import read_exposition
 from tests.sim.regions_world import ROOT, RegionsWorld, endure
 
 

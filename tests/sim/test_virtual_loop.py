@@ -4,7 +4,7 @@ import asyncio
 
 import pytest
 
-from telemetry.clock import ManualClock
+from telemetry.shared.clock import ManualClock
 from tests.sim.virtual_loop import VirtualLoop
 
 

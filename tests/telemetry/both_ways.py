@@ -21,7 +21,7 @@ from compose.local.settings import LocalSettings
 from telemetry.catalogue import MODULES, Role, find, metrics_of
 from telemetry.catalogue.cardinality import ClusterSize, series
 from telemetry.catalogue.comparison import AgentState, Difference, Problem, compare, find_scraped, unseen
-from telemetry.scraped import Scrape, read_exposition
+from telemetry.shared.scraped import Scrape, read_exposition
 from tests.compose.free_ports import free_base
 from tests.telemetry.life.checks import Lived
 from tests.telemetry.life.elsewhere import PROVEN, UNCHECKED

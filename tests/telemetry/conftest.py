@@ -5,8 +5,8 @@ import re
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from telemetry.clock import ManualClock
-from telemetry.registry import Registry
+from telemetry.metrics.registry import Registry
+from telemetry.shared.clock import ManualClock
 
 
 @pytest.fixture

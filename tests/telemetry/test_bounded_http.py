@@ -6,7 +6,7 @@ from contextlib import ExitStack, closing, suppress
 
 import pytest
 
-from telemetry.bounded_http import BoundedHandler, BoundedServer
+from telemetry.shared.bounded_http import BoundedHandler, BoundedServer
 
 REQUEST = b"GET / HTTP/1.0\r\n\r\n"
 

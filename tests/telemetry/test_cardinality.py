@@ -19,7 +19,7 @@ from telemetry.catalogue import (
     rpc,
 )
 from telemetry.catalogue.cardinality import ClusterSize, Per, lines, per, series, total_lines
-from telemetry.scraped import read_exposition
+from telemetry.shared.scraped import read_exposition
 from tests.telemetry.both_ways import series_by_name
 
 GOLDEN = Path(__file__).parent.parent / "golden" / "nomad-2.0.5"

@@ -23,7 +23,7 @@ from telemetry.catalogue import (
     outrider,
     raft,
 )
-from telemetry.scraped import read_exposition
+from telemetry.shared.scraped import read_exposition
 
 GOLDEN = Path(__file__).parent.parent / "golden" / "nomad-2.0.5"
 NAMES = json.loads((GOLDEN / "metric-names.json").read_text())

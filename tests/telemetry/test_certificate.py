@@ -4,8 +4,8 @@ import pytest
 from cryptography import x509
 from cryptography.hazmat.primitives.serialization import Encoding
 
-from telemetry.certificate import CertificateError, authority_of, parse, shown_by
-from telemetry.nomad_api import ApiSettings
+from telemetry.apis.certificate import CertificateError, authority_of, parse, shown_by
+from telemetry.apis.nomad_api import ApiSettings
 from tests.certificates import Authority, plain_context
 from tests.compose.check.fakes import serving
 

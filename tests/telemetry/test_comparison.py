@@ -7,8 +7,8 @@ import pytest
 
 from telemetry.catalogue import CATALOGUE, Presence, Role
 from telemetry.catalogue.comparison import AgentState, Problem, compare, required, unseen
-from telemetry.finding import Weight
-from telemetry.scraped import read_exposition
+from telemetry.shared.finding import Weight
+from telemetry.shared.scraped import read_exposition
 
 GOLDEN = Path(__file__).parent.parent / "golden" / "nomad-2.0.5"
 STATES = {

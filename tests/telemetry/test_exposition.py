@@ -11,9 +11,9 @@ from hypothesis import strategies as st
 from prometheus_client.parser import text_string_to_metric_families
 
 from telemetry.catalogue import broker, find, job, outrider, raft
-from telemetry.clock import ManualClock
-from telemetry.exposition import CONTENT_TYPE, Family, encode, float32, format_value, prefix, row
-from telemetry.registry import Registry
+from telemetry.metrics.exposition import CONTENT_TYPE, Family, encode, float32, format_value, prefix, row
+from telemetry.metrics.registry import Registry
+from telemetry.shared.clock import ManualClock
 from tests.tools import find_or_explain
 
 GOLDEN = Path(__file__).parent.parent / "golden" / "nomad-2.0.5"

@@ -3,7 +3,7 @@
 import pytest
 
 from telemetry.catalogue import CATALOGUE, Kind, broker, client, external, job, outrider, raft, rpc
-from telemetry.filters import Filters
+from telemetry.metrics.filters import Filters
 from telemetry.sinks.lines import Series, statsd_line
 
 

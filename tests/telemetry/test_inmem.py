@@ -7,9 +7,9 @@ from pathlib import Path
 import pytest
 
 from telemetry.catalogue import find, job, outrider, raft, rpc
-from telemetry.clock import ManualClock
-from telemetry.registry import Registry
-from telemetry.windows import Frame
+from telemetry.metrics.registry import Registry
+from telemetry.shared.clock import ManualClock
+from telemetry.shared.windows import Frame
 
 GOLDEN = Path(__file__).parent.parent / "golden" / "nomad-2.0.5"
 RECORDED = json.loads((GOLDEN / "leader.json").read_text())

@@ -5,7 +5,7 @@ import json
 from click.testing import CliRunner
 
 from telemetry.catalogue import CATALOGUE
-from telemetry.cli import metrics
+from telemetry.cli.metrics_command import metrics
 
 
 def run(*arguments):

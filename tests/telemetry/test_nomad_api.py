@@ -10,9 +10,8 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from telemetry import nomad_api
-from telemetry.clock import ManualClock
-from telemetry.nomad_api import (
+from telemetry.apis import nomad_api
+from telemetry.apis.nomad_api import (
     ApiError,
     ApiMalformed,
     ApiSettings,
@@ -20,6 +19,7 @@ from telemetry.nomad_api import (
     NomadApi,
     with_overrides,
 )
+from telemetry.shared.clock import ManualClock
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.telemetry.speaking import letters, speaking
 

@@ -9,7 +9,7 @@ import pytest
 
 from telemetry.catalogue import Role
 from telemetry.catalogue.comparison import AgentState, find_scraped, required
-from telemetry.nomad_version import is_older
+from telemetry.shared.nomad_version import is_older
 
 HEAD, *ROWS = (Path(__file__).parents[1] / "golden/nomad-series.txt").read_text().splitlines()
 VERSIONS = HEAD.rpartition("of ")[2].split()

@@ -8,7 +8,7 @@ from contextlib import closing
 import msgspec
 import pytest
 
-from telemetry.nomad_api import ApiMalformed, ApiSettings, NomadApi
+from telemetry.apis.nomad_api import ApiMalformed, ApiSettings, NomadApi
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 
 NAMESPACES = ("12", "12-a", "13", "default", "prod", "prod-eu", "prod-eu-1", "staging")

@@ -8,9 +8,9 @@ from prometheus_client import ProcessCollector
 from prometheus_client.registry import CollectorRegistry
 
 from telemetry.catalogue import external, metrics_of, runtime
-from telemetry.clock import ManualClock, SystemClock
-from telemetry.process import Process
-from telemetry.registry import Registry
+from telemetry.metrics.process import Process
+from telemetry.metrics.registry import Registry
+from telemetry.shared.clock import ManualClock, SystemClock
 
 
 def sampled():

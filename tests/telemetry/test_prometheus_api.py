@@ -6,8 +6,8 @@ import math
 
 import pytest
 
-from telemetry import prometheus_api
-from telemetry.prometheus_api import Prometheus, PrometheusUnreachable, QueryRefused, ResultTooLarge
+from telemetry.apis import prometheus_api
+from telemetry.apis.prometheus_api import Prometheus, PrometheusUnreachable, QueryRefused, ResultTooLarge
 from tests.compose.check.fakes import Answer, serving
 from tests.telemetry.speaking import speaking
 

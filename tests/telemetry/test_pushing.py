@@ -3,11 +3,11 @@
 import pytest
 
 from telemetry.catalogue import broker, external, job, outrider, raft
-from telemetry.clock import ManualClock
-from telemetry.filters import Filters
-from telemetry.pushing import PushingRegistry
-from telemetry.registry import Sampled
+from telemetry.metrics.filters import Filters
+from telemetry.metrics.registry import Sampled
+from telemetry.shared.clock import ManualClock
 from telemetry.sinks.lines import statsd_line
+from telemetry.sinks.pushing import PushingRegistry
 
 
 class Listed:

@@ -8,10 +8,10 @@ import threading
 import pytest
 
 from telemetry.catalogue import Kind, autopilot, broker, external, job, outrider, raft, rpc
-from telemetry.clock import ManualClock
-from telemetry.filters import Filters
-from telemetry.registry import EXPIRY_SECONDS, JOB_SAMPLES_MAX, Registry, Sampled
-from telemetry.series import Gauge
+from telemetry.metrics.filters import Filters
+from telemetry.metrics.registry import EXPIRY_SECONDS, JOB_SAMPLES_MAX, Registry, Sampled
+from telemetry.metrics.series import Gauge
+from telemetry.shared.clock import ManualClock
 
 LAST_CONTACT = "nomad_raft_leader_lastContact"
 

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from telemetry.scrape.address import Watcher, is_host_port, remedy, watcher
+from telemetry.shared.address import Watcher, is_host_port, remedy, watcher
 
 EXAMPLE = "10.0.0.5:4646"
 

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from telemetry.scraped import NotAnExposition, read_exposition
+from telemetry.shared.scraped import NotAnExposition, read_exposition
 
 GOLDEN = Path(__file__).parent.parent / "golden" / "nomad-2.0.5"
 

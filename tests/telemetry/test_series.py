@@ -3,7 +3,7 @@
 import pytest
 
 from telemetry.catalogue import client, job
-from telemetry.series import Histogram, Sample, named_labels
+from telemetry.metrics.series import Histogram, Sample, named_labels
 
 
 @pytest.fixture

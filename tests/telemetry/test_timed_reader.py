@@ -5,10 +5,10 @@ from contextlib import closing
 
 import pytest
 
-from telemetry.clock import ManualClock, SystemClock
-from telemetry.nomad_api import ApiSettings, ApiUnreachable, NomadApi
-from telemetry.prometheus_api import Prometheus, PrometheusUnreachable
-from telemetry.timed_reader import TimedReader
+from telemetry.apis.nomad_api import ApiSettings, ApiUnreachable, NomadApi
+from telemetry.apis.prometheus_api import Prometheus, PrometheusUnreachable
+from telemetry.shared.clock import ManualClock, SystemClock
+from telemetry.shared.timed_reader import TimedReader
 from tests.telemetry.speaking import TRICKLING, letters, speaking
 
 

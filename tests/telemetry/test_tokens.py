@@ -5,8 +5,8 @@ import random
 
 import pytest
 
-from telemetry.nomad_api import ApiError, ApiSettings, NomadApi, from_options
-from telemetry.tokens import CONSUL_NAMES, TOKEN_BYTES_MAX, TokenError, read_token, why_not_bare
+from telemetry.apis.nomad_api import ApiError, ApiSettings, NomadApi, from_options
+from telemetry.apis.tokens import CONSUL_NAMES, TOKEN_BYTES_MAX, TokenError, read_token, why_not_bare
 from tests.compose.check.fakes import Answer, serving
 
 SECRET = "5ec2e700-0000-4000-8000-000000000000"

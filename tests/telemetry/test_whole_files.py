@@ -9,7 +9,7 @@ import struct
 
 import pytest
 
-from telemetry.whole_files import File, NotWritten, Way, write_files
+from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 
 OLD = {"grows": b"old", "shrinks": b"old and long", "replaced": b"old"}
 NEW = {"grows": b"new and long", "shrinks": b"new", "replaced": b"new!", "deep/er/fresh": b"new", "created": b"new"}

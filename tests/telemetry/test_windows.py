@@ -6,7 +6,7 @@ import statistics
 
 import pytest
 
-from telemetry.windows import INTERVAL_WINDOWS, VALUES_MAX, Sketch, Tally, merged, quantiles
+from telemetry.shared.windows import INTERVAL_WINDOWS, VALUES_MAX, Sketch, Tally, merged, quantiles
 
 
 def sketch(index, values, fold_every=VALUES_MAX):

@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.config.jobspec import parse_job
+from agent.jobspec.parser import parse_job
 from telemetry.catalogue import vault as catalogue
 from telemetry.exporting.job_bodies import is_about_vault
 from tests.integration.agents import ACL, ROOT, Agent, Ports, batch_job

@@ -36,7 +36,7 @@ from compose.drill.randomized.steps import Steps
 from compose.drill.randomized.witness import Witness
 from compose.local.settings import default_agent_command
 from compose.tools import TOOLS_FOLDER
-from telemetry.clock import SystemClock
+from telemetry.shared.clock import SystemClock
 
 AIM = 19 / 20
 PORTS = 24_600

@@ -16,11 +16,11 @@ from compose.serve.plan import Options, read_plan
 from compose.serve.server import Server
 from compose.serve.service import Service
 from compose.settings.file import parse_settings
-from telemetry.clock import ManualClock
+from telemetry.apis.nomad_api import ApiSettings
 from telemetry.history.keeper import SLOW_SECONDS, Trouble
 from telemetry.history.records import KEPT_SECONDS
 from telemetry.history.store import FORMAT, ROWS_EACH_MAX, Store, StoreError
-from telemetry.nomad_api import ApiSettings
+from telemetry.shared.clock import ManualClock
 from tests.integration.watch import wait_until
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.why.bodies import NOW, allocation, crash, event, unplaced

@@ -7,7 +7,7 @@ from click.testing import CliRunner
 
 from compose.commands.why import why_command
 from compose.why.history import HistorySource
-from telemetry.nomad_api import ApiSettings
+from telemetry.apis.nomad_api import ApiSettings
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.why.bodies import recorded, show
 

@@ -25,9 +25,9 @@ from agent.client.drivers.base import (
 )
 from agent.client.drivers.cgroups import Cgroup
 from agent.client.drivers.raw_exec import RawExec, plain_env
-from agent.client.files import write_atomically
 from agent.model.driver_configs import ExecConfig
 from agent.model.node import DriverInfo
+from agent.shared.files import write_atomically
 
 CHROOT = ("/bin", "/etc", "/lib", "/lib32", "/lib64", "/run/resolvconf", "/run/systemd/resolve", "/sbin", "/usr")
 _MOUNTED_IN_CONTAINERS = ("/etc/hosts", "/etc/resolv.conf")

@@ -17,7 +17,7 @@ from urllib.parse import quote_plus
 
 import yaml
 
-from agent.patterns import Matcher
+from agent.shared.patterns import Matcher
 
 SIZE_MAX = 4 * 1024 * 1024
 """Characters of a rendered template, and of any value in it."""

@@ -6,7 +6,7 @@ from typing import Any
 
 from agent.client.template.functions import FUNCTIONS, SIZE_MAX, Items, Text, shown
 from agent.client.template.parser import Action, MissingError, Operand, Parser, Pipeline, TemplateError
-from agent.patterns import PatternError
+from agent.shared.patterns import PatternError
 
 STEPS_MAX = 500_000
 

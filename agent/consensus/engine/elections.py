@@ -10,9 +10,9 @@ from collections.abc import Callable, Collection
 
 from agent.consensus.codec import PreVote, PreVoteReply, RequestVote, VoteReply
 from agent.consensus.engine_parts import Context
-from agent.consensus.quorum import majority
 from agent.consensus.raft_log import RaftLog
 from agent.consensus.replicator import RaftState
+from agent.shared.quorum import majority
 from telemetry.catalogue import raft
 
 _QUICK_ROUNDS = 2

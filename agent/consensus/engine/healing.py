@@ -19,7 +19,7 @@ import math
 
 from agent.consensus.raft_log import REMEDY, RaftLog
 from agent.errors import ConfigError
-from telemetry.clock import Clock
+from telemetry.shared.clock import Clock
 
 _FIRST_REMINDER_SECONDS = 5.0
 """A group that starts together has a leader by then."""

@@ -8,9 +8,9 @@ from collections.abc import Callable, Collection, Mapping
 from agent.consensus.codec import Hello
 from agent.consensus.configuration import Configuration, ConfiguredServer
 from agent.consensus.engine_parts import Links
-from agent.consensus.quorum import majority
 from agent.consensus.replicator import Peer, Standing
 from agent.errors import RequestRefused
+from agent.shared.quorum import majority
 
 _PARTING_SECONDS = 5.0
 """How long the leader tries to tell a server that it was removed."""

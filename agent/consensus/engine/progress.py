@@ -9,9 +9,9 @@ from collections.abc import Collection
 from agent.consensus.codec import AppendReply
 from agent.consensus.engine.pysyncobj_adapter import Pysyncobj
 from agent.consensus.engine_parts import Context, Links
-from agent.consensus.quorum import majority, majority_index
 from agent.consensus.raft_log import RaftLog
 from agent.consensus.snapshot_store import SnapshotStore
+from agent.shared.quorum import majority, majority_index
 from telemetry.catalogue import raft
 
 

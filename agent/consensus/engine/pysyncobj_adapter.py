@@ -27,7 +27,7 @@ from agent.consensus.codec import BATCH_BYTES_MAX, AppendEntries, InstallSnapsho
 from agent.consensus.engine_parts import Links
 from agent.consensus.raft_log import RaftLog
 from agent.consensus.snapshot_store import SnapshotStore
-from telemetry.clock import Clock
+from telemetry.shared.clock import Clock
 
 BACKLOG_BYTES_MAX = 4 * 1024 * 1024
 """A follower with more unread bytes gets nothing new. What it still has to read shows that the leader lives."""

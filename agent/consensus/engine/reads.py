@@ -12,8 +12,8 @@ from collections.abc import Collection
 from dataclasses import dataclass
 
 from agent.consensus.engine_parts import Finish
-from agent.consensus.quorum import majority_index
 from agent.errors import OutriderError
+from agent.shared.quorum import majority_index
 
 
 @dataclass(frozen=True, slots=True)

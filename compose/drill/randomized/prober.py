@@ -7,7 +7,7 @@ from itertools import cycle
 
 from compose.drill.pause import Pause, Stopped
 from compose.drill.randomized.record import Mark
-from telemetry.nomad_api import ApiFailure, ApiSettings, NomadApi
+from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
 
 _ANSWER_SECONDS = 3.0
 _NEXT_SERVER_SECONDS = 0.2

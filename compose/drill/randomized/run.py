@@ -21,8 +21,8 @@ from compose.drill.randomized.stage import Stage, StageSettings, mailbox
 from compose.drill.randomized.steps import Steps
 from compose.drill.randomized.witness import Witness
 from compose.tools import Tool, find_tool, has_start_delay
-from telemetry.clock import Clock
-from telemetry.nomad_api import ApiFailure
+from telemetry.apis.nomad_api import ApiFailure
+from telemetry.shared.clock import Clock
 
 _SAVE_SECONDS = 60.0
 _JOIN_SECONDS = 20.0

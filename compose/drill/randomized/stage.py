@@ -19,8 +19,8 @@ from compose.drill.stacks.running import RunningStack, layouts, wait_watching, w
 from compose.drill.stacks.table import Stack
 from compose.local.cluster import LocalCluster, LocalError, tasks_below
 from compose.local.settings import LOOPBACK, LocalRole, LocalSettings
-from telemetry.clock import Clock
-from telemetry.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
+from telemetry.shared.clock import Clock
 
 EXPORTER = LocalRole.EXPORTER.value
 _WATCHERS = (LocalRole.PROMETHEUS.value, LocalRole.ALERTMANAGER.value)

@@ -20,7 +20,7 @@ from compose.drill.randomized.record import PRESTART, Act, Job, Kind, Step
 from compose.drill.randomized.stage import EXPORTER, Stage
 from compose.drill.randomized.witness import Witness
 from compose.local.settings import LocalRole
-from telemetry.nomad_api import ApiFailure
+from telemetry.apis.nomad_api import ApiFailure
 
 NEVER = 1e9
 """The time of what has not happened yet."""

@@ -32,8 +32,8 @@ from compose.local.links import Cut
 from compose.local.processes import ProcessTable, Running
 from compose.local.settings import LocalSettings
 from compose.tools import has_start_delay
-from telemetry.clock import Clock
-from telemetry.whole_files import File, write_files
+from telemetry.shared.clock import Clock
+from telemetry.shared.whole_files import File, write_files
 
 _READY_SECONDS = 300.0
 """For a first scrape, a delay and a first evaluation of a minute each, on a busy machine."""

@@ -13,7 +13,7 @@ import pytest
 from click.testing import CliRunner
 
 from agent.cli.session import World
-from telemetry.clock import ManualClock
+from telemetry.shared.clock import ManualClock
 
 GOLDEN = Path(__file__).parents[2] / "golden" / "nomad-2.0.5"
 

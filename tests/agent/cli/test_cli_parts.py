@@ -10,10 +10,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from agent.cli import COMMANDS, SUMMARIES
-from agent.cli.dashes import DashedCommand, two_dashes
 from agent.cli.formats import ago, mebibytes, stamp, unix_seconds, wall_time
 from agent.cli.placements import placement_reasons
 from agent.cli.tables import columns, key_values
+from telemetry.cli.dashes import DashedCommand, two_dashes
 
 OPTIONS = (
     click.Option(["--address"]),

@@ -7,17 +7,17 @@ import random
 
 import msgspec
 
+from agent.client.node import ClientAgent
 from agent.client.servers import ServerPool
 from agent.client.settings import ClientSettings
 from agent.errors import NotFound
 from agent.model.alloc import Allocation
 from agent.model.job import Job, Resources, RestartPolicy, Task, TaskGroup
-from agent.node import ClientAgent
 from agent.rpc.client import RpcClient
 from agent.rpc.methods import AllocsResponse, NodeClientAllocsResponse, NodeUpdateResponse, Response
 from agent.rpc.service import RpcServer
-from telemetry.clock import SystemClock
-from telemetry.recorder import NullRecorder
+from telemetry.metrics.recorder import NullRecorder
+from telemetry.shared.clock import SystemClock
 
 LOGGER = logging.getLogger("test.client")
 SECOND_NS = 1_000_000_000

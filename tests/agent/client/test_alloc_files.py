@@ -10,10 +10,10 @@ from agent.client.alloc_files import AllocFiles
 from agent.client.drivers.log_writer import RotatedLog
 from agent.client.task_logs import TaskLog, rotate
 from agent.errors import RequestRefused
-from telemetry.clock import ManualClock, SystemClock
-from telemetry.recorder import NullRecorder
-from telemetry.registry import Registry
-from telemetry.scraped import read_exposition
+from telemetry.metrics.recorder import NullRecorder
+from telemetry.metrics.registry import Registry
+from telemetry.shared.clock import ManualClock, SystemClock
+from telemetry.shared.scraped import read_exposition
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ from agent.client import alloc_stats as module
 from agent.client.drivers.base import TaskHandle, TaskUsage
 from agent.model.base import NodeID
 from agent.model.node import Node, NodeCpu, NodeResources
-from telemetry.clock import ManualClock
+from telemetry.shared.clock import ManualClock
 
 RECORDED = Path(__file__).parents[2] / "golden" / "nomad-2.0.5" / "api" / "allocation-stats.json"
 NODE = Node(id=NodeID("n"), name="n", node_resources=NodeResources(cpu=NodeCpu(cpu_shares=8000, total_cpu_cores=4)))

@@ -17,9 +17,9 @@ from agent.client.volumes import Volumes
 from agent.errors import NoClusterLeader, UnknownOutcome
 from agent.model.node import Node
 from agent.rpc.methods import ALLOC_GET_ALLOCS, NODE_GET_CLIENT_ALLOCS, NODE_UPDATE_ALLOC, NodeClientAllocsResponse
-from agent.tasks import Tasks
-from telemetry.clock import SystemClock
-from telemetry.recorder import NullRecorder
+from agent.shared.tasks import Tasks
+from telemetry.metrics.recorder import NullRecorder
+from telemetry.shared.clock import SystemClock
 from tests.agent.client.leader import Leader, allocation, eventually, settings_for
 
 LOGGER = logging.getLogger("test.allocs")

@@ -20,9 +20,9 @@ from agent.model.node import (
     ReservedResources,
 )
 from telemetry.catalogue import client as catalogue
-from telemetry.clock import ManualClock
-from telemetry.registry import Registry
-from telemetry.scraped import read_exposition
+from telemetry.metrics.registry import Registry
+from telemetry.shared.clock import ManualClock
+from telemetry.shared.scraped import read_exposition
 from tests.agent.client.leader import allocation, settings_for
 
 RESOURCES = NodeResources(

@@ -4,15 +4,15 @@ import asyncio
 import logging
 import random
 
+from agent.client.node import ClientAgent
 from agent.client.sync import NodeSync
 from agent.errors import NotFound, UnknownOutcome, Unreachable
 from agent.model.base import NodeID
 from agent.model.node import Node
-from agent.node import ClientAgent
 from agent.rpc.methods import NodeUpdateResponse
 from telemetry.catalogue import outrider
-from telemetry.clock import ManualClock
-from telemetry.recorder import NullRecorder
+from telemetry.metrics.recorder import NullRecorder
+from telemetry.shared.clock import ManualClock
 from tests.agent.client.leader import settings_for
 
 LOGGER = logging.getLogger("test.client")

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from agent.client import commands, mounts
+from agent.client import commands
 from agent.client.alloc_dir import AllocDir
 from agent.client.proc import stat_of
 from agent.client.task_files import TaskFiles
@@ -17,6 +17,7 @@ from agent.client.volumes import Volumes
 from agent.config.schema import ArtifactLimits
 from agent.model.job import SECOND_NS, Resources, RestartPolicy
 from agent.model.records import HostVolume, VolumeState
+from agent.shared import mounts
 from compose.local.cluster import LocalCluster
 from compose.local.settings import LocalSettings
 from tests.agent.client.leader import LOGGER, Leader, allocation, client, eventually, serving, settings_for

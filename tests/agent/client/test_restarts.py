@@ -6,7 +6,7 @@ import pytest
 
 from agent.client.restarts import JITTER, Decision, Outcome, RestartTracker, decide
 from agent.model.job import SECOND_NS, RestartPolicy
-from telemetry.clock import ManualClock
+from telemetry.shared.clock import ManualClock
 
 POLICY = RestartPolicy(attempts=2, interval=30 * SECOND_NS, delay=4 * SECOND_NS, mode="fail")
 DELAY = RestartPolicy(attempts=1, interval=30 * SECOND_NS, delay=4 * SECOND_NS, mode="delay")

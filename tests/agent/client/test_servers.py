@@ -9,7 +9,7 @@ import pytest
 from agent.client.servers import ServerPool, with_port
 from agent.errors import NoClusterLeader, NotFound, NotLeader, UnknownOutcome, Unreachable
 from agent.rpc.methods import STATUS_PING, Request, Response
-from telemetry.clock import ManualClock
+from telemetry.shared.clock import ManualClock
 
 LOGGER = logging.getLogger("test.servers")
 

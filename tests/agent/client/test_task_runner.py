@@ -30,7 +30,7 @@ from agent.client.task_runner import (
 )
 from agent.model.alloc import TASK_EVENTS_MAX
 from agent.model.job import SECOND_NS, RestartPolicy
-from telemetry.clock import ManualClock
+from telemetry.shared.clock import ManualClock
 
 HANDLE = TaskHandle(driver="raw_exec", task_id="a/main/0", pid=7, started_ticks=1)
 POLICY = RestartPolicy(attempts=1, interval=30 * SECOND_NS, delay=2 * SECOND_NS, mode="fail")

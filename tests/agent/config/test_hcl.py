@@ -8,11 +8,11 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from agent.config import hcl_ast as ast
-from agent.config.hcl_ast import Body, HclError
-from agent.config.hcl_eval import Scope, evaluate
-from agent.config.hcl_parser import Dialect, parse, parse_expression, parse_json_object
 from agent.config.reader import plain
+from agent.hcl import ast
+from agent.hcl.ast import Body, HclError
+from agent.hcl.evaluation import Scope, evaluate
+from agent.hcl.parser import Dialect, parse, parse_expression, parse_json_object
 
 DATA = Path(__file__).parent / "data"
 

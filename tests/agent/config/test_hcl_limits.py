@@ -5,9 +5,10 @@ import random
 
 import pytest
 
-from agent.config import hcl_eval, hcl_lexer
-from agent.config.hcl_ast import HclError
-from agent.config.jobspec import parse_job
+from agent.hcl import evaluation
+from agent.hcl import lexer
+from agent.hcl.ast import HclError
+from agent.jobspec.parser import parse_job
 from tests.hostile.jobs import FILES
 
 
@@ -16,9 +17,9 @@ def test_a_file_beyond_a_limit_is_refused_with_the_limit(name, monkeypatch):
     """The limits on tokens and steps are lower here, to save time; `make hostile` has the real ones."""
     words, make = FILES[name]
     if "tokens" in words:
-        monkeypatch.setattr(hcl_lexer, "MAX_TOKENS", 2_000)
+        monkeypatch.setattr(lexer, "MAX_TOKENS", 2_000)
     if "steps" in words:
-        monkeypatch.setattr(hcl_eval, "MAX_STEPS", 20_000)
+        monkeypatch.setattr(evaluation, "MAX_STEPS", 20_000)
 
     with pytest.raises(HclError) as refused:
         parse_job(make(), "f.hcl", {})

@@ -5,9 +5,9 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from agent.config.hcl_ast import HclError
-from agent.config.jobspec import parse_job
-from agent.config.jobspec_schema import GROUP, JOB, TASK
+from agent.hcl.ast import HclError
+from agent.jobspec.parser import parse_job
+from agent.jobspec.schema import GROUP, JOB, TASK
 
 DATA = Path(__file__).parent / "data"
 WEB = (DATA / "web.nomad.hcl").read_text()

@@ -8,11 +8,11 @@ from click.testing import CliRunner
 from agent.cli.config_commands import config
 from agent.cli.job_file import read_job
 from agent.config.addresses import Host, resolve_template
-from agent.config.hcl_ast import HclError
-from agent.config.jobspec import parse_job
 from agent.config.load import this_host
 from agent.config.sockaddr import Interface
 from agent.config.variable_spec import VariableSpec, parse_spec
+from agent.hcl.ast import HclError
+from agent.jobspec.parser import parse_job
 from tests.agent.config.test_config_load import CLIENT, error_of, load_text
 
 UP = frozenset({"up", "broadcast"})

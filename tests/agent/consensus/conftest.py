@@ -12,7 +12,7 @@ from agent.consensus.identity import hello_of
 from agent.consensus.pysyncobj_replicator import PysyncobjReplicator, RaftSettings
 from agent.consensus.replicator import Peer, RaftState
 from agent.consensus.transport import TcpTransport, TransportSettings
-from telemetry.clock import SystemClock
+from telemetry.shared.clock import SystemClock
 from tests.sim.raft_world import CountingRecorder
 
 RETRY = (0.01, 0.02)

@@ -8,7 +8,7 @@ from agent.consensus.engine.storage import Storage
 from agent.consensus.engine_parts import Compaction, Context, Timing
 from agent.consensus.raft_log import RaftLog
 from agent.consensus.replicator import Peer
-from telemetry.clock import ManualClock
+from telemetry.shared.clock import ManualClock
 from tests.sim.crash_points import Commands
 from tests.sim.raft_world import CountingRecorder, SimSnapshots
 

@@ -24,9 +24,9 @@ from agent.consensus.wal_format import (
 )
 from agent.errors import ConfigError
 from agent.gossip.bootstrap import CLUSTER_TAG
-from agent.gossip_wiring import gossip_of
-from telemetry.clock import ManualClock
-from telemetry.recorder import NullRecorder
+from agent.wiring.gossip import gossip_of
+from telemetry.metrics.recorder import NullRecorder
+from telemetry.shared.clock import ManualClock
 from tests.agent.consensus.conftest import free_port, poll_until
 from tests.agent.consensus.test_pysyncobj_engine import Alone
 from tests.facts_in_text import Says

@@ -11,7 +11,7 @@ from agent.consensus.replicator import RaftState
 from agent.consensus.wal import FileLog
 from agent.errors import NotLeader, UnknownOutcome
 from agent.model.command import Noop, encode
-from telemetry.clock import ManualClock
+from telemetry.shared.clock import ManualClock
 from tests.sim.register_world import RegisterWorld, simulated
 from tests.sim.sim_disk import Disk, DiskPath, on_disks
 

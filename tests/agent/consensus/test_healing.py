@@ -19,7 +19,7 @@ from agent.consensus.snapshot_store import Snapshot, encode_snapshot
 from agent.consensus.wal import FileLog
 from agent.consensus.wal_format import Damage
 from agent.errors import ConfigError
-from telemetry.clock import ManualClock
+from telemetry.shared.clock import ManualClock
 from tests.agent.consensus.test_pysyncobj_engine import Alone
 from tests.facts_in_text import Says
 

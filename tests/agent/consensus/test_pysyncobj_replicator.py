@@ -13,9 +13,9 @@ from agent.consensus.snapshot_store import Snapshot, encode_snapshot
 from agent.consensus.wal import FileLog
 from agent.errors import ConfigError, NotLeader, Overloaded, RequestRefused, UnknownOutcome
 from telemetry.catalogue import raft
-from telemetry.clock import ManualClock, SystemClock
-from telemetry.registry import Registry
-from telemetry.scraped import read_exposition
+from telemetry.metrics.registry import Registry
+from telemetry.shared.clock import ManualClock, SystemClock
+from telemetry.shared.scraped import read_exposition
 from tests.agent.consensus.conftest import STEADY, leads, three, until
 
 pytestmark = pytest.mark.timeout(60)

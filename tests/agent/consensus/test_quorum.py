@@ -2,7 +2,7 @@
 
 import pytest
 
-from agent.consensus.quorum import failures_tolerated, majority, majority_index
+from agent.shared.quorum import failures_tolerated, majority, majority_index
 
 
 @pytest.mark.parametrize(("voters", "expected"), [(1, 1), (2, 2), (3, 2), (4, 3), (5, 3), (7, 4)])

@@ -4,9 +4,9 @@ import pytest
 
 from agent.consensus import codec
 from agent.consensus.calls import call_of, timed_decoder
-from telemetry.clock import ManualClock
-from telemetry.registry import Registry
-from telemetry.scraped import read_exposition
+from telemetry.metrics.registry import Registry
+from telemetry.shared.clock import ManualClock
+from telemetry.shared.scraped import read_exposition
 
 CALLS = {
     "AppendEntries": codec.AppendEntries(1, 1, 1, 1, [(b"\1x", 2, 1)], 0.0, 0),

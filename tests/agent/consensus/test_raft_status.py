@@ -9,7 +9,7 @@ import pytest
 from agent.consensus.engine_parts import Compaction, RecentWorst
 from agent.consensus.raft_log import RaftLog
 from agent.consensus.wal import FileLog
-from telemetry.clock import ManualClock, SystemClock
+from telemetry.shared.clock import ManualClock, SystemClock
 from tests.agent.consensus.conftest import leads, three, until
 from tests.sim.raft_world import RaftWorld
 

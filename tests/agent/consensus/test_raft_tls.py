@@ -14,7 +14,7 @@ from agent.consensus.codec import TimeoutNow
 from agent.consensus.streams import TlsStream
 from agent.tls.contexts import TlsKeeper
 from agent.tls.identity import TlsRole
-from telemetry.clock import SystemClock
+from telemetry.shared.clock import SystemClock
 from tests.agent.consensus.conftest import free_port, poll_until
 from tests.agent.tls.test_tls_contexts import tls_of
 from tests.certificates import Authority

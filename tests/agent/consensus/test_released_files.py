@@ -8,7 +8,7 @@ import pytest
 from agent.consensus.snapshot_store import Snapshot, decode_snapshot, encode_snapshot
 from agent.consensus.wal import FileLog
 from agent.consensus.wal_format import read_segment_header, segment_header
-from telemetry.clock import ManualClock
+from telemetry.shared.clock import ManualClock
 
 RELEASED = json.loads(Path(__file__).with_name("released_files.json").read_text())
 CLUSTER = "11111111-2222-4333-8444-555555555555"

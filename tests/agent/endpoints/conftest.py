@@ -8,9 +8,9 @@ import pytest
 from agent.config.load import AgentFlags, load
 from agent.consensus.pysyncobj_replicator import PysyncobjReplicator, RaftSettings
 from agent.consensus.replicator import Peer
-from agent.server import ServerAgent, ServerIdentity
-from telemetry.clock import SystemClock
-from telemetry.registry import Registry
+from agent.server.server import ServerAgent, ServerIdentity
+from telemetry.metrics.registry import Registry
+from telemetry.shared.clock import SystemClock
 from tests.integration.watch import free_ports
 
 CONFIG = """

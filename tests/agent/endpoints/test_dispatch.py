@@ -11,8 +11,8 @@ from agent.errors import NoClusterLeader, Overloaded, RequestRefused, UnknownOut
 from agent.model.base import JobID
 from agent.model.job import Job, Task, TaskGroup
 from agent.rpc import methods as m
-from telemetry.clock import SystemClock
-from telemetry.recorder import NullRecorder
+from telemetry.metrics.recorder import NullRecorder
+from telemetry.shared.clock import SystemClock
 
 LOST = UnknownOutcome("the connection broke")
 

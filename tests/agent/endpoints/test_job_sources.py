@@ -5,10 +5,10 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from agent.members import STATE_TAG, server_tags
 from agent.model.command import DeregisterJob, RegisterJob, Upgrade
 from agent.model.records import JobSource
 from agent.rpc import methods as m
+from agent.server.members import STATE_TAG, server_tags
 from agent.state import snapshot
 from tests.agent.endpoints.test_server_endpoints import call, job
 from tests.agent.scheduler.test_process import World
@@ -35,7 +35,7 @@ async def test_no_source_is_stored_while_a_server_cannot_read_it(start_server, m
     async with start_server() as server:
         tags = server_tags(server.peer, "global", "dc1", "1", 2) | {"id": "other"}
         monkeypatch.setattr(
-            "agent.server.others", lambda *_: [SimpleNamespace(peer=SimpleNamespace(server_id="other"))]
+            "agent.server.server.others", lambda *_: [SimpleNamespace(peer=SimpleNamespace(server_id="other"))]
         )
         found = []
         try:

@@ -6,8 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from agent.errors import RequestRefused
-from agent.members import STATE_TAG, server_tags
 from agent.rpc import methods as m
+from agent.server.members import STATE_TAG, server_tags
 from tests.agent.endpoints.test_job_changes import ended, live, placed
 from tests.agent.endpoints.test_server_endpoints import call, job, until
 
@@ -34,7 +34,7 @@ async def test_nothing_is_compressed_while_a_server_cannot_read_it(start_server,
     async with start_server() as server:
         other = SimpleNamespace(peer=SimpleNamespace(server_id="other"))
         tags = server_tags(server.peer, "global", "dc1", "1", 2) | {"id": "other"}
-        monkeypatch.setattr("agent.server.others", lambda *_: [other])
+        monkeypatch.setattr("agent.server.server.others", lambda *_: [other])
         request = m.JobRegisterRequest(job=many_groups())
         try:
             server.gossip = SimpleNamespace(members=lambda: [SimpleNamespace(tags=tags | {STATE_TAG: "2"})])

@@ -11,8 +11,8 @@ from agent.model.command import RestoreSnapshot, StageSnapshot, encode
 from agent.state import restore
 from agent.state.snapshot import dump
 from agent.state.store import Staged, State
-from telemetry.clock import ManualClock
-from telemetry.recorder import NullRecorder
+from telemetry.metrics.recorder import NullRecorder
+from telemetry.shared.clock import ManualClock
 
 DUMPED = dump(State(index=40))
 PACKED = restore.pack(DUMPED)

@@ -21,7 +21,7 @@ from agent.gossip.members import Event, Status
 from agent.gossip.sealing import NONCE_BYTES, Keyring, Purpose, Seal
 from agent.gossip.service import Gossip, GossipSettings
 from agent.gossip.timings import LAN
-from telemetry.clock import SystemClock
+from telemetry.shared.clock import SystemClock
 from tests.agent.gossip.gossip_world import Recorded
 
 KEY, OTHER = b"k" * 32, b"o" * 32

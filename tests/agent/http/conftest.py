@@ -18,7 +18,7 @@ from agent.errors import OutriderError
 from agent.http.api import AgentHealth, HealthCheck
 from agent.http.guard import HttpLimits
 from agent.http.server import HttpServer
-from telemetry.recorder import NullRecorder
+from telemetry.metrics.recorder import NullRecorder
 
 RECORDED = Path(__file__).parents[2] / "golden" / "nomad-2.0.5" / "api"
 LOGGER = logging.getLogger("test.http")

@@ -15,8 +15,8 @@ from agent.http.server import HttpServer
 from agent.model.alloc import Allocation
 from agent.model.node import Node
 from agent.rpc import methods as rpc
-from telemetry.clock import SystemClock
-from telemetry.recorder import NullRecorder
+from telemetry.metrics.recorder import NullRecorder
+from telemetry.shared.clock import SystemClock
 
 ALLOC_ID = "54624495-1c36-932a-c986-29d011b39632"
 LOGS = f"/v1/client/fs/logs/{ALLOC_ID}?task=web&type=stdout"

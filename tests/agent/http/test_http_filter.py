@@ -4,9 +4,9 @@ import msgspec
 import pytest
 
 from agent.errors import RequestRefused
-from agent.http.filters import DEPTH_MAX, TEXT_MAX, keeps
 from agent.model.node import NodeStub
 from agent.rpc import methods as rpc
+from agent.shared.filters import DEPTH_MAX, TEXT_MAX, keeps
 
 ITEM = {
     "ID": "web", "Status": "running", "Priority": 50, "Stop": False, "Periodic": True, "Datacenters": ["dc1", "eu"],

@@ -17,8 +17,8 @@ from agent.model.node import Node
 from agent.rpc import methods as m
 from agent.tls.contexts import TlsKeeper
 from agent.tls.identity import names_in
-from telemetry.nomad_api import ApiSettings, ApiUnreachable, NomadApi
-from telemetry.recorder import NullRecorder
+from telemetry.apis.nomad_api import ApiSettings, ApiUnreachable, NomadApi
+from telemetry.metrics.recorder import NullRecorder
 from tests.agent.http.conftest import hang_up_after, uncollected
 from tests.agent.tls.test_tls_contexts import tls_of
 from tests.certificates import Authority, plain_context

@@ -27,8 +27,8 @@ from agent.model.node import Node, NodeCpu, NodeDisk, NodeMemory, NodeResources
 from agent.model.plan import Plan, PlanResult
 from agent.state.fsm import apply
 from agent.state.store import Changes, State
-from telemetry.clock import ManualClock
-from telemetry.registry import Registry
+from telemetry.metrics.registry import Registry
+from telemetry.shared.clock import ManualClock
 
 SETTINGS = HeartbeatSettings(
     min_heartbeat_ttl_seconds=1.0, heartbeat_grace_seconds=1.0, failover_heartbeat_ttl_seconds=30
@@ -234,7 +234,7 @@ async def test_a_plan_of_a_newer_state_waits_for_it():
 
 async def test_a_bug_in_planning_fails_one_plan_and_not_the_next(monkeypatch):
     """The loop is begun again, and its worker is told."""
-    monkeypatch.setattr("agent.tasks.PAUSE_SECONDS", 0.0)
+    monkeypatch.setattr("agent.shared.tasks.PAUSE_SECONDS", 0.0)
     real, calls = module.evaluate_plan, []
 
     def broken_once(state, plan):

@@ -6,7 +6,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from agent.config.jobspec import parse_job
+from agent.jobspec.parser import parse_job
 from agent.model.canonical import canonicalize
 from agent.model.inherited import with_shared_blocks
 from agent.model.job import Job

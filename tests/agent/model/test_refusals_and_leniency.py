@@ -2,10 +2,10 @@
 
 import pytest
 
-from agent.config.jobspec import parse_job
 from agent.endpoints.job import checked
 from agent.errors import RequestRefused
 from agent.http.jobs import posted_job
+from agent.jobspec.parser import parse_job
 from agent.model import leniency
 from agent.model.canonical import canonicalize
 from agent.model.job import Job, Task, TaskGroup

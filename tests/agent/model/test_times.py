@@ -2,7 +2,7 @@
 
 import pytest
 
-from agent.model.times import rfc3339_nanoseconds, unix_nanoseconds
+from agent.shared.times import rfc3339_nanoseconds, unix_nanoseconds
 
 SECOND = 1_000_000_000
 

@@ -4,7 +4,7 @@ import asyncio
 import logging
 
 from agent.rpc.service import RpcServer
-from telemetry.recorder import NullRecorder
+from telemetry.metrics.recorder import NullRecorder
 
 
 class Agreeing:

@@ -27,7 +27,7 @@ from agent.rpc.methods import (
 )
 from agent.rpc.service import EVERY_METHOD, RpcServer, join_host_port, peer_of
 from telemetry.catalogue import rpc as catalogue
-from telemetry.recorder import NullRecorder
+from telemetry.metrics.recorder import NullRecorder
 
 LOGGER = logging.getLogger("test.rpc")
 HEARTBEAT = NodeUpdateStatusRequest(node_id="n", status="ready")

@@ -11,7 +11,7 @@ import pytest
 
 from agent.rpc.client import RpcClient
 from agent.rpc.methods import STATUS_PING, Request
-from telemetry.recorder import NullRecorder
+from telemetry.metrics.recorder import NullRecorder
 
 pytestmark = pytest.mark.integration
 

@@ -23,7 +23,7 @@ from agent.rpc.methods import (
 from agent.rpc.service import RpcServer
 from agent.tls.contexts import TlsKeeper
 from agent.tls.identity import TlsRole
-from telemetry.recorder import NullRecorder
+from telemetry.metrics.recorder import NullRecorder
 from tests.agent.rpc.test_client_and_service import Scripted
 from tests.agent.tls.test_tls_contexts import tls_of
 from tests.certificates import Authority

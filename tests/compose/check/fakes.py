@@ -8,7 +8,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from urllib.parse import parse_qs
 
-from telemetry.clock import SystemClock
+from telemetry.shared.clock import SystemClock
 
 GOLDEN = Path(__file__).parents[2] / "golden" / "nomad-2.0.5"
 STARTED_AGO_SECONDS = 600

@@ -13,7 +13,7 @@ from compose.check.needed import series_of_agents, written_rules
 from compose.commands.runbook import runbook_command
 from compose.commands.top import top_command
 from compose.settings.file import load_settings
-from telemetry.clock import SystemClock
+from telemetry.shared.clock import SystemClock
 from tests.compose.check.fakes import Answer, serving
 from tests.compose.check.test_check_command import World, data
 from tests.compose.configure.test_configure_command import ALERTMANAGER, configure, own_agent

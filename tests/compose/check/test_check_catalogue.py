@@ -8,7 +8,7 @@ from click.testing import CliRunner
 
 from compose.check.gather import ask_agent
 from compose.commands.check import check_group, compared
-from telemetry.nomad_api import ApiSettings
+from telemetry.apis.nomad_api import ApiSettings
 from tests.compose.check.fakes import Answer, agent_paths, exposition, serving
 
 

@@ -12,8 +12,8 @@ from compose.check.gather import ask_region
 from compose.check.needed import series_of_agents, written_rules
 from compose.commands.check import check_group
 from compose.settings.file import load_settings
-from telemetry.clock import SystemClock
-from telemetry.nomad_api import ApiSettings
+from telemetry.apis.nomad_api import ApiSettings
+from telemetry.shared.clock import SystemClock
 from tests.certificates import Authority, plain_context
 from tests.compose.check.fakes import Answer, agent_paths, exposition, rested, serving
 from tests.facts_in_text import Says

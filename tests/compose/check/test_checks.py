@@ -10,8 +10,8 @@ from compose.check.checks import CHECKS
 from compose.check.facts import LoadedRule, go_seconds
 from compose.check.region import SIZES, typical
 from telemetry.catalogue import raft
-from telemetry.finding import Weight
-from telemetry.scraped import Sample, read_exposition
+from telemetry.shared.finding import Weight
+from telemetry.shared.scraped import Sample, read_exposition
 from tests.compose.check.world import (
     healthy,
     with_agent,

@@ -7,11 +7,11 @@ import pytest
 from compose.check.alerts import verdicts
 from compose.check.check import looked_at
 from compose.check.checks import CHECKS
+from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue import workload
 from telemetry.catalogue.exporter import SOURCE_DENIED
 from telemetry.catalogue.outrider import TASK_FAILURES_TOTAL
-from telemetry.finding import Weight
-from telemetry.prometheus_api import Result
+from telemetry.shared.finding import Weight
 from tests.compose.check.world import healthy, target, with_prometheus
 
 EXPORTER = replace(target("s1", "exporter"), url="http://x1:4650/metrics")

@@ -8,7 +8,7 @@ from alert_rules.dialect import SHIPPED_SELECTORS
 from compose.check.alerts import verdicts
 from compose.check.check import looked_at
 from compose.check.checks import CHECKS
-from telemetry.finding import Weight
+from telemetry.shared.finding import Weight
 from tests.compose.check.test_checks import slower
 from tests.compose.check.world import healthy, with_prometheus, with_samples, with_target
 from tests.facts_in_text import Says

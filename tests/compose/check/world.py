@@ -16,7 +16,7 @@ from compose.check.facts import (
     ScrapeTarget,
 )
 from compose.check.needed import needed_series, rule_names, series_of_agents, shortest_window_seconds, written_rules
-from telemetry.scraped import read_exposition
+from telemetry.shared.scraped import read_exposition
 from tests.compose.check.fakes import GOLDEN, golden
 
 RULES = RuleSettings(cluster="demo", regions=(ExpectedRegion(name="global", expected_servers=3),))

@@ -7,7 +7,7 @@ import pytest
 
 from agent.client.template.parser import Parser
 from agent.client.template.render import render
-from agent.config.jobspec import parse_job
+from agent.jobspec.parser import parse_job
 from compose.builder.nomad_templates import literal
 from compose.deploy import carried
 from compose.deploy.document import Document

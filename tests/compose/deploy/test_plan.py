@@ -13,7 +13,7 @@ from compose.deploy.cluster import Cluster
 from compose.deploy.errors import DeployError
 from compose.deploy.steps import OPERATORS_VARIABLE, OWN_VARIABLE, Planner
 from compose.settings.file import parse_settings
-from telemetry.clock import ManualClock
+from telemetry.shared.clock import ManualClock
 from tests.compose.deploy.world import FakeNomad, node
 
 PLAIN = 'cluster: prod\nservers: [{name: s1, address: "10.0.0.11:4646"}]\n'

@@ -3,9 +3,9 @@
 import itertools
 import uuid
 
-from agent.config.jobspec import parse_job
-from agent.config.jobspec_variables import values_in
-from telemetry.nomad_api import ApiAnswer, ApiError, ApiSettings
+from agent.jobspec.parser import parse_job
+from agent.jobspec.variables import values_in
+from telemetry.apis.nomad_api import ApiAnswer, ApiError, ApiSettings
 
 SETTINGS = """\
 cluster: prod

@@ -21,7 +21,7 @@ from compose.drill.runner import times_of
 from compose.local.cluster import LocalError
 from compose.local.settings import LocalSettings
 from compose.local.tls import CERTIFICATE_SECONDS, files_of, make_certificates
-from telemetry.clock import ManualClock, SystemClock
+from telemetry.shared.clock import ManualClock, SystemClock
 from tests.compose.free_ports import free_base
 
 SERVER = "server-1"

@@ -10,7 +10,7 @@ from compose.drill.disks import Disks
 from compose.drill.fault import LEADER
 from compose.drill.local_stage import LocalStage
 from compose.local.cluster import LocalError
-from telemetry.nomad_api import ApiError
+from telemetry.apis.nomad_api import ApiError
 
 
 class NoDisks(LocalStage):

@@ -14,7 +14,7 @@ from compose.drill.pause import Pause, Stopped
 from compose.drill.ports import BLOCK, NoPorts, PortBlocks
 from compose.drill.watching import _without
 from compose.local.cluster import LocalError
-from telemetry.clock import ManualClock
+from telemetry.shared.clock import ManualClock
 
 TEN_MINUTES = 600.0
 

@@ -6,7 +6,7 @@ from alert_rules.settings import Times
 from compose.drill.actions import NoSchedulers
 from compose.drill.local_stage import LocalStage, StageSettings
 from compose.drill.pause import Pause
-from telemetry.clock import ManualClock
+from telemetry.shared.clock import ManualClock
 
 
 @pytest.fixture

@@ -14,7 +14,7 @@ from compose.drill.observe import ActiveAlert, Traces
 from compose.drill.runner import FaultRunner, Unquiet
 from compose.local.cluster import LocalError
 from compose.local.receiver import Alert, Notification, Record
-from telemetry.clock import ManualClock
+from telemetry.shared.clock import ManualClock
 
 STEP_SECONDS = 0.5
 LOST = "NomadQuorumLost"

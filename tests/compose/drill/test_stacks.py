@@ -24,7 +24,7 @@ from compose.drill.stacks.running import layouts, watched_by
 from compose.drill.stacks.table import STACKS
 from compose.local.receiver import Alert, Notification, Record
 from compose.local.settings import LocalSettings
-from telemetry.clock import ManualClock
+from telemetry.shared.clock import ManualClock
 from tests.compose.drill.randomized.test_promises import life, over, page, record
 from tests.compose.drill.test_runner import LOST, PAGE, Played, PlayedStage, fault
 

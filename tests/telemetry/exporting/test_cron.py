@@ -6,7 +6,7 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from telemetry.exporting.cron import Cron, CronError
+from telemetry.shared.cron import Cron, CronError
 from tests.telemetry.exporting.cron_questions import questions
 
 ANSWERS = Path(__file__).parents[2] / "golden" / "cron.tsv"

@@ -10,10 +10,10 @@ import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from telemetry.catalogue import exporter, find, outrider
-from telemetry.clock import SystemClock
-from telemetry.exporter import CONNECTIONS_MAX, Exporter
+from telemetry.exporting.exporter import CONNECTIONS_MAX, Exporter
 from telemetry.exporting.settings import ExporterSettings
 from telemetry.scrape.description import Target
+from telemetry.shared.clock import SystemClock
 from tests.integration.watch import wait_until
 from tests.telemetry.exporting.fake_nomad import FakeNomad, csi_plugin, csi_volume
 

@@ -6,14 +6,14 @@ from operator import attrgetter
 
 import pytest
 
+from telemetry.apis.nomad_api import ApiSettings
 from telemetry.catalogue import exporter, outrider
-from telemetry.clock import SystemClock
 from telemetry.exporting.journal import Journal
 from telemetry.exporting.readers import CERTIFICATE_SECONDS, ListsReader, Reading, ServerReader
 from telemetry.exporting.settings import ExporterSettings
 from telemetry.exporting.source import Source
-from telemetry.nomad_api import ApiSettings
 from telemetry.scrape.description import Target
+from telemetry.shared.clock import SystemClock
 from tests.certificates import AUTHORITY_DAYS, DAY_SECONDS, Authority, plain_context
 from tests.telemetry.exporting.fake_nomad import FakeNomad, csi_plugin, csi_volume
 

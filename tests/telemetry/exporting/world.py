@@ -1,12 +1,12 @@
 """An exporter's readers around servers that are faked: the test takes their steps."""
 
+from telemetry.apis.nomad_api import ApiSettings
 from telemetry.catalogue import exporter
-from telemetry.clock import ManualClock
 from telemetry.exporting.board import Board
 from telemetry.exporting.journal import Journal
 from telemetry.exporting.readers import AutopilotReader, ListsReader, Reading, ServerReader
 from telemetry.exporting.settings import ExporterSettings
-from telemetry.nomad_api import ApiSettings
+from telemetry.shared.clock import ManualClock
 
 
 class World:

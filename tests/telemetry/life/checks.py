@@ -10,7 +10,7 @@ from dataclasses import dataclass, field
 from typing import Any, Protocol
 
 from telemetry.catalogue import Kind, Metric, Unit
-from telemetry.scraped import Scrape
+from telemetry.shared.scraped import Scrape
 from tests.telemetry.life.moment import Moment
 from tests.telemetry.life.record import StepRecord
 

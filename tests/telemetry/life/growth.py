@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 
 from telemetry.catalogue.comparison import find_scraped
-from telemetry.scraped import Sample, Scrape
+from telemetry.shared.scraped import Sample, Scrape
 
 Key = tuple[str, tuple[tuple[str, str], ...]]
 """A series of one agent: its name, and its labels sorted."""

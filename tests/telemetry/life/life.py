@@ -14,11 +14,11 @@ from compose.check.gather import ask_agent
 from compose.commands.check import compared
 from compose.local.cluster import LocalCluster
 from compose.local.settings import LocalAgent, LocalRole
+from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
 from telemetry.catalogue.comparison import AgentState, Difference, Problem, compare, seen_names
 from telemetry.catalogue.metric import Role
-from telemetry.clock import SystemClock
-from telemetry.nomad_api import ApiFailure, ApiSettings, NomadApi
-from telemetry.scraped import Scrape, read_exposition
+from telemetry.shared.clock import SystemClock
+from telemetry.shared.scraped import Scrape, read_exposition
 from tests.telemetry.life.growth import Growth
 from tests.telemetry.life.moment import Moment, look_at_host, look_at_process, usage_by_alloc
 from tests.telemetry.life.record import StepRecord

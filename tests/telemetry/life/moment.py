@@ -6,7 +6,7 @@ from typing import Any
 
 import psutil
 
-from telemetry.scraped import Scrape
+from telemetry.shared.scraped import Scrape
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Any
 
 from telemetry.catalogue import Metric, raft
-from telemetry.scraped import Scrape
+from telemetry.shared.scraped import Scrape
 from tests.telemetry.life.checks import Range, Wanted
 from tests.telemetry.life.moment import Moment, Process
 from tests.telemetry.life.steps import CPU_MHZ, MEMORY_MB

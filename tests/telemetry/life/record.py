@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-from telemetry.scraped import Scrape
+from telemetry.shared.scraped import Scrape
 from tests.telemetry.life.growth import Key
 
 STEADY = ("jobs", "reads", "changes", "worker", "quiet", "drain")

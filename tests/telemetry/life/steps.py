@@ -8,8 +8,8 @@ from typing import Any
 
 from agent.errors import RequestRefused
 from compose.local.settings import default_agent_command
+from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
 from telemetry.catalogue import Role, client
-from telemetry.nomad_api import ApiFailure, ApiSettings, NomadApi
 from tests.telemetry.life.life import Life, Step
 from tests.telemetry.life.worker import Worker
 

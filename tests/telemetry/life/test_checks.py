@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import pytest
 
 from telemetry.catalogue import broker, client, leader, outrider, raft, runtime
-from telemetry.scraped import read_exposition
+from telemetry.shared.scraped import read_exposition
 from tests.telemetry.life import checks as c
 from tests.telemetry.life.checks import Lived
 from tests.telemetry.life.judged import judged, unseen_by_step

@@ -2,7 +2,7 @@
 
 import pytest
 
-from telemetry.scraped import read_exposition
+from telemetry.shared.scraped import read_exposition
 from tests.telemetry.life.growth import Growth
 
 START = "process_start_time_seconds 100\n"

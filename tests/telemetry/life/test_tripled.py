@@ -6,7 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from telemetry.catalogue import outrider, raft
-from telemetry.scraped import read_exposition
+from telemetry.shared.scraped import read_exposition
 from tests.telemetry.life import tripled
 from tests.telemetry.life.checks import All, Always, Counted, Equals, Lived, Reached, Timed
 from tests.telemetry.life.record import StepRecord

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping
 from typing import Any, cast
 
 from telemetry.catalogue import Kind, Metric
-from telemetry.scraped import Sample, Scrape
+from telemetry.shared.scraped import Sample, Scrape
 from tests.telemetry.life.checks import Lived
 from tests.telemetry.life.moment import Moment
 from tests.telemetry.life.record import StepRecord

@@ -13,7 +13,7 @@ from agent.model.evaluation import Evaluation
 from agent.model.plan import Plan
 from agent.rpc import methods as m
 from agent.rpc.client import RpcClient
-from telemetry.recorder import NullRecorder
+from telemetry.metrics.recorder import NullRecorder
 from tests.telemetry.life.life import Life
 
 AHEAD_SECONDS = 2.5

@@ -6,13 +6,13 @@ import threading
 import pytest
 import requests
 
-from telemetry.clock import ManualClock
-from telemetry.nomad_api import ApiSettings, NomadApi
+from telemetry.apis.nomad_api import ApiSettings, NomadApi
 from telemetry.scrape.description import AgentRole, ClusterDescription, Region, Target
 from telemetry.scrape.description import Discovery as Kind
 from telemetry.scrape.discovery import Discovery, Place
 from telemetry.scrape.endpoint import DiscoveryServer, read_found, write_found
 from telemetry.scrape.members import Known
+from telemetry.shared.clock import ManualClock
 from tests.telemetry.scrape.recorded_nomad import RecordedNomad, member, stub
 
 SERVERS, CLIENTS = (Place("demo", "global", role) for role in (AgentRole.SERVER, AgentRole.CLIENT))

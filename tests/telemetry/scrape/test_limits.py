@@ -7,7 +7,7 @@ import pytest
 from telemetry.catalogue import TARGET_LABELS
 from telemetry.scrape.description import AgentRole
 from telemetry.scrape.limits import LABEL_LIMIT, MARGIN, Size, predicted_samples, sample_limits
-from telemetry.scraped import read_exposition
+from telemetry.shared.scraped import read_exposition
 
 ROOT = Path(__file__).parents[3]
 

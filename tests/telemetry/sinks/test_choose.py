@@ -3,7 +3,7 @@
 import pytest
 
 from telemetry.catalogue import raft
-from telemetry.sinks.address import split_address
+from telemetry.shared.sink_address import split_address
 from telemetry.sinks.choose import check_datadog, lost, senders
 from telemetry.sinks.lines import Series
 from telemetry.sinks.sender import QUEUE_MAX

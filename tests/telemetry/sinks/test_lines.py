@@ -5,7 +5,7 @@ import math
 import pytest
 
 from telemetry.catalogue import broker, client, job, outrider, raft
-from telemetry.series import named_labels
+from telemetry.metrics.series import named_labels
 from telemetry.sinks.lines import PACKET_BYTES_MAX, Line, Series, can_be_said, dogstatsd_line, packets, statsd_line
 
 

@@ -1,0 +1,1 @@
+"""The HCL language: its lexer, parser, expressions and functions."""

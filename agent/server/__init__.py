@@ -1,0 +1,1 @@
+"""A running server: its leadership, its scheduling workers, and the members of its cluster."""

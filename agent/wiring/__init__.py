@@ -1,0 +1,1 @@
+"""Builds a server from the agent's configuration: its Raft, its gossip, and the bootstrap of a new cluster."""

@@ -1,0 +1,98 @@
+"""When the certificate that a TLS port shows expires, and the authority that signed it.
+
+An expired certificate is read as well: nothing is verified here, and nothing is sent after the handshake. `ssl` gives
+the fields of verified certificates alone, and `cryptography` comes with the agent only, so the few that are needed are
+read from DER. Source: RFC 5280, section 4.1.
+"""
+
+import re
+import socket
+import ssl
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+from urllib.parse import urlsplit
+
+from telemetry.apis.nomad_api import ApiSettings
+
+_PEM = re.compile(r"-----BEGIN CERTIFICATE-----.+?-----END CERTIFICATE-----", re.DOTALL)
+_VERSION, _UTC_TIME = 0xA0, 0x17
+"""Tags of DER: of a version, which the first one leaves out, and of a time with two digits of the year."""
+
+
+class CertificateError(Exception):
+    """No certificate could be read; the message says why."""
+
+
+@dataclass(frozen=True, slots=True)
+class Certificate:
+    """What is read of one: who signed it, whose it is (both as they stand in DER), and its end in Unix seconds."""
+
+    issuer: bytes
+    subject: bytes
+    expires_at: float
+
+
+def shown_by(api: ApiSettings) -> Certificate:
+    """Return the certificate that the agent of *api* shows; raise CertificateError when there is none."""
+    url = urlsplit(api.address)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname = False
+    context.verify_mode = ssl.CERT_NONE
+    try:
+        if api.client_cert:
+            context.load_cert_chain(api.client_cert, api.client_key)
+        with (
+            socket.create_connection((url.hostname, url.port or 443), api.timeout_seconds) as plain,
+            context.wrap_socket(plain, server_hostname=api.tls_server_name or url.hostname) as secured,
+        ):
+            return parse(secured.getpeercert(binary_form=True) or b"")
+    except OSError as error:
+        raise CertificateError(f"{api.address}: {error}") from error
+
+
+def authority_of(certificate: Certificate, api: ApiSettings) -> Certificate | None:
+    """Return the authority that signed *certificate*, of those that *api* trusts; None when its files have none such.
+
+    After a change of authorities a file may hold an old and a new certificate of one: the later end counts.
+    """
+    try:
+        folder = sorted(Path(api.ca_path).iterdir()) if api.ca_path else []
+        files = [Path(api.ca_cert)] if api.ca_cert else [path for path in folder if path.is_file()]
+        found = [block for file in files for block in _PEM.findall(file.read_text(encoding="ascii", errors="replace"))]
+        trusted = [parse(ssl.PEM_cert_to_DER_cert(block)) for block in found]
+    except (OSError, ValueError, CertificateError):
+        return None
+    signers = [each for each in trusted if each.subject == certificate.issuer]
+    return max(signers, key=lambda each: each.expires_at, default=None)
+
+
+def parse(der: bytes) -> Certificate:
+    """Return what a certificate in DER says; raise CertificateError when it is none."""
+    try:
+        [(_, certificate)] = _elements(der)
+        fields = _elements(_elements(certificate)[0][1])
+        if fields[0][0] == _VERSION:
+            fields = fields[1:]
+        _serial, _algorithm, issuer, validity, subject, *_ = fields
+        tag, end = _elements(validity[1])[1]
+        form = "%y%m%d%H%M%SZ" if tag == _UTC_TIME else "%Y%m%d%H%M%SZ"
+        expires = datetime.strptime(end.decode("ascii"), form).replace(tzinfo=UTC)
+    except (ValueError, IndexError) as error:
+        raise CertificateError(f"{len(der)} bytes are not a certificate: {error}") from error
+    return Certificate(issuer[1], subject[1], expires.timestamp())
+
+
+def _elements(data: bytes) -> list[tuple[int, bytes]]:
+    """Return the tag and the content of each element of *data*; raise ValueError or IndexError where it is cut off."""
+    found = []
+    while data:
+        start, length = 2, data[1]
+        if length > 0x7F:
+            start += length & 0x7F
+            length = int.from_bytes(data[2:start])
+        if len(data) < start + length:
+            raise ValueError(f"an element of {length} bytes is cut off")
+        found.append((data[0], data[start : start + length]))
+        data = data[start + length :]
+    return found

@@ -1,0 +1,1 @@
+"""The options and the argument handling that all commands share, and the command `outrider metrics`."""

@@ -1,0 +1,191 @@
+"""`outrider exporter`: exports as `outrider_*` series what Nomad's own metrics lack.
+
+Reads the API of a region's servers, and writes nothing but the optional test job.
+What it cannot read it does not say: an old value would look like
+a fresh one, and 0 like a lost leader; rules then stand on Nomad's own series, as without an exporter. Jobs are the
+exception: their last verdicts stay, beside a series that says that the exporter is blind.
+"""
+
+import threading
+from collections.abc import Iterable, Iterator
+from http import HTTPStatus
+from typing import Any, cast
+
+from prometheus_client import CollectorRegistry
+from prometheus_client.exposition import choose_encoder
+from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamily, Metric
+
+from telemetry import catalogue
+from telemetry.catalogue import Kind, exporter
+from telemetry.exporting.board import Board
+from telemetry.exporting.poller import Poller
+from telemetry.exporting.settings import ExporterSettings
+from telemetry.exporting.sight import Blindness
+from telemetry.exporting.state_file import StateWriter
+from telemetry.exporting.workload import Workload
+from telemetry.metrics.process import Process
+from telemetry.metrics.registry import Sampled
+from telemetry.shared.bounded_http import BoundedHandler, BoundedServer
+from telemetry.shared.clock import Clock, SystemClock
+
+CONNECTIONS_MAX = 16
+REQUEST_TIMEOUT_SECONDS = 10.0
+
+_Family = CounterMetricFamily | GaugeMetricFamily
+
+_END = b"# EOF\n"
+_PAGE = "Outrider exporter: the series are at /metrics.\n"
+
+
+class RegionExporter:
+    """Reads the servers of one region, and gives their series. It has no port of its own."""
+
+    def __init__(self, settings: ExporterSettings, clock: Clock, version: str = "") -> None:
+        self._clock = clock
+        self._board = Board(settings, clock.monotonic())
+        self._poller = Poller(self._board, clock)
+        self._registry = CollectorRegistry()
+        self._registry.register(_Collector(self._board, clock, version))
+        self._changing = threading.Lock()
+
+    def watch(self, settings: ExporterSettings) -> None:
+        """Read the servers of *settings* from now on; from any thread."""
+        with self._changing:
+            self._poller.watch(settings)
+
+    def stop(self) -> None:
+        """Stop reading."""
+        self._poller.stop()
+
+    @property
+    def is_alive(self) -> bool:
+        """Whether every reader runs."""
+        with self._changing:
+            return self._poller.is_alive
+
+    def count_unsaved_state(self) -> None:
+        """Count a state file that could not be written; `outrider check` reads the count."""
+        self._board.task_failed(StateWriter.task)
+
+    def metrics(self, accept: str, more: bytes = b"") -> tuple[bytes, str]:
+        """Return the series in the format that the header *accept* asks for, and its type. *more* is appended."""
+        encode, content_type = choose_encoder(accept)
+        body = encode(self._registry)
+        # As text: there are up to 30,000 series of jobs, and prometheus_client needs 10 µs for each.
+        jobs = (self._board.workload or Workload()).text(self._clock.wall(), self._board.sight).encode()
+        # OpenMetrics has a last line of its own. Before it, gauges look the same in both formats.
+        end = _END if body.endswith(_END) else b""
+        return body.removesuffix(end) + jobs + more + end, content_type
+
+    def problems(self) -> list[str]:
+        """Return what it should see and cannot, with the remedy. A cluster without a leader is no fault of the exporter."""
+        reasons = (self._board.workload or Workload()).blindness(self._clock.wall(), self._board.sight)
+        return [
+            f"jobs are not watched: {reason.value}; {reason.remedy}"
+            for reason in reasons
+            if reason is not Blindness.NO_LEADER
+        ]
+
+
+class Exporter:
+    """Watches the servers of *settings*, and serves metrics on *address*, host and port. Port 0 chooses a free one.
+
+    Raises OSError when it cannot listen.
+    """
+
+    def __init__(
+        self, settings: ExporterSettings, address: tuple[str, int], *, version: str = "", clock: Clock | None = None
+    ) -> None:
+        self._region = RegionExporter(settings, clock or SystemClock(), version)
+        self._server = _Server(address, self._region)
+        self._settings = settings
+
+    @property
+    def address(self) -> tuple[str, int]:
+        """Where it listens."""
+        host, port = self._server.server_address[:2]
+        return str(host), port
+
+    def run(self) -> None:
+        """Watch and serve until `stop`."""
+        self.watch(self._settings)
+        try:
+            self._server.serve_forever(poll_interval=0.1)
+        finally:
+            self._region.stop()
+            self._server.server_close()
+
+    def watch(self, settings: ExporterSettings) -> None:
+        """Watch other servers from now on; from any thread."""
+        self._region.watch(settings)
+
+    def stop(self) -> None:
+        """End `run`; from any thread, also from a signal handler."""
+        # shutdown() waits for the loop, which may run in the thread that a signal's handler interrupts.
+        threading.Thread(target=self._server.shutdown, name="stop", daemon=True).start()
+
+
+class _Collector:
+    """The series of servers and of this process, as prometheus_client's families."""
+
+    def __init__(self, board: Board, clock: Clock, version: str) -> None:
+        self._board = board
+        self._clock = clock
+        self._version = version
+        self._process = Process(clock)
+
+    def describe(self) -> Iterable[Metric]:
+        """Return nothing, so that registering collects nothing."""
+        return ()
+
+    def collect(self) -> Iterator[Metric]:
+        """Yield every family that has a series now."""
+        families: dict[str, _Family] = {}
+        for metric, value, labels in self._samples():
+            family = families.get(metric.name)
+            if family is None:
+                family = families[metric.name] = _family(metric)
+            family.add_metric(labels, value)
+        yield from families.values()
+
+    def _samples(self) -> Iterator[Sampled]:
+        yield Sampled(exporter.INFO, 1.0, (self._version,))
+        yield from self._board.sample(self._clock.monotonic())
+        yield from self._process.sample()
+
+
+def _family(metric: catalogue.Metric) -> _Family:
+    if metric.kind is Kind.COUNTER:
+        return CounterMetricFamily(metric.name, metric.meaning, labels=metric.labels)
+    return GaugeMetricFamily(metric.name, metric.meaning, labels=metric.labels)
+
+
+class _Server(BoundedServer):
+    """The HTTP server, with at most `CONNECTIONS_MAX` connections at a time."""
+
+    def __init__(self, address: tuple[str, int], region: RegionExporter) -> None:
+        self.region = region
+        super().__init__(address, _Handler, connections_max=CONNECTIONS_MAX)
+
+    def handle_error(self, request: Any, client_address: Any) -> None:
+        """Ignore a broken connection: its client knows."""
+
+
+class _Handler(BoundedHandler):
+    timeout = REQUEST_TIMEOUT_SECONDS
+
+    def do_GET(self) -> None:
+        region = cast("_Server", self.server).region
+        match self.path.partition("?")[0]:
+            case "/metrics":
+                self.answer(HTTPStatus.OK, *region.metrics(self.headers.get("Accept", "")))
+            case "/healthz" | "/livez" if not region.is_alive:
+                self.answer(HTTPStatus.SERVICE_UNAVAILABLE, b"a reader has ended\n")
+            case "/healthz" if problems := region.problems():
+                self.answer(HTTPStatus.SERVICE_UNAVAILABLE, "".join(f"{each}\n" for each in problems).encode())
+            case "/healthz" | "/livez":
+                self.answer(HTTPStatus.OK, b"ok\n")
+            case "/":
+                self.answer(HTTPStatus.OK, _PAGE.encode())
+            case _:
+                self.answer(HTTPStatus.NOT_FOUND, b"see /metrics\n")

@@ -1,0 +1,1 @@
+"""Code that several packages use, and that imports none of them: clocks, files, addresses and a small HTTP server."""
