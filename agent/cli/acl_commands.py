@@ -7,12 +7,12 @@ from typing import Any
 import click
 
 from agent.cli.acl_records import AUTH_METHOD, BINDING_RULE, POLICY, ROLE, TOKEN, Kind
-from agent.cli.session import AS_JSON, World, fail, show, text_of, told, uses_api
+from agent.cli.session import AS_JSON, World, show, text_of, told, uses_api
 from agent.model.base import nomad_name
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.apis.tokens import TokenError, token_in
 from telemetry.cli.dashes import DashedGroup
-from telemetry.shared.terminal import say
+from telemetry.shared.terminal import fail, say
 
 Option = Callable[[Any], Any]
 

@@ -7,10 +7,10 @@ import click
 
 from agent.cli.alloc_files import alloc_of_job, find_alloc, task_of
 from agent.cli.monitor import Monitor
-from agent.cli.session import World, fail, told, uses_api
+from agent.cli.session import World, told, uses_api
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedCommand
-from telemetry.shared.terminal import say
+from telemetry.shared.terminal import fail, say
 
 
 @click.command(cls=DashedCommand)

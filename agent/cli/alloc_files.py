@@ -11,11 +11,11 @@ import click
 
 from agent.cli.formats import short, stamp
 from agent.cli.job_status import allocs_table, find_job
-from agent.cli.session import World, even_prefix, fail, job_path, one_of, told, uses_api
+from agent.cli.session import World, even_prefix, job_path, one_of, told, uses_api
 from agent.cli.tables import columns
 from telemetry.apis.nomad_api import ApiFailure, NomadApi
 from telemetry.cli.dashes import DashedCommand
-from telemetry.shared.terminal import printable, say_lines
+from telemetry.shared.terminal import fail, printable, say_lines
 
 TAIL_LINES = 10
 LINE_BYTES = 120

@@ -5,10 +5,10 @@ from typing import Any
 import click
 
 from agent.cli.formats import boolean
-from agent.cli.session import World, fail, show_json, told, uses_api
+from agent.cli.session import World, show_json, told, uses_api
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedCommand
-from telemetry.shared.terminal import say
+from telemetry.shared.terminal import fail, say
 
 _PATH = "/v1/operator/autopilot/configuration"
 

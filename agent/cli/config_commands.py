@@ -5,10 +5,9 @@ from pathlib import Path
 
 import click
 
-from agent.cli.session import fail
 from agent.errors import ConfigError
 from telemetry.cli.dashes import DashedGroup
-from telemetry.shared.terminal import say, say_lines
+from telemetry.shared.terminal import fail, say, say_lines
 
 
 @click.group(cls=DashedGroup)

@@ -14,12 +14,12 @@ from typing import Any, BinaryIO
 import click
 
 from agent.cli.formats import NANOSECONDS, wall_time
-from agent.cli.session import World, fail, told, uses_api
+from agent.cli.session import World, told, uses_api
 from agent.config.units import parse_duration
 from agent.shared.redaction import HIDDEN, without_credentials
 from telemetry.apis.nomad_api import ApiFailure, NomadApi
 from telemetry.cli.dashes import DashedCommand
-from telemetry.shared.terminal import say
+from telemetry.shared.terminal import fail, say
 from telemetry.shared.whole_files import File, Way, write_files
 
 _ONCE = (

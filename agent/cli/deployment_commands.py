@@ -8,11 +8,11 @@ import click
 from agent.cli.formats import short
 from agent.cli.job_status import Json, deployed_table, find_job
 from agent.cli.monitor import Monitor
-from agent.cli.session import AS_JSON, DETACH, World, even_prefix, fail, job_path, one_of, show, told, uses_api
+from agent.cli.session import AS_JSON, DETACH, World, even_prefix, job_path, one_of, show, told, uses_api
 from agent.cli.tables import columns, key_values
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedCommand, DashedGroup
-from telemetry.shared.terminal import say
+from telemetry.shared.terminal import fail, say
 
 _HEADINGS = ("ID", "Job ID", "Job Version", "Status", "Description")
 _WANTED = click.argument("wanted", metavar="DEPLOYMENT")

@@ -8,11 +8,11 @@ from agent.cli.formats import boolean, wall_time
 from agent.cli.job_plan import diff_lines
 from agent.cli.job_status import find_job
 from agent.cli.monitor import Monitor
-from agent.cli.session import World, fail, job_path, show_json, told, uses_api
+from agent.cli.session import World, job_path, show_json, told, uses_api
 from agent.cli.tables import key_values
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedCommand
-from telemetry.shared.terminal import printable, say_lines
+from telemetry.shared.terminal import fail, printable, say_lines
 
 
 @click.command(cls=DashedCommand)

@@ -13,11 +13,11 @@ from agent.cli.job_file import JOB_BYTES_MAX, names_job_file, read_submission
 from agent.cli.job_plan import plan
 from agent.cli.job_status import find_job, status
 from agent.cli.monitor import Monitor
-from agent.cli.session import World, fail, job_path, show_json, told, uses_api
+from agent.cli.session import World, job_path, show_json, told, uses_api
 from agent.model.base import nomad_name
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
 from telemetry.cli.dashes import DashedGroup
-from telemetry.shared.terminal import printable, say, say_lines
+from telemetry.shared.terminal import fail, printable, say, say_lines
 
 
 @click.group(cls=DashedGroup)

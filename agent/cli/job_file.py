@@ -7,11 +7,11 @@ from typing import Any
 
 import click
 
-from agent.cli.session import World, fail, told, uses_api
+from agent.cli.session import World, told, uses_api
 from agent.errors import ConfigError
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedCommand
-from telemetry.shared.terminal import say, say_lines
+from telemetry.shared.terminal import fail, say, say_lines
 from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 
 JOB_BYTES_MAX = 4 * 1024 * 1024

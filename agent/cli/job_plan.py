@@ -11,10 +11,10 @@ import click
 
 from agent.cli.job_file import names_job_file, read_job
 from agent.cli.placements import placement_reasons
-from agent.cli.session import World, fail, job_path, uses_api
+from agent.cli.session import World, job_path, uses_api
 from telemetry.apis.nomad_api import ApiFailure, NomadApi
 from telemetry.cli.dashes import DashedCommand
-from telemetry.shared.terminal import say, say_lines
+from telemetry.shared.terminal import fail, say, say_lines
 
 Json = Mapping[str, Any]
 

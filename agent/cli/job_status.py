@@ -7,11 +7,11 @@ import click
 
 from agent.cli.formats import NANOSECONDS, ago, boolean, job_status, job_type, short, stamp, unix_seconds, wall_time
 from agent.cli.placements import placement_reasons
-from agent.cli.session import World, fail, job_path, show_json, told, uses_api
+from agent.cli.session import World, job_path, show_json, told, uses_api
 from agent.cli.tables import NONE, columns, key_values
 from telemetry.apis.nomad_api import ApiError, NomadApi
 from telemetry.cli.dashes import DashedCommand
-from telemetry.shared.terminal import printable, say_lines
+from telemetry.shared.terminal import fail, printable, say_lines
 
 Json = Mapping[str, Any]
 

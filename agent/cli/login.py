@@ -11,10 +11,10 @@ from urllib.parse import parse_qsl, urlsplit
 import click
 
 from agent.cli.acl_records import TOKEN
-from agent.cli.session import AS_JSON, World, fail, show, text_of, told, uses_api
+from agent.cli.session import AS_JSON, World, show, text_of, told, uses_api
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedCommand
-from telemetry.shared.terminal import say
+from telemetry.shared.terminal import fail, say
 
 LOGIN_SECONDS = 600.0
 CALLBACK = "/oidc/callback"

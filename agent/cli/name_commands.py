@@ -8,7 +8,7 @@ import click
 
 from agent.cli import node_choice
 from agent.cli.formats import short
-from agent.cli.session import AS_JSON, World, fail, show, text_of, told, uses_api
+from agent.cli.session import AS_JSON, World, show, text_of, told, uses_api
 from agent.cli.tables import columns, key_values
 from agent.config.reader import convert, plain
 from agent.config.schema_keys import Kind
@@ -18,7 +18,7 @@ from agent.model.base import nomad_name
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedGroup
 from telemetry.shared.address import join_host_port
-from telemetry.shared.terminal import say
+from telemetry.shared.terminal import fail, say
 
 _KEYS = {
     "name", "description", "quota", "meta", "capabilities", "node_identity_ttl", "enabled_task_drivers",

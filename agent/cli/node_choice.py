@@ -4,9 +4,10 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from agent.cli.formats import boolean, short
-from agent.cli.session import even_prefix, fail, one_of, told
+from agent.cli.session import even_prefix, one_of, told
 from agent.cli.tables import columns
 from telemetry.apis.nomad_api import NomadApi
+from telemetry.shared.terminal import fail
 
 
 def chosen(api: NomadApi, node_id: str | None, *, itself: bool, help_line: str) -> str:

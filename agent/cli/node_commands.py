@@ -11,11 +11,11 @@ from agent.cli.job_status import allocs_table
 from agent.cli.name_commands import pool
 from agent.cli.node_choice import chosen, found, own_id, table
 from agent.cli.node_drain import drain_text, node_drain
-from agent.cli.session import World, even_prefix, fail, one_of, show_json, told, uses_api
+from agent.cli.session import World, even_prefix, one_of, show_json, told, uses_api
 from agent.cli.tables import columns, key_values
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedGroup
-from telemetry.shared.terminal import say, say_lines
+from telemetry.shared.terminal import fail, say, say_lines
 
 _TERMINAL = frozenset({"complete", "failed", "lost"})
 

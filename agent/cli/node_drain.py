@@ -10,11 +10,11 @@ import click
 
 from agent.cli.formats import NANOSECONDS, stamp, unix_seconds, wall_time
 from agent.cli.node_choice import chosen, found
-from agent.cli.session import World, fail, told, uses_api
+from agent.cli.session import World, told, uses_api
 from agent.config.units import parse_duration_nanoseconds
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedCommand
-from telemetry.shared.terminal import say
+from telemetry.shared.terminal import fail, say
 
 DEADLINE_NS = 3_600 * NANOSECONDS
 """Where none is given: an hour, as Nomad's."""

@@ -12,12 +12,12 @@ from agent.cli.formats import boolean, stamp
 from agent.cli.gossip_commands import gossip
 from agent.cli.root_keyring_commands import root
 from agent.cli.scheduler_commands import scheduler
-from agent.cli.session import World, fail, show_json, told, uses_api
+from agent.cli.session import World, show_json, told, uses_api
 from agent.cli.snapshot_commands import snapshot
 from agent.cli.tables import columns
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedGroup
-from telemetry.shared.terminal import say, say_lines
+from telemetry.shared.terminal import fail, say, say_lines
 
 
 @click.group(cls=DashedGroup)

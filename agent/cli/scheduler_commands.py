@@ -5,12 +5,12 @@ from typing import Any
 import click
 
 from agent.cli.formats import boolean
-from agent.cli.session import AS_JSON, World, fail, show, told, uses_api
+from agent.cli.session import AS_JSON, World, show, told, uses_api
 from agent.cli.tables import key_values
 from agent.model.base import nomad_name
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedGroup
-from telemetry.shared.terminal import say
+from telemetry.shared.terminal import fail, say
 
 _PATH = "/v1/operator/scheduler/configuration"
 

@@ -7,11 +7,11 @@ from urllib.parse import quote
 import click
 
 from agent.cli.formats import boolean
-from agent.cli.session import World, fail, show_json, told, uses_api
+from agent.cli.session import World, show_json, told, uses_api
 from agent.cli.tables import columns
 from telemetry.apis.nomad_api import ApiFailure, NomadApi
 from telemetry.cli.dashes import DashedGroup
-from telemetry.shared.terminal import say, say_lines
+from telemetry.shared.terminal import fail, say, say_lines
 
 
 @click.group(cls=DashedGroup)

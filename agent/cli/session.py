@@ -6,14 +6,15 @@ import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
-from typing import Any, NoReturn
+from typing import Any
 from urllib.parse import quote
 
 import click
 
 from telemetry.apis.nomad_api import ApiFailure, NomadApi, from_options
+from telemetry.cli.credentials import CREDENTIALS, taken_credentials
 from telemetry.shared.clock import Clock, SystemClock
-from telemetry.shared.terminal import say_lines
+from telemetry.shared.terminal import fail, say_lines
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,23 +29,6 @@ class World:
         return self.clock.wall()
 
 
-CREDENTIALS = (
-    click.option("--token", metavar="SECRET", help="ACL token. [env: NOMAD_TOKEN]"),
-    click.option("--ca-cert", metavar="FILE", help="File with the CA of the agent's certificate. [env: NOMAD_CACERT]"),
-    click.option("--ca-path", metavar="DIRECTORY", help="Directory with CA files. [env: NOMAD_CAPATH]"),
-    click.option("--client-cert", metavar="FILE", help="Client certificate. [env: NOMAD_CLIENT_CERT]"),
-    click.option("--client-key", metavar="FILE", help="Key of the client certificate. [env: NOMAD_CLIENT_KEY]"),
-    click.option(
-        "--tls-server-name",
-        metavar="NAME",
-        help="Expected name in the agent's certificate. [env: NOMAD_TLS_SERVER_NAME]",
-    ),
-    click.option(
-        "--tls-skip-verify", is_flag=True, help="Do not verify the agent's certificate. [env: NOMAD_SKIP_VERIFY]"
-    ),
-)
-"""The options for the token and for TLS."""
-_CREDENTIAL_NAMES = ("token", "ca_cert", "ca_path", "client_cert", "client_key", "tls_server_name")
 _CONNECTION = (
     click.option("--address", metavar="URL", help="Address of an agent. [env: NOMAD_ADDR]"),
     click.option("--region", metavar="NAME", help="Region to ask. [env: NOMAD_REGION]"),
@@ -60,13 +44,6 @@ _PLACE_NAMES = ("address", "region", "namespace")
 
 AS_JSON = click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 DETACH = click.option("--detach", is_flag=True, help="Print the evaluation's id, and do not wait for it.")
-
-
-def taken_credentials(options: dict[str, Any]) -> dict[str, Any]:
-    """Take what `CREDENTIALS` put into *options* out of it, and return it as what `from_options` takes."""
-    chosen = {name: options.pop(name) for name in _CREDENTIAL_NAMES}
-    # A flag that is not given says nothing: what the environment skips stays skipped.
-    return chosen | ({"tls_skip_verify": True} if options.pop("tls_skip_verify") else {})
 
 
 def uses_api(command: Callable[..., None]) -> Callable[..., None]:
@@ -86,12 +63,6 @@ def uses_api(command: Callable[..., None]) -> Callable[..., None]:
     for option in reversed((*_CONNECTION, *_COLOUR)):
         decorated = option(decorated)
     return decorated
-
-
-def fail(message: str, code: int = 1) -> NoReturn:
-    """Say *message* on standard error and end."""
-    say_lines(message, err=True)
-    raise SystemExit(code)
 
 
 @contextmanager
@@ -137,11 +108,11 @@ def one_of(found: Sequence[Mapping[str, Any]], wanted: str, kind: str, table: Ca
     """Return the one in *found* whose ID is *wanted* or begins with it; ends with the list when several do."""
     matching = [item for item in found if item["ID"].startswith(wanted)]
     exact = [item for item in matching if item["ID"] == wanted]
-    if len(exact) == 1 or len(matching) == 1:
-        return (exact or matching)[0]
     if not matching:
         fail(f'No {kind}(s) with prefix or id "{wanted}" found')
-    fail(f"Prefix matched multiple {kind}s\n\n{table()}")
+    if len(exact) != 1 and len(matching) != 1:
+        fail(f"Prefix matched multiple {kind}s\n\n{table()}")
+    return (exact or matching)[0]
 
 
 def job_path(job_id: str) -> str:

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import click
 
-from agent.cli.session import World, fail, told, uses_api
+from agent.cli.session import World, told, uses_api
 from agent.cli.tables import columns
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedGroup
-from telemetry.shared.terminal import say, say_lines
+from telemetry.shared.terminal import fail, say, say_lines
 from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 
 

@@ -9,7 +9,6 @@ from typing import Any
 
 import click
 
-from agent.cli.session import fail
 from agent.tls.identity import TlsRole
 from agent.tls.issue import (
     SUBJECT_FIELDS,
@@ -22,7 +21,7 @@ from agent.tls.issue import (
 )
 from telemetry.cli.dashes import DashedGroup
 from telemetry.shared.clock import SystemClock
-from telemetry.shared.terminal import say, say_lines
+from telemetry.shared.terminal import fail, say, say_lines
 from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 
 DOMAIN = "nomad"

@@ -9,13 +9,13 @@ from urllib.parse import quote
 import click
 
 from agent.cli.formats import wall_time
-from agent.cli.session import World, fail, pairs, show, text_of, told, uses_api
+from agent.cli.session import World, pairs, show, text_of, told, uses_api
 from agent.cli.tables import columns, key_values
 from agent.config.variable_spec import VariableSpec, parse_spec
 from agent.errors import ConfigError
 from telemetry.apis.nomad_api import ApiError, NomadApi
 from telemetry.cli.dashes import DashedGroup
-from telemetry.shared.terminal import say
+from telemetry.shared.terminal import fail, say
 
 _CHECK = click.option("--check-index", type=int, metavar="N", help="Only if the variable's modify index is N.")
 _OUT = click.option("--out", type=click.Choice(["table", "json"]), default="table", help="The format. [table]")

@@ -21,7 +21,7 @@ from agent.rpc import methods as m
 from agent.rpc import records as r
 from agent.scheduler import feasible
 from agent.scheduler.placement import GroupAsk, Placer
-from agent.state import snapshot
+from agent.state import invariants, snapshot
 from agent.state.draft import Draft
 from agent.state.store import Changes, State
 
@@ -132,3 +132,8 @@ def finish(self: Draft, request_id: str, result: bytes) -> tuple[State, Changes]
 def encoded_list(members: list[bytes]) -> msgspec.Raw:
     """Return the MessagePack of a list whose members are encoded already."""
     return msgspec.Raw(snapshot._head(len(members), 0x90, 0xDC) + b"".join(members))
+
+
+def check_invariants(self: State) -> None:
+    """Raise AssertionError when an index, a counter or a summary contradicts the tables."""
+    invariants.check(self)

@@ -307,12 +307,6 @@ class State(msgspec.Struct, frozen=True, gc=False):
         """Return the encoded result of a request that was applied lately, or None."""
         return self.results.get(request_id) if request_id else None
 
-    def check_invariants(self) -> None:
-        """Raise AssertionError when an index, a counter or a summary contradicts the tables."""
-        from agent.state.invariants import check  # noqa: PLC0415  # a check for tests: it need not be loaded to serve
-
-        check(self)
-
     def _allocs_of(self, ids: Ids) -> list[Allocation]:
         by_id = self.allocs_by_id
         return [by_id[id_] for id_ in sorted(ids)]

@@ -6,8 +6,8 @@ from typing import Any
 
 import click
 
-from agent.cli.session import CREDENTIALS, taken_credentials
 from telemetry.apis.nomad_api import ApiSettings, from_options, with_overrides
+from telemetry.cli.credentials import CREDENTIALS, taken_credentials
 
 _OPTIONS = (
     click.option(

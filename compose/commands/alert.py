@@ -6,7 +6,6 @@ from pathlib import Path
 
 import click
 
-from agent.cli.session import fail
 from alert_rules.alertmanager import NOBODY, receivers_of
 from alert_rules.output.alerts_page import defaults_yaml
 from alert_rules.rule_set import rule_set
@@ -20,6 +19,7 @@ from compose.settings.yaml_reader import SettingsError
 from telemetry.scrape.duration import format_duration
 from telemetry.shared.address import watcher
 from telemetry.shared.clock import Clock, SystemClock
+from telemetry.shared.terminal import fail
 
 TEST_LASTS_SECONDS = 60.0
 

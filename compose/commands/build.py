@@ -10,7 +10,6 @@ from urllib.parse import urlsplit
 
 import click
 
-from agent.cli.session import fail
 from alert_rules.alertmanager.fragment import prefix_of
 from alert_rules.backend import Kind
 from alert_rules.dialect import INSTANCE
@@ -33,7 +32,7 @@ from compose.settings.topology import read_text
 from compose.settings.yaml_reader import SettingsError
 from dashboards.render import DASHBOARDS
 from telemetry.shared.address import watcher
-from telemetry.shared.terminal import say
+from telemetry.shared.terminal import fail, say
 from telemetry.shared.whole_files import NotWritten
 
 _SMALL, _MOST = 2, 7

@@ -6,7 +6,6 @@ from pathlib import Path
 
 import click
 
-from agent.cli.session import fail
 from alert_rules.output.yaml_files import write_if_changed
 from compose.api_access import is_named, named, prometheus_token_files
 from compose.configure.ask_nomad import ask_nomad
@@ -24,7 +23,7 @@ from compose.settings.yaml_loader import BYTES_MAX
 from compose.settings.yaml_reader import SettingsError
 from telemetry.scrape.description import Discovery
 from telemetry.shared.saved_text import NoText, read_saved
-from telemetry.shared.terminal import say_lines
+from telemetry.shared.terminal import fail, say_lines
 from telemetry.shared.whole_files import NotWritten
 
 

@@ -9,7 +9,6 @@ from typing import Any
 
 import click
 
-from agent.cli.session import CREDENTIALS, fail, taken_credentials
 from compose.api_access import named, with_access
 from compose.commands.shared import errors_as_sentences, settings_file
 from compose.configure.ask_nomad import ask_nomad
@@ -30,7 +29,8 @@ from compose.settings.file import Settings, parse_settings
 from compose.settings.topology import read_text
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi, from_options, with_overrides
-from telemetry.shared.terminal import say
+from telemetry.cli.credentials import CREDENTIALS, taken_credentials
+from telemetry.shared.terminal import fail, say
 from telemetry.shared.whole_files import File, write_files
 
 _SAVED = {

@@ -12,7 +12,6 @@ from types import FrameType
 
 import click
 
-from agent.cli.session import fail
 from compose.api_access import named, with_access
 from compose.commands.shared import DEFAULT_OUT, Duration, errors_as_sentences, settings_file
 from compose.local.receiver import split_address
@@ -25,6 +24,7 @@ from telemetry.scrape.duration import format_duration
 from telemetry.scrape.endpoint import DiscoveryServer, read_found, write_found
 from telemetry.scrape.members import ABSENT_ANSWERS, Known
 from telemetry.shared.clock import SystemClock
+from telemetry.shared.terminal import fail
 from telemetry.shared.whole_files import NotWritten
 
 DEFAULT_LISTEN = "127.0.0.1:4651"

@@ -14,7 +14,6 @@ from typing import Any
 
 import click
 
-from agent.cli.session import CREDENTIALS, taken_credentials
 from compose.api_access import named, with_access
 from compose.commands.shared import Duration
 from compose.settings.jobs import load_job_defaults
@@ -22,6 +21,7 @@ from compose.settings.topology import load_consuls, load_regions
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiSettings, from_options
 from telemetry.apis.tokens import read_token, shown_path
+from telemetry.cli.credentials import CREDENTIALS, taken_credentials
 from telemetry.cli.dashes import DashedCommand
 from telemetry.exporting.exporter import Exporter
 from telemetry.exporting.settings import CHECKS_PER_SECOND, ConsulSettings, ExporterSettings

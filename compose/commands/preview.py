@@ -14,12 +14,12 @@ from typing import TYPE_CHECKING
 
 import click
 
-from agent.cli.session import fail
 from compose.api_access import credentials_in
 from compose.commands.shared import DEFAULT_FILE, DEFAULT_OUT, Duration
 from compose.local.settings import LOCAL_FOLDER
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
 from telemetry.shared.clock import SystemClock
+from telemetry.shared.terminal import fail
 
 if TYPE_CHECKING:
     from dashboards.preview.server import PreviewServer

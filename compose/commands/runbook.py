@@ -7,7 +7,6 @@ from pathlib import Path
 
 import click
 
-from agent.cli.session import fail
 from alert_rules.dialect import INSTANCE
 from alert_rules.runbooks import Subject, runbook_page
 from alert_rules.runbooks.pages import own_labels, runbook_names
@@ -21,7 +20,7 @@ from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.prometheus_api import PrometheusFailure
 from telemetry.shared.address import watcher
 from telemetry.shared.clock import SystemClock
-from telemetry.shared.terminal import say
+from telemetry.shared.terminal import fail, say
 
 OTHERS_MAX = 10
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import click
 
-from agent.cli.session import fail
 from compose.tools import TOOLS_FOLDER
 from telemetry.scrape.duration import parse_duration
+from telemetry.shared.terminal import fail
 
 DEFAULT_FILE = Path("outrider.yaml")
 DEFAULT_OUT = Path("generated")

@@ -9,16 +9,16 @@ from urllib.parse import urlsplit
 
 import click
 
-from agent.cli.session import CREDENTIALS, fail, taken_credentials
 from compose.why.answer import Answer, screen
 from compose.why.gather import CannotExplain, Reader
 from compose.why.history import HistorySource
 from compose.why.job import explain
 from telemetry.apis.nomad_api import from_options
+from telemetry.cli.credentials import CREDENTIALS, taken_credentials
 from telemetry.cli.dashes import DashedCommand
 from telemetry.shared.address import watcher
 from telemetry.shared.clock import SystemClock
-from telemetry.shared.terminal import say
+from telemetry.shared.terminal import fail, say
 
 if TYPE_CHECKING:
     from compose.settings.file import Settings

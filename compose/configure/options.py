@@ -12,13 +12,13 @@ from urllib.parse import urlsplit
 
 import click
 
-from agent.cli.session import CREDENTIALS, taken_credentials
 from compose.commands.shared import DEFAULT_FILE
 from compose.configure.renewal import command_in
 from compose.settings.backend import Login
 from compose.settings.topology import read_text
 from telemetry.apis.nomad_api import ApiSettings, from_options, with_overrides
 from telemetry.apis.tokens import can_be_sent
+from telemetry.cli.credentials import CREDENTIALS, taken_credentials
 
 TIMEOUT_SECONDS = 10.0
 _NOT_OURS = frozenset({"NOMAD_REGION", "NOMAD_NAMESPACE"})

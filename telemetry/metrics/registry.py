@@ -52,7 +52,7 @@ _READ_AT_ONCE = 32
 
 _ORDER, _UPDATED, _VALUE = attrgetter("order"), attrgetter("updated"), attrgetter("value")
 
-log = logging.getLogger(__name__)
+log = logging.getLogger("telemetry.registry")
 
 S = TypeVar("S", Counter, Gauge, Sample | Histogram)
 _Key = str | tuple[str, str]

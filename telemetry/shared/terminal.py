@@ -3,6 +3,8 @@
 Commands print with `say` and `say_lines`. Only JSON and the bytes of logs, files and tasks are printed raw.
 """
 
+from typing import NoReturn
+
 import click
 
 
@@ -23,3 +25,9 @@ def say_lines(text: str, *, err: bool = False, nl: bool = True) -> None:
     """Print *text* with its line breaks and tabs. Pass each name in it through a table or `printable` first."""
     lines = ("\t".join(map(printable, line.split("\t"))) for line in text.split("\n"))
     click.echo("\n".join(lines), err=err, nl=nl)
+
+
+def fail(message: str, code: int = 1) -> NoReturn:
+    """Print *message* on standard error, and exit with *code*."""
+    say_lines(message, err=True)
+    raise SystemExit(code)

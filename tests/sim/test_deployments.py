@@ -9,6 +9,7 @@ from agent.model.records import Lock, RootKey, Variable
 from agent.rpc import methods as m
 from agent.rpc import records as r
 from agent.rpc.service import rate_of
+from agent.state import invariants
 from telemetry.catalogue import fsm, rpc
 from tests.sim.cluster_world import ClusterWorld
 
@@ -77,7 +78,7 @@ def world():
     made.until(lambda: made.leads() and len(made.state.nodes()) == 3)
     yield made
     made.check_no_bug()
-    made.state.check_invariants()
+    invariants.check(made.state)
     made.close()
 
 

@@ -43,7 +43,7 @@ from agent.client.drivers.base import (
 )
 from agent.client.drivers.log_pipes import LogPipes, readable
 from agent.client.drivers.log_writer import LOG_MODE
-from agent.client.proc import environ_of, stat_of, usage_by_session
+from agent.client.drivers.proc import environ_of, stat_of, usage_by_session
 from agent.model.driver_configs import RawExecConfig
 from agent.model.node import DriverInfo
 

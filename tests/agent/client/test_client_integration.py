@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from agent.client.drivers.proc import stat_of
 from agent.client.heartbeat import RENEW_EARLIEST
-from agent.client.proc import stat_of
 from agent.model.job import SECOND_NS, LogConfig
 from tests.agent.client.leader import Leader, allocation, client, eventually, serving, settings_for
 

@@ -11,7 +11,7 @@ import pytest
 
 from agent.client import commands
 from agent.client.alloc_dir import AllocDir
-from agent.client.proc import stat_of
+from agent.client.drivers.proc import stat_of
 from agent.client.task_files import TaskFiles
 from agent.client.volumes import Volumes
 from agent.config.schema import ArtifactLimits

@@ -2,8 +2,8 @@
 
 import pytest
 
+from agent.client.drivers.proc import parse_stat, usage_by_session
 from agent.client.drivers.raw_exec import Status, exit_result, read_status
-from agent.client.proc import parse_stat, usage_by_session
 
 STAT = "4242 (a b) c)) S 1 4242 4200 0 -1 4194560 500 0 0 0 {user} {system} 20 10 20 0 1 0 987654 123 {rss} 184 1 1 0"
 

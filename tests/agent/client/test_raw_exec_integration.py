@@ -11,8 +11,8 @@ import psutil
 import pytest
 
 from agent.client.drivers.base import DriverError, ExitResult, TaskHandle, TaskSpec
+from agent.client.drivers.proc import stat_of
 from agent.client.drivers.raw_exec import RawExec
-from agent.client.proc import stat_of
 from agent.model.job import LogConfig
 from tests.agent.client.leader import eventually
 

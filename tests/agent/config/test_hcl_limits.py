@@ -5,8 +5,7 @@ import random
 
 import pytest
 
-from agent.hcl import evaluation
-from agent.hcl import lexer
+from agent.hcl import evaluation, lexer
 from agent.hcl.ast import HclError
 from agent.jobspec.parser import parse_job
 from tests.hostile.jobs import FILES

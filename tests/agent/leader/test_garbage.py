@@ -8,6 +8,7 @@ from agent.leader.garbage import Ages, dead_jobs, ended
 from agent.model.base import EvalID, JobID
 from agent.model.command import ApplyPlanResults, DeleteEvals, DeregisterJob, RegisterJob, UpdateEvals
 from agent.model.evaluation import Evaluation
+from agent.state import invariants
 from tests.agent.leader.test_drainer import report, work
 from tests.agent.leader.test_duties import leading, until
 
@@ -53,7 +54,7 @@ async def test_all_that_may_go(kind, stop, status, wanted):
     """
     async with leading(before=finished(kind, stop=stop, status=status)) as server:
         await server.duties.collector.collect(NOW)
-        server.state.check_invariants()
+        invariants.check(server.state)
 
     assert wanted == left(server)
 

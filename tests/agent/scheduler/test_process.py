@@ -23,6 +23,7 @@ from agent.model.evaluation import Evaluation
 from agent.model.job import Constraint, Job, JobType, ReschedulePolicy, Resources, RestartPolicy, Task, TaskGroup
 from agent.model.node import DriverInfo, Eligibility, Node, NodeCpu, NodeDisk, NodeMemory, NodeResources, NodeStatus
 from agent.scheduler.process import process
+from agent.state import invariants
 from agent.state.fsm import apply
 from agent.state.store import State
 
@@ -45,7 +46,7 @@ class World:
     def commit(self, command_type, **fields):
         command = command_type(request_id=self.new_id(), at=self.now, **fields)
         self.state = apply(self.state, self.state.index + 1, command).state
-        self.state.check_invariants()
+        invariants.check(self.state)
 
     def evaluation(self, job_id="web", kind=JobType.SERVICE, trigger="job-register", **fields):
         evaluation = Evaluation(

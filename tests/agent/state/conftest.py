@@ -1,6 +1,7 @@
 """A state that grows by commands, as the log would apply them."""
 
 from agent.model.command import decode, encode
+from agent.state import invariants
 from agent.state.fsm import apply
 from agent.state.store import State
 
@@ -19,6 +20,6 @@ class Log:
         command = command_type(**{"request_id": f"request-{index}", "at": self.at, **fields})
         applied = apply(self.state, index, decode(encode(command)))
         self.state = applied.state
-        self.state.check_invariants()
+        invariants.check(self.state)
         self.at += self.step_ns
         return applied

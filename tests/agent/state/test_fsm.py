@@ -20,6 +20,7 @@ from agent.model.command import (
 from agent.model.evaluation import EvalStatus, Evaluation
 from agent.model.job import Job, JobType, Resources, TaskGroup
 from agent.model.node import NODE_EVENTS_MAX, DrainSpec, DrainStrategy, Eligibility, Node, NodeStatus
+from agent.state import invariants
 from agent.state.fsm import apply, apply_bytes, dump, load
 from agent.state.store import JOB_VERSIONS_MAX, REQUESTS_MAX, State, Table
 from tests.agent.state.conftest import AT, Log
@@ -345,7 +346,7 @@ def test_the_memory_of_requests_is_bounded():
     for index in range(1, REQUESTS_MAX + 12):
         state = apply(state, index, Noop(request_id=f"r{index}", at=0)).state
 
-    state.check_invariants()
+    invariants.check(state)
     assert state.result_of("r11") is None
     assert state.result_of("r12") is not None
     assert state == load(dump(state))

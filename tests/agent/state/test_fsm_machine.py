@@ -29,6 +29,7 @@ from agent.model.command import (
 from agent.model.evaluation import EvalStatus, Evaluation
 from agent.model.job import Job, JobType, Resources, TaskGroup
 from agent.model.node import DrainSpec, DrainStrategy, Eligibility, Node, NodeStatus
+from agent.state import invariants
 from agent.state.fsm import apply, apply_bytes, dump, load
 from agent.state.store import State
 
@@ -146,7 +147,7 @@ def test_any_commands_keep_the_state_consistent(commands):
     for index, command in enumerate([*_BEGINNING, *commands], start=1):
         applied = apply(state, index, command)
 
-        applied.state.check_invariants()
+        invariants.check(applied.state)
         assert index == applied.state.index
         _check_changes_complete(state, applied.state, applied.changes)
         state = applied.state
