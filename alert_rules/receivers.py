@@ -158,7 +158,12 @@ class Opsgenie:
     since: ClassVar[Version] = Version(0, 11)
 
     api_key_file: Annotated[
-        str, Option("File with the integration's API key.", "/etc/alertmanager/opsgenie-key", since=Version(0, 24))
+        str,
+        Option(
+            "File with the integration's API key. The key needs the rights to create and to update alerts.",
+            "/etc/alertmanager/opsgenie-key",
+            since=Version(0, 24),
+        ),
     ]
     api_url: Annotated[
         str | None, Option("The API, where it is not the usual one.", "https://api.eu.opsgenie.com/", is_url=True)

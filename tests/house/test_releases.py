@@ -4,6 +4,7 @@ import inspect
 import json
 import pkgutil
 import re
+import tomllib
 from functools import cache
 from pathlib import Path
 
@@ -39,6 +40,17 @@ OTHER_FIELDS = {
     "telemetry.exporting.runs:Run",
 }
 """Records of the product's own state. They exist, but with other fields."""
+
+
+def test_the_changelog_begins_with_this_version_and_names_the_exceptions():
+    """Users learn which Python names do not work as they did."""
+    root = Path(__file__).parents[2]
+    version = tomllib.loads((root / "pyproject.toml").read_text("utf-8"))["project"]["version"]
+    changelog = (root / "CHANGELOG.md").read_text("utf-8")
+    names = {place.partition(":")[2] for place in FORMER_ENGINE | OTHER_FIELDS}
+
+    assert version == re.search(r"^## (\d.*)", changelog, re.MULTILINE)[1]
+    assert set() == {name for name in names if not re.search(rf"[`.]{re.escape(name)}`", changelog)}
 
 
 def takes(function, recorded):
