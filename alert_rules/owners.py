@@ -99,7 +99,7 @@ _REMEDIES = {
     "unreadable": "Read the exporter's log. The exporter cannot parse a response from Nomad.",
     "too many jobs": "Purge dead jobs with `nomad system gc`. The cluster has more jobs than the exporter can monitor.",
     "checks": (
-        "Check the exporter's token and the connection from the servers to the clients. The exporter cannot read the"
+        "Check the exporter's token. Also check that the Nomad servers can reach the clients. The exporter cannot read the"
         " results of Nomad's health checks."
     ),
     "consul": "Check Consul's address and token in outrider.yaml. The exporter cannot read Consul's health checks.",
@@ -292,7 +292,7 @@ _DETAILS = {
     WAIT: _Detail(
         f"topk(1, {workload.RUN_WAITING_SECONDS.name}{{@}})",
         _JOB,
-        "The run {{ .Labels.run }}{{ with .Labels.task_group }} (group {{ . }}){{ end }} is waiting: {{ .Labels.reason }}.",
+        "Nomad has not started {{ .Labels.run }}{{ with .Labels.task_group }} (group {{ . }}){{ end }}: {{ .Labels.reason }}.",
         "waiting run",
     ),
     WAIT_STATUS: _Detail(

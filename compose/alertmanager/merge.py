@@ -13,9 +13,7 @@ from alert_rules.settings import PREFIX
 from compose.builder.yaml_lists import as_written, items_at, node_at, node_of, text_at, with_head, with_list
 from compose.settings.yaml_reader import SettingsError, read_nodes
 
-MERGED = (
-    "# Merged by `outrider build --merge-alertmanager`: what is named {prefix}… is generated, all else is as it was.\n"
-)
+MERGED = "# Merged by `outrider build --merge-alertmanager`: Outrider added the entries whose names start with `outrider/`.\n"
 
 
 def merge(
@@ -39,7 +37,7 @@ def merge(
     text = with_list(existing, ("route", "routes"), partial(_routes, parts.get("routes", []), prefix))
     for name, is_ours in ours.items():
         text = with_list(text, (name,), partial(_appended, parts.get(name, []), is_ours))
-    return with_head(text, MERGED.format(prefix=prefix))
+    return with_head(text, MERGED)
 
 
 def replaced(existing: str, merged: str, *, prefix: str) -> list[str]:

@@ -161,8 +161,8 @@ def replaced_receivers(settings: Settings, existing: Path, merged: Mapping[str, 
     if names := replaced(read_text(existing), merged[MERGED_FILE], prefix=prefix):
         yield (
             f"{existing}: the merge replaced Outrider's earlier receivers for cluster {rules.cluster}:"
-            f" {', '.join(names)}. If two of your outrider.yaml files use the same cluster name, they replace each"
-            " other's receivers. In that case, give each file its own `cluster`, or list both regions in one file"
+            f" {', '.join(names)}. This also happens if two of your outrider.yaml files use the same"
+            " cluster name. In that case, give each file its own `cluster`, or list both regions in one file"
         )
 
 
@@ -181,13 +181,10 @@ def foreign_inhibitions(settings: Settings, existing: Path) -> Iterator[str]:
         first, *others = found.alerts
         more = f" and {len(others)} more Outrider alerts" if others else ""
         if found.label:
-            why = (
-                f"if both alerts lack the label `{found.label}`, Alertmanager considers the `equal` condition met for"
-                " that label"
-            )
+            why = f"`equal` also matches two alerts that both lack the label `{found.label}`"
             remedy = f"""add '{found.label}!=""' to the rule's target_matchers"""
         else:
-            why = "the rule applies whenever any alert in the same cluster matches source_matchers"
+            why = "any alert in the same cluster that matches source_matchers triggers the rule"
             remedy = """add 'alertname!~"Nomad.+|Outrider.+"' to the rule's target_matchers"""
         yield f"{existing}:{found.line}: this inhibition rule can inhibit {first}{more}: {why}; {remedy}"
 
@@ -271,8 +268,8 @@ def _explained(said: Check) -> Check:
     if missing is None:
         return said
     reason = (
-        f"\nthis promtool does not support {missing[1]}. Debian builds its packages without that feature, so Debian's"
-        " Prometheus also rejects the file. Install the upstream Prometheus, or set `discovery` to http or file"
+        f"\nthis promtool does not support {missing[1]}. Debian's packages lack that feature, so Debian's Prometheus"
+        " will reject the file too. Install the upstream Prometheus, or set `discovery` to http or file"
     )
     return replace(said, output=f"{said.output}{reason}")
 

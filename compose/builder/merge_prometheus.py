@@ -29,7 +29,9 @@ from telemetry.scrape.configuration import fragment_scrape_configs, prometheus_c
 from telemetry.scrape.description import Discovery
 from telemetry.scrape.duration import format_duration, parse_duration
 
-HEAD = "# Merged by `outrider build --merge-prometheus`: parts named outrider/… are generated; the rest is unchanged.\n"
+HEAD = (
+    "# Merged by `outrider build --merge-prometheus`: Outrider added the entries whose names start with `outrider/`.\n"
+)
 _SECTIONS = {"global", "scrape_configs", "scrape_config_files", "rule_files", "alerting", "remote_write", "storage"}
 _LISTS = (("rule_files",), ("scrape_config_files",), ("scrape_configs",), ("alerting", "alertmanagers"))
 _DEFAULT_INTERVAL = "1m"
@@ -193,7 +195,7 @@ def _notes(
         yield f"{file}: no scrape job was added for the Nomad agents, because their metrics arrive by remote write"
     elif agents:
         yield (
-            f"{file}: the rules get the Nomad agents' metrics from your scrape job"
+            f"{file}: no scrape job was added for the Nomad agents, because you already scrape them with the job"
             f" {', '.join(job.name for job in agents)}"
         )
     elif others := [job.name for job in jobs if job.scrapes_nomad and not job.name.startswith(PREFIX)]:

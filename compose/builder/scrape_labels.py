@@ -75,8 +75,8 @@ def unmet(description: ClusterDescription, dialect: Dialect) -> str:
     if not missing:
         return _contradiction(description, dialect)
     lines = [
-        "These selectors use regular expressions, so Outrider cannot tell which labels to set.",
-        "The rules ignore your targets until you give them labels that match these selectors:",
+        "Outrider cannot derive target labels from these selectors, because they use regular expressions.",
+        "Label your targets so that they match these selectors. Until then, the rules ignore the targets:",
         *(f"  {role}: {matcher}" for role, matcher in missing.items()),
     ]
     return "".join(f"# {line}\n" for line in lines) + _contradiction(description, dialect)

@@ -37,8 +37,8 @@ def with_list(text: str, path: Sequence[str], edit: Edit) -> str:
 
 
 def with_head(text: str, line: str) -> str:
-    """Return *text* with the comment *line* at its top, unless it has that line."""
-    return text if line in text else line + text
+    """Return *text* with the comment *line* at its top, unless an earlier merge left one that begins the same way."""
+    return text if line.partition(": ")[0] in text else line + text
 
 
 def lost_comments(before: str, after: str) -> bool:

@@ -153,7 +153,7 @@ def _filters(agent: AgentFacts, facts: Facts) -> Iterator[Seen]:
 
 
 def _needed(agent: AgentFacts, facts: Facts) -> Iterator[Seen]:
-    assert agent.scrape is not None, "an agent is checked only if it can be scraped"
+    assert agent.scrape is not None, "this check skips agents that cannot be scraped"
     needed = {metric.name for metric in needed_metrics(facts)}
     seen = seen_names(agent.scrape)
     for metric in required(agent.state()):
@@ -222,7 +222,7 @@ AGENT_CHECKS = (
     ),
     Check(
         name="prometheus-metrics",
-        what="Each agent must have `prometheus_metrics` enabled and must answer scrapes.",
+        what="Each agent must answer scrapes. This requires `prometheus_metrics = true`.",
         why="Every scrape of this agent fails, so Prometheus reports it as down.",
         remedy="Set `telemetry { prometheus_metrics = true }` in the agent's configuration and restart it.",
         subjects=_asked,
@@ -238,7 +238,7 @@ AGENT_CHECKS = (
     ),
     Check(
         name="publish-metrics",
-        what="Clients should publish the node metrics and allocation metrics that the rules or panels need.",
+        what="Clients should publish node metrics and allocation metrics.",
         why="Without these metrics, some alerts can never fire and some panels stay empty.",
         remedy="Set `publish_node_metrics` and `publish_allocation_metrics` to true.",
         subjects=_configured,
@@ -247,14 +247,14 @@ AGENT_CHECKS = (
     Check(
         name="hostname",
         what="Each agent should have `disable_hostname` enabled.",
-        why="Without `disable_hostname`, every series has the label `host`. Renaming a host then creates new series.",
+        why="Without `disable_hostname`, every series has the label `host`. If you rename a host, all its series change.",
         remedy="Set `telemetry { disable_hostname = true }`.",
         subjects=_configured,
         look=_hostname,
     ),
     Check(
         name="filters",
-        what="`prefix_filter` and `filter_default` must allow every metric that the rules and panels need.",
+        what="`prefix_filter` and `filter_default` must not block any metric that Outrider needs.",
         why="An alert cannot fire if its metrics are filtered out.",
         remedy="Remove the `prefix_filter` entry that blocks these metrics. Alternatively, add a more specific entry that"
         " allows them.",
@@ -263,9 +263,9 @@ AGENT_CHECKS = (
     ),
     Check(
         name="needed-metrics",
-        what="Each agent must export the metrics that the rules and panels need. The required metrics depend on the"
+        what="Each agent must export the metrics that Outrider's alerts and dashboards need. The required metrics depend on the"
         " agent's role and state.",
-        why="Without this metric, some alerts can never fire or some panels stay empty.",
+        why="An alert that needs this metric can never fire. A panel that needs it stays empty.",
         remedy="Check the agent's `telemetry` block. `outrider check catalogue` lists every missing metric.",
         subjects=_scraped,
         look=_needed,

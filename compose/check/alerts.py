@@ -18,7 +18,7 @@ from compose.check.targets import answering, selector_of, takes
 from telemetry.catalogue import CATALOGUE, Metric, Presence, Role
 from telemetry.catalogue.comparison import is_made_by, required
 
-_RULED_OUT = "with the settings in outrider.yaml, the alert's condition can never be true"
+_RULED_OUT = "this alert can never fire with your settings in outrider.yaml"
 _NOT_RECEIVED, _NOT_EXPORTED = "the rules do not receive ", "nothing exports "
 _EXPORTER = "the exporter "
 
@@ -86,7 +86,7 @@ def _of_rule(alert: str, prometheus: PrometheusFacts) -> Iterator[str]:
     loaded = [rule for rule in prometheus.rules if rule.name == alert]
     if not loaded:
         yield f"{prometheus.url} has not loaded the alert's rule"
-    yield from (f"the evaluation of the rule fails: {rule.error}" for rule in loaded if rule.error)
+    yield from (f"the rule cannot be evaluated: {rule.error}" for rule in loaded if rule.error)
 
 
 class _Lacks:

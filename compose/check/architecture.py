@@ -169,7 +169,7 @@ ARCHITECTURE_CHECKS = (
         name="ports",
         what="The leader must be able to reach every running server. The servers must be able to reach each other's"
         " gossip ports. Every running client must be able to reach a server.",
-        why="Nomad treats an unreachable agent as failed.",
+        why="If Nomad cannot reach an agent, it marks the agent as failed.",
         remedy="Open the blocked port between the agents, in both directions, and check the `advertise` block.",
         subjects=_regions,
         look=_ports,
@@ -203,7 +203,7 @@ ARCHITECTURE_CHECKS = (
     ),
     Check(
         name="zones",
-        what="No datacenter should hold half or more of the servers. The clients should be spread over at least two"
+        what="Each datacenter should hold fewer than half of the servers. The clients should be spread over at least two"
         " datacenters.",
         why="If that datacenter fails, the region loses its quorum.",
         remedy="Spread the servers over three availability zones, and set each server's `datacenter` to its zone.",
@@ -232,7 +232,7 @@ ARCHITECTURE_CHECKS = (
         name="dedicated",
         what="A server should not also run as a client.",
         why="A busy task can slow the server down, and a slow server can lose leadership.",
-        remedy="Drain each server that is also a client. Then set `client { enabled = false }` in its configuration.",
+        remedy="Drain each of these agents. Then set `client { enabled = false }` in the agent's configuration.",
         subjects=_regions,
         look=_of_agents(
             Weight.WARNING,

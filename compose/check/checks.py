@@ -42,26 +42,27 @@ outrider check catalogue -f outrider.yaml                # every series of every
 outrider check catalogue --address http://10.0.0.11:4646
 ```
 
-The command changes nothing. Each finding says what is wrong, where, why it matters and what to do; `--json` prints the
-findings as objects. An *error* means that something is broken now, and a *warning* that it may break. The exit code is 0
+The command changes nothing. Each finding names the problem, its effect and the remedy. `--json` prints the findings as
+JSON. An *error* means that something is broken now. A *warning* means that something may break. The exit code is 0
 without findings, 1 with findings, and 2 if nothing could be checked.
 
-With ACLs, the token needs `agent:read`, `node:read` and `operator:read`. The command uses the token in
-`serve.token_file` if it can read that file, or else the token under `scrape` in outrider.yaml. It also uses the TLS files
-under `scrape`. `--token`, `--ca-cert`, `--client-cert`, `--client-key` and Nomad's environment variables
-override them.
+With ACLs, the token needs `agent:read`, `node:read` and `operator:read`. The command reads its token from
+`serve.token_file`. If that file is unreadable, the command uses the token from the `scrape` section of outrider.yaml.
+The TLS files come from that section too. `--token`, `--ca-cert`, `--client-cert`, `--client-key` and Nomad's
+environment variables override these settings.
 
-The command works with Prometheus, remote write, VictoriaMetrics and Mimir. It takes the targets from the series `up`, and
-adds their URLs and errors where the back end lists them. Without that list, it finds an agent by the label `instance`,
-which must be the agent's name or address. The tenant and the login under `backend` go only to the addresses in
-outrider.yaml. To let `check` read the rules in vmalert, start VictoriaMetrics with `-vmalert.proxyURL`, or set
-`backend.ruler` to the address of vmalert. Rules in Grafana-managed alerting are not checked.
+The command works with Prometheus, remote write, VictoriaMetrics and Mimir. It finds the targets through the series
+`up`. If the back end has a list of targets, the command also shows their URLs and errors. If the back end has no such
+list, each target's `instance` label must be the agent's name or address. The command sends the tenant and the login
+from the `backend` section only to addresses that are listed in outrider.yaml. To let `check` read the rules in vmalert,
+start VictoriaMetrics with `-vmalert.proxyURL`, or set `backend.ruler` to the address of vmalert. Rules in
+Grafana-managed alerting are not checked.
 
-The command also reads the rules and the configuration, and queries the required series. The number of
-queries does not depend on the number of agents. Two kinds of missing series are not findings: series that appear only
-after an event, such as a missed heartbeat, and series that your version of Nomad does not export. `--alerts` lists the
-alerts that cannot fire without them. It marks an alert `limited` if the exporter sees only part of the cluster, such as
-some namespaces.
+On Prometheus, the command reads the loaded rules and the loaded configuration. It also queries the series that the
+alerts need. The number of queries does not depend on the number of agents. Some series appear only after an event, such
+as a missed heartbeat. Others do not exist in your version of Nomad. The command does not report these series as
+missing. `--alerts` lists the alerts that need them. If the exporter sees only part of the cluster, such as some
+namespaces, the affected alerts are marked `limited`.
 """
 
 

@@ -71,7 +71,7 @@ _BLIND_REMEDIES = {
     "denied": _TOKEN,
     "unreachable": "start the servers, or correct the server addresses and the TLS settings in outrider.yaml",
     "no leader": "read the runbook: `outrider runbook NomadNoLeader`",
-    "unreadable": "read the exporter's log, which names the response that could not be parsed",
+    "unreadable": "read the exporter's log to see which response could not be parsed",
     "too many jobs": "purge the jobs that you do not need",
     "checks": f"make sure that the servers can reach the clients, and {_LOG}",
     "consul": _CONSUL,
@@ -168,7 +168,7 @@ def _namespaces(watched: Watched) -> Iterator[Gap]:
             f"watches only some namespaces: {some(names, _NAMES_SHOWN) or 'none at the moment'}",
             f"add {Source.WORKLOAD.policy} to the policy of the exporter's token",
             _OF_JOBS,
-            why="No alert fires about jobs in other namespaces.",
+            why="Jobs in other namespaces are not monitored.",
         )
 
 
@@ -189,8 +189,7 @@ def _services(watched: Watched) -> Iterator[Gap]:
             f"does not watch the checks of {count} service{'s' * (count != 1)}, because {cause}: {', '.join(names)}{more}",
             remedy,
             _OF_CHECKS,
-            why="You are paged when the tasks of these services stop. You are not paged when the tasks keep running "
-            "but their checks fail.",
+            why="A failing check of these services does not page you. You are still paged if their tasks stop.",
         )
 
 
@@ -202,8 +201,8 @@ def _round(watched: Watched) -> Iterator[Gap]:
                 f"reads each task group's service checks only once every {round(each.last, 1):g} s",
                 f"multiply the exporter's `-checks-per-second` value by {each.last / ROUND_SECONDS_MAX + 0.05:.1f}",
                 _OF_CHECKS,
-                why=f"If this interval is longer than {ROUND_SECONDS_MAX:g} s, the page for a failing check may take"
-                " more than 60 s to arrive.",
+                why=f"If this interval is longer than {ROUND_SECONDS_MAX:g} s, a failing check may take more than"
+                " 60 s to page you.",
             )
 
 
@@ -215,7 +214,7 @@ def _state(watched: Watched) -> Iterator[Gap]:
             "make the state directory writable, or choose another directory with `-state-dir`. The exporter's log"
             " shows the path of the state file",
             (),
-            why="After the exporter restarts, a failing service check may cause only a warning instead of a page."
+            why="After the exporter restarts, you may get only a warning for a failing service check, instead of a page."
             " The exporter may also fail to report clients that are down.",
         )
 
@@ -269,8 +268,8 @@ EXPORTER_CHECKS = (
         name="exporter-sees",
         what="Each exporter must have full read access. It should watch all namespaces and all service checks. It"
         f" should read each task group's checks at least once every {ROUND_SECONDS_MAX:g} s.",
-        why="Alerts cannot fire for jobs, checks or nodes that the exporter cannot read.",
-        remedy="The finding says what to change: the token, `consul_checks` or `-checks-per-second`.",
+        why="If the exporter cannot read a job, a check or a node, no alert about it can fire.",
+        remedy="Change the token, `consul_checks` or `-checks-per-second`, as the finding describes.",
         subjects=answering,
         look=_sees,
     ),

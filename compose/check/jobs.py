@@ -20,9 +20,9 @@ def _problems(_: Facts, facts: Facts) -> Iterator[Seen]:
 JOB_CHECKS = (
     Check(
         name="job-settings",
-        what="Every `outrider_*` key in a job's `meta` should be valid. Outrider should be able to parse the schedule"
+        what="The `outrider_*` settings in a job's `meta` block should be valid. Outrider should be able to parse the schedule"
         " of every periodic job.",
-        why="An invalid setting is ignored. If Outrider cannot parse a job's schedule, no alert fires when the job misses a run.",
+        why="An invalid setting is ignored. If Outrider cannot parse a job's schedule, it cannot detect a missed run.",
         remedy="Correct the job file, and run the job again.",
         subjects=_asked,
         look=_problems,

@@ -59,7 +59,7 @@ def _routes(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
 OUTDATED_CHECKS = (
     Check(
         name="loaded-alerts",
-        what="The loaded alerts must match outrider.yaml. This check compares their `for` durations, labels and"
+        what="The loaded alerts must match outrider.yaml. This check compares each alert's `for` duration, labels and"
         " annotations. Disabled alerts must not be loaded.",
         why="A change in outrider.yaml has no effect until you build and load the new rules.",
         remedy="Run `outrider deploy` or `outrider build --merge-prometheus YOURS.yml --apply`. Alternatively, load"

@@ -27,8 +27,8 @@ _RULERS: dict[Kind | None, tuple[str, str]] = {
     Kind.VICTORIAMETRICS: (
         "vmalert",
         (
-            "Start vmalert with `-rule=generated/rules/nomad.yml`. If vmalert has already loaded these rules,"
-            " `outrider check` needs a way to query vmalert. In that case, set `backend.ruler` in outrider.yaml to the"
+            "Start vmalert with `-rule=generated/rules/nomad.yml`. If vmalert has already loaded these"
+            " rules, then `outrider check` cannot reach vmalert. In that case, set `backend.ruler` in outrider.yaml to the"
             " address of vmalert, or start VictoriaMetrics with `-vmalert.proxyURL`."
         ),
     ),
@@ -58,10 +58,9 @@ def _backend(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             yield Seen(
                 Weight.WARNING,
                 prometheus.url,
-                "another scraper forwards the agents' metrics to this Prometheus, but the rules were built for direct"
-                " scraping",
-                why="If a host and its scraper fail at the same time, the alert about that host fires late or not at"
-                " all.",
+                "the agents' metrics arrive by remote write, but the rules assume that this Prometheus scrapes the agents"
+                " itself",
+                why="If a host fails together with its scraper, the alert may fire late or never.",
                 remedy=f"Set `backend: {{remote_write: true}}` in outrider.yaml. {_LOAD}",
             )
 
@@ -91,7 +90,7 @@ def _interval(seconds: float, place: str, facts: Facts) -> Iterator[Seen]:
             Weight.ERROR,
             place,
             seen,
-            why="Prometheus can miss an increase of a counter, so an alert may never fire.",
+            why="A counter can appear and expire between two scrapes. The alert that needs this counter then never fires.",
         )
     elif seconds > expected:
         window = format_duration(facts.shortest_window_seconds)
@@ -211,7 +210,7 @@ PROMETHEUS_CHECKS = (
     ),
     Check(
         name="backend",
-        what="The rules must be built for the back end that you use, such as Prometheus or VictoriaMetrics.",
+        what="The `backend` setting must match your back end, such as Prometheus or VictoriaMetrics.",
         why="Rules that were built for another back end can send false pages or miss an outage.",
         remedy=f"Correct `backend` in outrider.yaml. {_LOAD}",
         subjects=with_settings,
@@ -219,7 +218,7 @@ PROMETHEUS_CHECKS = (
     ),
     Check(
         name="token-files",
-        what="Prometheus's token files must contain nothing but the token. This check skips files that cannot be read"
+        what="A token file for Prometheus must contain only the token. This check skips files that cannot be read"
         " on this machine.",
         why="Prometheus sends the whole file as the token. Any extra content makes scrapes or service discovery fail.",
         remedy="Save only the token in the file, as UTF-8 without a byte order mark.",
@@ -246,7 +245,7 @@ PROMETHEUS_CHECKS = (
     Check(
         name="prometheus-clock",
         what="The clock of each Prometheus should be within 1 s of this machine's clock.",
-        why="The rules use Prometheus's clock to tell when certificates expire and when heartbeats are late.",
+        why="Alerts about expiring certificates and late heartbeats depend on Prometheus's clock.",
         remedy="Sync the host's clock with NTP or chrony.",
         subjects=answering,
         look=_clock,

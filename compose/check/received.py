@@ -90,7 +90,7 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             f"your relabelling steps {' and '.join(said)}. The alert rules need these metrics",
             names,
             facts,
-            "Make sure that no `drop` or `replace` action matches these metrics. Every `keep` action must match them.",
+            "Change `metric_relabel_configs` so that these metrics are kept unchanged. Look at the `drop`, `keep` and `replace` actions.",
         )
     explained = {name for names in relabelled.values() for name in names}
     missing = {name: targets for name, targets in _missing(prometheus, facts).items() if name not in explained}
@@ -98,7 +98,7 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     if strays:
         yield _seen(
             f"{prometheus.url}, job {_pools(missing[name] for name in strays)}",
-            f"the rules do not receive {some(strays)}, because these series do not have the labels of any target. The"
+            f"the rules do not receive {some(strays)}, because the labels of these series match no target. The"
             f" series are labelled {_labels(prometheus.strays[strays[0]], prometheus, facts)}",
             strays,
             facts,
@@ -164,7 +164,7 @@ RECEIVED_CHECKS = (
         " target.",
         why="The rules join each series with its target's `up` series. The join uses the labels `cluster`, `region`"
         " and `instance`.",
-        remedy="Remove `honor_labels`. Also remove any `metric_relabel_configs` that drop, rename or relabel these"
+        remedy="Remove `honor_labels`. Also make sure that `metric_relabel_configs` does not drop or change these"
         " series.",
         subjects=with_settings,
         look=_received,

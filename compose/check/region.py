@@ -58,13 +58,15 @@ SIZES = (
         "Four servers tolerate only one failure, the same as three servers. Writes are slower with four servers.",
         is_sound=False,
     ),
-    Size(5, "Five servers tolerate a failure even while one server is down for maintenance.", is_sound=True),
+    Size(5, "With five servers, one can fail while another is down for maintenance.", is_sound=True),
     Size(
         6,
         "Six servers tolerate only two failures, the same as five servers. Writes are slower with six servers.",
         is_sound=False,
     ),
-    Size(7, "Seven servers are the recommended maximum. Each write waits for four of them.", is_sound=True),
+    Size(
+        7, "Seven servers are the recommended maximum. Each write must reach four of the seven servers.", is_sound=True
+    ),
 )
 """How many servers a region may have, and what that means."""
 
@@ -104,7 +106,7 @@ def _members(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
             Weight.ERROR if alive < expected.servers else Weight.WARNING,
             expected.place,
             f"expected {counted(expected.servers, 'server')}, but found {alive} alive",
-            why="The alerts compute the quorum from the expected number of servers.",
+            why="The quorum alerts are right only if the expected number of servers is right.",
             remedy="Start the servers that are down. If the size of the cluster has changed, fix `servers` or "
             "`expected_servers` in outrider.yaml, then run `outrider build`.",
         )
@@ -232,8 +234,8 @@ def _log(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
             Weight.ERROR,
             agent.place,
             f"the server's Raft log covers only the last {age / 1000:.0f} s",
-            why="If a follower is down for longer than that, it must load a full snapshot. It may then never catch up"
-            " with the leader.",
+            why="If a follower is down for longer than that, it must load a full snapshot. While the follower loads the snapshot, it may fall"
+            " too far behind again.",
             remedy="Find out why there are so many Raft writes. Jobs in a crash loop are one possible cause. On Nomad,"
             " you can also raise `server.raft_trailing_logs`.",
             metric=raft.LEADER_OLDEST_LOG_AGE.name,
@@ -273,9 +275,9 @@ REGION_CHECKS = (
     ),
     Check(
         name="autopilot",
-        what="Autopilot must report every server as healthy. The region must tolerate as many failures as its size"
-        " allows. For example, five voters must tolerate two failures.",
-        why="The region tolerates fewer failures than expected for its number of servers.",
+        what="Autopilot must report every server as healthy. The region must have its full failure"
+        " tolerance. For example, five voters must tolerate two failures.",
+        why="The region's failure tolerance is reduced.",
         remedy="Run `operator autopilot health`, and read the log of the unhealthy server.",
         subjects=_regions,
         look=_autopilot,
@@ -316,8 +318,8 @@ REGION_CHECKS = (
     ),
     Check(
         name="raft-log",
-        what="Each server should take regular snapshots, which keep its Raft log short. However, the leader's log must"
-        " reach back at least one minute.",
+        what="Each server should take regular snapshots to keep its Raft log short. The leader's log must still"
+        " cover at least the last minute.",
         why="A long Raft log fills the disk and slows down restarts of the server.",
         remedy="Check the free space in `data_dir`, and look for snapshot errors in the server's log.",
         subjects=_raft_servers,

@@ -220,8 +220,8 @@ def _same_targets(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             Weight.ERROR,
             f"outrider.yaml, selectors.servers ({selector_of(SERVER_ROLE, facts.dialect)}) and selectors.clients "
             f"({selector_of(CLIENT_ROLE, facts.dialect)})",
-            f"both selectors match the same targets of {prometheus.url}. The rules therefore count each of these"
-            f" targets as both a server and a client: {some([agent.name for agent in halves])}",
+            f"both selectors match the same targets of {prometheus.url}. These targets are counted"
+            f" as both servers and clients: {some([agent.name for agent in halves])}",
             why="Clients are counted as servers, so a lost quorum is not detected.",
             remedy=f"List all servers in outrider.yaml, or use selectors that separate servers from clients. {_RELOAD}",
         )
@@ -250,8 +250,8 @@ def _labels(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             f"{prometheus.url}, job {pool}",
             f'the targets {some(agents)} {has}, but the rules select {label}="{value}"',
             remedy=f"Give these targets the label `{label}: {value}`. If another label already holds the {name}, set"
-            f" `labels.{name}` in outrider.yaml to that label's name. If you have only one {name}"
-            f' and do not label it, set `labels.{name}` to "". {_RELOAD}',
+            f" `labels.{name}` in outrider.yaml to that label's name. If your targets have no such label"
+            f' because there is only one {name}, set `labels.{name}` to "". {_RELOAD}',
         )
 
 
@@ -371,7 +371,7 @@ TARGET_CHECKS = (
         name="selectors",
         what="In outrider.yaml, `selectors.servers` must match the servers, and `selectors.clients` must match the"
         " clients.",
-        why="The rules ignore a target unless a selector matches it.",
+        why="The rules ignore targets that match no selector.",
         remedy=f"Set `selectors` in outrider.yaml to match the labels of the targets. {_RELOAD}",
         subjects=with_settings,
         look=_selectors,

@@ -26,8 +26,8 @@ ZONE_CHECKS = (
     Check(
         name="zone-labels",
         what="Targets in different Nomad datacenters should have different `datacenter` labels.",
-        why="NomadZoneDown treats datacenters with the same label as one zone. If only one of those datacenters"
-        " fails, the alert does not fire.",
+        why="NomadZoneDown uses this label to tell zones apart. If two datacenters share a label and one"
+        " of them fails, the alert does not fire.",
         remedy=(
             'With Consul discovery, add `tags = ["datacenter=ZONE"]` to the `consul` block of each Nomad agent. '
             "For agents that are listed in outrider.yaml, correct `datacenter` in that file."

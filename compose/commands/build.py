@@ -161,8 +161,8 @@ def _advice(settings: Settings, out: Path, merges: Sequence[Merged], *, applies:
             )
         if lost_comments(read_text(merged.theirs), merged.text):
             yield (
-                f"note: some comments from {merged.theirs} are missing in {path}. The merge had to split a one-line"
-                " list or mapping into several lines, and could not keep its comments"
+                f"note: some comments from {merged.theirs} are missing in {path}. The merge rewrote a one-line list"
+                " or mapping, and dropped the comments on that line"
             )
         yield from (f"note: {note}" for note in merged.notes)
     for severity in generate.unheard(settings):
@@ -227,7 +227,7 @@ def notes(settings: Settings) -> Iterator[str]:
         _leaves(receiver.channel) for receiver in settings.rules.receivers
     ):
         yield (
-            "notifications link to the Alerts page in Prometheus. For the runbook, they tell the reader to run"
+            "notifications link to the Alerts page in Prometheus. Instead of a runbook link, they show the command"
             " `outrider runbook`. To link to your Grafana and your published runbooks instead, add `links` to the"
             " settings"
         )

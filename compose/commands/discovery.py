@@ -105,8 +105,7 @@ def serve_command(file: Path, listen: str, interval: float) -> None:
 @click.option(
     "--once",
     is_flag=True,
-    help="Query the clusters once, then exit. The exit code is 1 if a cluster does not answer, or answers only in"
-    " part.",
+    help="Query the clusters once, then exit. The exit code is 1 if an answer is missing or incomplete.",
 )
 def write_command(file: Path, out: Path, interval: float, *, once: bool) -> None:
     """Write the list of agents to files for Prometheus, for `discovery: file`.

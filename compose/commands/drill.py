@@ -96,7 +96,7 @@ _INTERRUPTED = 130
     "random_seed",
     type=int,
     metavar="SEED",
-    help="Run random jobs while causing random changes and faults. The drill checks that alerts about jobs fire when"
+    help="Run random jobs, and apply random changes and faults to them. The drill checks that alerts about jobs fire when"
     " they should.",
 )
 @click.option(
@@ -135,14 +135,14 @@ _INTERRUPTED = 130
     "--into",
     "earlier",
     type=click.Path(path_type=Path, dir_okay=False, exists=True),
-    help="An earlier scoreboard.json to update. Only the faults that run in this drill get new results. The other"
-    " results are kept.",
+    help="An earlier scoreboard.json to update. This drill replaces the results of the faults that it runs, and keeps"
+    " all other results.",
 )
 @click.option(
     "--add",
     "adds",
     is_flag=True,
-    help="With --into, add the new results to the earlier results instead of replacing them.",
+    help="Keep the earlier results in the --into file, and add the new results to them.",
 )
 @click.option("--json", "as_json", is_flag=True, help="Print the results as JSON. Progress messages go to stderr.")
 @click.option(

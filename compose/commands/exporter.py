@@ -153,8 +153,8 @@ def with_credentials(command: Callable[..., None]) -> Callable[..., None]:
 @click.option(
     "--state-file",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="File for the exporter's state. The file lists the task groups and checks that have been healthy. Without"
-    " this file, an outage may not page you after the exporter restarts.",
+    help="File for the exporter's state. The file records which task groups and checks were healthy in the past. Without"
+    " this file, a restarted exporter can miss an outage.",
 )
 @click.option(
     "--tls",

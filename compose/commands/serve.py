@@ -40,13 +40,13 @@ log = logging.getLogger("outrider.serve")
 @click.option(
     "--listen",
     metavar="HOST:PORT",
-    help="Address to listen on. The default is the port of the setting `serve.address`, on all interfaces. If"
-    " `serve.address` is a loopback address, the default is that address only.",
+    help="Address to listen on. By default, the command takes the port from the setting `serve.address` and listens on all interfaces."
+    " If `serve.address` is a loopback address, the command listens only on that address.",
 )
 @click.option(
     "--state-dir",
     type=click.Path(path_type=Path, file_okay=False),
-    help="Directory for the state of `outrider serve`. The state lists the known agents and the services that have"
+    help="Directory for the state of `outrider serve`. The state records which agents exist, and which services have"
     " passed their checks. Without this state, a restart can lose alerts. The directory also holds the history for"
     " `outrider why`.  [default: the folder that systemd or Nomad provides, otherwise ~/.local/state/outrider/PORT]",
 )

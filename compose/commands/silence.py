@@ -79,7 +79,8 @@ def silence_group() -> None:
 @click.argument("name", required=False)
 @click.option("--for", "duration", required=True, help="How long the silence lasts, such as 30m or 2h.")
 @click.option(
-    "--region", help="The region that the server or client is in. If you give no NAME, the whole region is silenced."
+    "--region",
+    help="The region that the server or client is in. Without the NAME argument, the whole region is silenced.",
 )
 @click.option("--cluster", help="The cluster, if the settings have several clusters.")
 @click.option("--with-risk", is_flag=True, help="Also silence NomadQuorumAtRisk in the server's region.")
@@ -201,8 +202,8 @@ def _fit(settings: Settings, plan: Plan, clock: Clock) -> Iterator[str]:
         case 0:
             yield (
                 f"WARNING: Prometheus at {url} has no target that matches this silence, so you will still be notified."
-                f" The query {selector} returns nothing. Check that the setting `labels` has the label names that your"
-                " targets use. The NAME argument must equal the target's `instance` label."
+                f" The query {selector} returns nothing. Make sure that the `labels` setting matches the labels of"
+                " your targets. The NAME argument must equal the target's `instance` label."
             )
         case number:
             yield f"The silence matches {number} target{'s' if number > 1 else ''} of Prometheus."

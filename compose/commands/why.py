@@ -66,10 +66,16 @@ def _with_credentials(command: Any) -> Any:
     " OUTRIDER_HISTORY_OVER_HTTP]",
 )
 @click.option(
-    "--alertmanager", metavar="URL", callback=_url, help="If you give no JOB, read the firing alerts from this URL."
+    "--alertmanager",
+    metavar="URL",
+    callback=_url,
+    help="Where to read the firing alerts. Used only without the JOB argument.",
 )
 @click.option(
-    "--prometheus", metavar="URL", callback=_url, help="If you give no JOB, read the firing alerts from this URL."
+    "--prometheus",
+    metavar="URL",
+    callback=_url,
+    help="Where to read the firing alerts. Used only without the JOB argument.",
 )
 @click.option(
     "--cluster", default="", metavar="NAME", help="The cluster to explain. Needed only if you monitor several clusters."

@@ -97,7 +97,7 @@ def _cluster_label(agents: Sequence[_Agent], others: Sequence[ScrapeTarget]) -> 
     if same_job:
         raise ConfigureError(
             f"the Prometheus job {same_job[0].labels.get('job')!r} scrapes {same_job[0].shown}, which is not an agent"
-            " of this cluster. Outrider needs a label that separates this cluster's agents from other targets. Add a"
+            " of this cluster. Without a label, Outrider cannot tell which targets belong to this cluster. Add a"
             " `cluster` label to the targets of each cluster"
         )
     return ""

@@ -65,7 +65,7 @@ def blocks(found: Found) -> Iterator[Block]:
         yield Block(
             "selectors",
             selectors,
-            "These labels tell Outrider the role of each Prometheus target, such as server or client.",
+            "Outrider uses these label matchers to find the servers and clients among your Prometheus targets.",
         )
     yield from _watchers(found)
     yield _receivers(found.alertmanager)
@@ -100,7 +100,7 @@ def _topology(cluster: FoundCluster, scraping: Scraping | None) -> Iterator[Bloc
         else ""
     )
     program = "Outrider's agent" if cluster.is_outrider else "Nomad"
-    about = f"{program} {cluster.version}. The alerts expect all of these servers to be running.{token}"
+    about = f"{program} {cluster.version}. Outrider alerts you if one of these servers is down.{token}"
     if len(cluster.regions) > 1:
         regions = [{"name": region.name, **_agents(region, scraping)} for region in cluster.regions]
         yield Block("regions", regions, about)
@@ -137,7 +137,7 @@ def _serve(found: Found) -> Block:
         "serve",
         {"address": address, **token},
         "`outrider serve` watches the jobs and serves the runbooks. Prometheus connects to it at `address`. If"
-        " browsers need a different address to open the runbooks, set `url` to that address.",
+        " you open the runbooks at a different address, enter that address as `url`.",
     )
 
 
@@ -174,7 +174,7 @@ def _words_of(scraping: Scraping) -> Iterator[Block]:
         yield Block(
             "labels",
             dict(scraping.labels),
-            "Each key is a label that Outrider needs. Its value is the name of that label on your targets. An empty"
+            "Outrider's label names are on the left. The names that your targets use are on the right. An empty"
             " value means that your targets do not have the label.",
         )
     if not scraping.interval_seconds:
@@ -241,8 +241,8 @@ def _receivers(alertmanager: FoundAlertmanager | None) -> Block:
         about = "Nobody is notified yet. Your Alertmanager's receivers are listed below. Replace the [] with one or more of them."
         return Block("receivers", [], about, others)
     about = (
-        "The receivers to notify in your Alertmanager. Alerts about a team's jobs also follow any routes that your"
-        " Alertmanager has for that team."
+        "The receivers to notify in your Alertmanager. If your Alertmanager has routes for teams, alerts about a team's"
+        " jobs use those routes too."
     ) + (" Alertmanager's other receivers are listed below. Uncomment a receiver to notify it too." if others else "")
     return Block("receivers", chosen, about, others)
 

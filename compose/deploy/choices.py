@@ -55,8 +55,8 @@ RECEIVER_OPTIONS = (
         "webhook",
         "url_file",
         "URL",
-        "URL of a dead man's switch service. Alertmanager calls the URL once a minute. The service alerts you if the"
-        " calls stop.",
+        "URL of a dead man's switch service. Alertmanager sends a request to the URL once a minute. If the requests stop, the service"
+        " alerts you.",
         {"severities": [], "watchdog": True, "send_resolved": False},
     ),
 )

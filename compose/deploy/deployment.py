@@ -106,8 +106,5 @@ def _warnings(settings: Settings, *, is_on_server: bool) -> Iterator[str]:
     if not any(each.watchdog for each in settings.rules.receivers):
         yield f"If {client} is lost, the monitoring stops and nobody is notified. Add --dead-mans-switch URL."
     if is_on_server:
-        yield (
-            f"{client} is also a server. If an outage takes down this server, the monitoring stops too, and nobody is"
-            " paged."
-        )
+        yield (f"{client} is also a server. If this server fails, the monitoring fails with it, and nobody is paged.")
     yield "These ports require no login. Anyone with access to the ports can read all metrics and can silence alerts."

@@ -119,7 +119,7 @@ def _instructions(name: str, inside: Carried, deploy: DeploySettings) -> Iterato
     yield f"  nomad job run -var client=NAME {name}.nomad.hcl"
     yield ""
     yield (
-        "Do not add services, checks or templates that depend on the Nomad servers. If you do, Nomad can block or kill"
+        "Do not add any service, check or template that needs the Nomad servers. If you do, Nomad can block or kill"
         " the tasks while the cluster has no leader."
     )
 
@@ -137,7 +137,7 @@ def _variables(deploy: DeploySettings) -> Iterator[Block]:
         deploy.host_network,
         "The name of a host network on the client. The job opens its ports on this network.",
     )
-    yield _variable("revision", "", "Change this value to make the job read the secrets again.")
+    yield _variable("revision", "", "The job reads its secrets again whenever this value changes.")
     for each in deploy.programs:
         if deploy.driver is Driver.DOCKER:
             yield _variable(f"{each.name}_image", each.image)
@@ -178,7 +178,7 @@ def _group(deploy: DeploySettings, tasks: tuple[Block, ...]) -> Block:
             Block(
                 "restart",
                 restart,
-                comment="Keep restarting the tasks. Without a leader, Nomad cannot replace a failed allocation.",
+                comment="The tasks restart without limit, because Nomad cannot replace a failed allocation while it has no leader.",
             ),
             Block("update", update),
             *tasks,
@@ -231,9 +231,9 @@ def _prepare(job: str, inside: Carried, deploy: DeploySettings) -> Block:
         )
         values = {"destination": f"secrets/{RENDERED}", "change_mode": "noop", "data": items}
         why = (
-            "This template is needed only on `outrider agent`, which has no Task API. There, the template passes the"
-            " variables to the task. On Nomad, the template renders an empty file, and the task reads the variables"
-            " from the Task API instead."
+            "On a Nomad client, the task reads its variables from the Task API, and this template renders"
+            " an empty file. Outrider's own agent has no Task API. On that agent, this template passes"
+            " the variables to the task."
         )
         blocks += [Block("identity", {"file": True}), Block("template", values, comment=why)]
     task = _task(PREPARE, deploy, SERVE, words, *blocks)

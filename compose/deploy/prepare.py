@@ -143,8 +143,8 @@ def _read(folder: Path, path: str, namespace: str) -> Mapping[str, str]:
         body = answer.read()
     except FileNotFoundError:
         raise DeployError(
-            "the Task API socket (api.sock) is missing. Nomad can create the socket only if the path of the client's"
-            " `data_dir` is shorter than 40 characters"
+            "the Task API socket (api.sock) is missing. Nomad cannot create the socket if the client's `data_dir` path"
+            " has 40 characters or more"
         ) from None
     except (OSError, http.client.HTTPException) as error:
         raise DeployError(f"the variable {path} cannot be read: {error}; the task will retry") from None

@@ -128,8 +128,8 @@ def build_warnings(settings: Settings) -> Iterator[str]:
         elif closed := _closed_to_prometheus(Path(path)):
             yield (
                 f"Prometheus probably cannot read {path}: {closed}. Make the file readable by Prometheus's user or"
-                " group. Prometheus can also scrape Nomad without a token. To give the token only to `outrider"
-                " serve`, set serve.token_file instead"
+                " group. Alternatively, move the token setting to serve.token_file. Prometheus does not need a token"
+                " to scrape Nomad"
             )
     links = settings.rules.links
     if links.runbook_takes_labels and is_loopback(urlsplit(links.runbook_base_url).hostname or ""):

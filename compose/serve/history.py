@@ -61,7 +61,7 @@ class HistoryEndpoint:
 def _history(service: Service, query: Mapping[str, str], token: str) -> History:
     namespace, job, chosen = query.get("namespace", ""), query.get("job", ""), service.plan.history
     if not chosen.enabled:
-        raise _Refused(HTTPStatus.NOT_FOUND, "the history is off; see serve.history.enabled in outrider.yaml")
+        raise _Refused(HTTPStatus.NOT_FOUND, "the job history is disabled; see serve.history.enabled in outrider.yaml")
     if not namespace or not job or not can_be_sent(token):
         raise _Refused(HTTPStatus.BAD_REQUEST, "ask for /history?namespace=NAME&job=ID, with a token in X-Nomad-Token")
     keeper, own = _region(service, query)
@@ -73,7 +73,7 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
     if (own.api.client_cert or own.api.http_auth) and not chosen.anonymous and not ask(theirs, _token_type):
         raise _Refused(
             HTTPStatus.FORBIDDEN,
-            "Nomad requires a client certificate or a login, but `outrider serve` cannot check that you have one. Use"
+            "This cluster is protected by client certificates or a proxy login, which `outrider serve` cannot verify. Use"
             " an ACL token, or set serve.history.anonymous in outrider.yaml",
         )
     history = keeper.read(namespace, job)
@@ -117,8 +117,8 @@ def _why_no_logs(theirs: ExporterSettings, namespace: str) -> str:
         if is_refusal(error):
             return f'The history has log lines, but your token does not have `read-logs` in namespace "{namespace}".'
     return (
-        "The history has log lines, but they are hidden. Outrider cannot check that your token has `read-logs`. The"
-        f' check needs an existing task log, and no task in namespace "{namespace}" has a log. To see the lines, use a'
+        "The log lines in the history are hidden, because Outrider cannot check whether your token has `read-logs`."
+        f' That check needs an existing log, and no task in namespace "{namespace}" has a log. To see the lines, use a'
         " management token."
     )
 

@@ -100,14 +100,12 @@ def read_backend(top: Section) -> tuple[Backend, Times, Login]:
     if backend.form in {Form.STANDARD, Form.VERDICTS} and not backend.is_plain_prometheus:
         raise section.error(
             "form",
-            f"is {backend.form.value}, but the rules in that form work only if Prometheus scrapes the agents directly;"
-            " remove this setting",
+            f"is {backend.form.value}, which works only if Prometheus scrapes the agents directly; remove this setting",
         )
     if backend.form is Form.STANDARD and times.scrape_interval_seconds > FAST_SECONDS:
         raise section.error(
             "form",
-            f"is standard, but the rules in that form need a `scrape_interval` of {FAST_SECONDS:g}s or less; remove"
-            " this setting",
+            f"is standard, which needs a `scrape_interval` of {FAST_SECONDS:g}s or less; remove this setting",
         )
     login = _login(section)
     section.finish()

@@ -203,7 +203,7 @@ def label_names(top: Section) -> dict[str, str]:
     section.finish()
     used = [name for name in names.values() if name]
     if len(set(used)) != len(used):
-        raise top.error("labels", f"gives the same name to two labels: {', '.join(used)}; the names must differ")
+        raise top.error("labels", f"has the same label name twice: {', '.join(used)}; the names must differ")
     return names
 
 

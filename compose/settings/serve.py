@@ -119,7 +119,9 @@ def _history(serve: Section) -> HistorySettings:
         anonymous=section.boolean("anonymous", default=False),
     )
     if history.logs and not history.enabled:
-        raise section.error("logs", "is true, but the history is off; set `enabled: true` or `logs: false`")
+        raise section.error(
+            "logs", "is true, but `serve.history.enabled` is false; enable the history, or set `logs: false`"
+        )
     section.finish()
     return history
 

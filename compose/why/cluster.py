@@ -26,7 +26,7 @@ LIST_SECONDS = 45.0
 
 _Key = tuple[str, str]
 _NOT_WATCHED = (
-    "No alerts were read, so this answer is based only on Nomad's API. The answer does not cover failing health checks"
+    "This answer is based only on Nomad's API, because no alerts were read. The answer does not cover failing health checks"
     " or slow servers."
 )
 

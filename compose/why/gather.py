@@ -185,7 +185,7 @@ class Reader:
         checks = self._checks(evidence, threads, notes)
         if self._history is None and _has_lost_evidence(summary, evidence):
             notes.append(
-                "Garbage collection has removed failed allocations of this job. `outrider serve` keeps their events. "
+                "Nomad has garbage-collected failed allocations of this job. `outrider serve` still has their events. "
                 f"To read those events, {self._to_read_history}."
             )
         planned, problem = plan.result() if plan else ({}, "")

@@ -163,7 +163,7 @@ def _with_cause(answer: Answer, evidence: Evidence, verdict: Verdict) -> Answer:
         cause = f"No scheduler has processed the job's evaluation yet. {_NOT_SCHEDULING}"
     else:
         cause = (
-            "Outrider found no failed allocation that explains the job's state. Garbage collection may have removed"
+            "Outrider cannot explain the job's state, because it found no failed allocation. Garbage collection may have removed"
             " the failed allocations."
         )
     return replace(answer, kind=Kind.UNKNOWN.value, cause=cause)

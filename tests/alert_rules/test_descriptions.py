@@ -181,7 +181,7 @@ TEXTS = {
     "a run that waits": (
         "NomadBatchJobNotStarting",
         SEES | {f'outrider_job_run_waiting_seconds{{{GROUP},run="web/a;b",reason="no client found"}}': "900x20"},
-        r"15m 0s … The run web/a;b (group g) is waiting: no client found. `outrider why … `nomad job status -namespace default web/a\;b`",
+        r"15m 0s … Nomad has not started web/a;b (group g): no client found. `outrider why … `nomad job status -namespace default web/a\;b`",
     ),
     "a paused deployment": (
         "NomadDeploymentStuck",

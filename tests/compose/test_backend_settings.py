@@ -62,11 +62,11 @@ def test_default_windows_grow_with_slow_scrapes():
         ("backend: {knd: mimir}", "backend.knd is not a known setting; did you mean 'kind'?"),
         (
             "backend: {kind: mimir, form: standard}",
-            "backend.form is standard, but the rules in that form work only if Prometheus scrapes",
+            "backend.form is standard, which works only if Prometheus scrapes",
         ),
         (
             "backend: {form: standard}\nscrape_interval: 30s",
-            "backend.form is standard, but the rules in that form need a `scrape_inter",
+            "backend.form is standard, which needs a `scrape_inter",
         ),
         ("evaluation_interval: 15s\nbackend: grafana", "evaluation_interval is 15s; Grafana needs a multiple of 10s"),
         ("backend: {password: hunter2}", "backend.password does not belong here"),

@@ -92,10 +92,7 @@ def test_the_build_names_the_rule_and_takes_its_own_remedy(tmp_path):
     said = built(tmp_path, THEIRS.format(more=""))
 
     assert re.search(r"mine\.yml:6: this inhibition rule can inhibit Nomad\w+ and \d+ more", said)
-    assert (
-        "`instance`, Alertmanager considers the `equal` condition met for that label;"
-        " add 'instance!=\"\"' to the rule's target_matchers" in said
-    )
+    assert "two alerts that both lack the label `instance`; add 'instance!=\"\"' to the rule's target_matchers" in said
     assert "this inhibition" not in built(tmp_path, THEIRS.format(more=""", 'instance!=""'"""))
 
 

@@ -317,7 +317,7 @@ def test_the_command_writes_the_merged_file_and_leaves_theirs_alone(tmp_path):
     assert merged_once == (out / "merged/alertmanager.yml").read_text()
     assert (out / "merged/outrider.tmpl").read_text() == (out / "outrider.tmpl").read_text()
     assert "outrider/demo/x" in merged_once
-    assert merged_once.startswith("# Merged by `outrider build --merge-alertmanager`: what is named outrider/demo/…")
+    assert merged_once.startswith("# Merged by `outrider build --merge-alertmanager`: Outrider added")
 
 
 def test_the_command_names_the_receivers_that_it_replaces(tmp_path):
@@ -342,4 +342,6 @@ def test_the_command_names_the_receivers_that_it_replaces(tmp_path):
 
     assert ([], []) == (first, again)
     assert 1 == len(other)
-    assert "demo: outrider/demo/pages, outrider/demo/log. If two of your outrider.yaml files" in other[0]
+    assert (
+        "demo: outrider/demo/pages, outrider/demo/log. This also happens if two of your outrider.yaml files" in other[0]
+    )

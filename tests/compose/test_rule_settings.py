@@ -79,7 +79,7 @@ rules:
                 " label"
             ),
         ),
-        ("labels: {cluster: x, region: x}", "labels gives the same name to two labels: x, x; the names must differ"),
+        ("labels: {cluster: x, region: x}", "labels has the same label name twice: x, x; the names must differ"),
         (
             "selectors: {servers: job=nomad}",
             "selectors.servers is 'job=nomad'; write PromQL label matchers without the braces",

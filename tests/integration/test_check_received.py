@@ -146,7 +146,7 @@ def test_a_healthy_cluster_brings_no_finding(check, name):
         (
             "honoured",
             "series",
-            'the rules do not receive nomad_raft_appliedIndex, because these series do not have the labels of any target. The series are labelled instance="elsewhere"',
+            'the rules do not receive nomad_raft_appliedIndex, because the labels of these series match no target. The series are labelled instance="elsewhere"',
         ),
         ("slow", "scrape-intervals", "the scrape interval is 6s, but the rules were built for 3s"),
     ],

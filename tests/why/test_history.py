@@ -175,12 +175,12 @@ def test_serve_does_not_lend_its_login_to_callers_without_a_token(serving, histo
 def test_log_lines_need_the_setting_and_the_callers_right(serving):
     """They are in no series, and turning the setting off removes them from the file."""
     serving.start("{logs: true}")
-    serving.until("cannot check that your token has `read-logs`")
+    serving.until("cannot check whether your token has `read-logs`")
     running = msgspec.to_builtins(allocation(5, [event("Started", 4)], "running", job="other"))
     serving.nomad.lists["/v1/allocations"] = [running]
     for answer, said in (
         ((500, b"Permission denied"), "does not have `read-logs`"),
-        ((404, b""), "needs an existing task log"),
+        ((404, b""), "needs an existing log"),
         ((200, b""), "hunter2"),
     ):
         serving.nomad.answers[f"/v1/client/fs/logs/{running['ID']}"] = answer

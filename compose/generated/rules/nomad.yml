@@ -2919,12 +2919,12 @@ groups:
         the Nomad servers. They report that the cluster has no leader. {{ end }}{{ if eq .Labels.reason "unreadable" }}Read
         the exporter''s log. The exporter cannot parse a response from Nomad. {{ end }}{{ if eq .Labels.reason "too many jobs"
         }}Purge dead jobs with `nomad system gc`. The cluster has more jobs than the exporter can monitor. {{ end }}{{ if
-        eq .Labels.reason "checks" }}Check the exporter''s token and the connection from the servers to the clients. The exporter
-        cannot read the results of Nomad''s health checks. {{ end }}{{ if eq .Labels.reason "consul" }}Check Consul''s address
-        and token in outrider.yaml. The exporter cannot read Consul''s health checks. {{ end }}Reason: {{ .Labels.reason |
-        reReplaceAll "[`\\pC]" "?" }}. {{ else }}Check why the exporter is restarting.{{ end }} If a job goes down now, you
-        may not be paged. Job alerts that are already firing do not resolve. `outrider why` shows an overview of the cluster''s
-        problems.'
+        eq .Labels.reason "checks" }}Check the exporter''s token. Also check that the Nomad servers can reach the clients.
+        The exporter cannot read the results of Nomad''s health checks. {{ end }}{{ if eq .Labels.reason "consul" }}Check
+        Consul''s address and token in outrider.yaml. The exporter cannot read Consul''s health checks. {{ end }}Reason: {{
+        .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. {{ else }}Check why the exporter is restarting.{{ end }} If a job
+        goes down now, you may not be paged. Job alerts that are already firing do not resolve. `outrider why` shows an overview
+        of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -2959,13 +2959,13 @@ groups:
         end }}{{ if eq .Labels.reason "no leader" }}Check the Nomad servers. They report that the cluster has no leader. {{
         end }}{{ if eq .Labels.reason "unreadable" }}Read the exporter''s log. The exporter cannot parse a response from Nomad.
         {{ end }}{{ if eq .Labels.reason "too many jobs" }}Purge dead jobs with `nomad system gc`. The cluster has more jobs
-        than the exporter can monitor. {{ end }}{{ if eq .Labels.reason "checks" }}Check the exporter''s token and the connection
-        from the servers to the clients. The exporter cannot read the results of Nomad''s health checks. {{ end }}{{ if eq
-        .Labels.reason "consul" }}Check Consul''s address and token in outrider.yaml. The exporter cannot read Consul''s health
-        checks. {{ end }}Reason: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. {{ else }}Check that the exporter is running
-        and can reach Nomad. Also check that Prometheus scrapes the exporter.{{ end }} No exporter has been able to read the
-        jobs for 15m. If a job goes down, you may not be paged. Job alerts that are already firing do not resolve. `outrider
-        why` shows an overview of the cluster''s problems.'
+        than the exporter can monitor. {{ end }}{{ if eq .Labels.reason "checks" }}Check the exporter''s token. Also check
+        that the Nomad servers can reach the clients. The exporter cannot read the results of Nomad''s health checks. {{ end
+        }}{{ if eq .Labels.reason "consul" }}Check Consul''s address and token in outrider.yaml. The exporter cannot read
+        Consul''s health checks. {{ end }}Reason: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. {{ else }}Check that
+        the exporter is running and can reach Nomad. Also check that Prometheus scrapes the exporter.{{ end }} No exporter
+        has been able to read the jobs for 15m. If a job goes down, you may not be paged. Job alerts that are already firing
+        do not resolve. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: runbooks/OutriderBlind.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=628172
       __dashboardUid__: outrider-telemetry
@@ -3834,10 +3834,10 @@ groups:
       description: '{{ if lt $value 0.0 }}No exporter can currently read the jobs of this region, so this alert may be out
         of date. The alert keeps firing until an exporter can read the job again.{{ else }}The job should have started {{
         $value | humanizeDuration }} ago. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q, region=%q,
-        namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}The run
-        {{ .Labels.run | reReplaceAll "[`\\pC]" "?" }}{{ with .Labels.task_group }} (group {{ . | reReplaceAll "[`\\pC]" "?"
-        }}){{ end }} is waiting: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `outrider why -namespace {{ template
-        "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}Nomad has
+        not started {{ .Labels.run | reReplaceAll "[`\\pC]" "?" }}{{ with .Labels.task_group }} (group {{ . | reReplaceAll
+        "[`\\pC]" "?" }}){{ end }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `outrider why -namespace {{
+        template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` shows the likely cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-"
         $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the runs.{{ end }}{{ define "word"
         }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]"
@@ -3908,14 +3908,14 @@ groups:
         $labels.cluster }}, region {{ $labels.region }}).
       description: 'The run has waited for {{ $value | humanizeDuration }}. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q,
         region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
-        }}The run {{ .Labels.run | reReplaceAll "[`\\pC]" "?" }}{{ with .Labels.task_group }} (group {{ . | reReplaceAll "[`\\pC]"
-        "?" }}){{ end }} is waiting: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `outrider why -namespace
-        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the likely cause. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q, region=%q,
-        namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job) }}`nomad job
-        status -namespace {{ template "word" .Labels.namespace }} {{ if match "^-" .Labels.run }}-- {{ end }}{{ template "word"
-        .Labels.run }}` shows the details.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . |
-        reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        }}Nomad has not started {{ .Labels.run | reReplaceAll "[`\\pC]" "?" }}{{ with .Labels.task_group }} (group {{ . |
+        reReplaceAll "[`\\pC]" "?" }}){{ end }}: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}.{{ end }} `outrider why
+        -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
+        "word" $labels.exported_job }}` shows the likely cause. {{ range query (printf "topk(1, outrider_job_run_waiting_seconds{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job)
+        }}`nomad job status -namespace {{ template "word" .Labels.namespace }} {{ if match "^-" .Labels.run }}-- {{ end }}{{
+        template "word" .Labels.run }}` shows the details.{{ end }}{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{
+        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobNotStarting.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
