@@ -1,11 +1,11 @@
 """Durable writes through the HTTP API: small jobs registered over eight kept connections, to the leader and to a follower.
 
 Three servers as processes on this machine, which shares its processors with them. Each job is a write that a majority has
-on disk. `register.*` is the write alone, with no scheduler running; `register.evaluated_*` has the schedulers at work on
-each job's evaluation meanwhile, as a real Nomad had in the baseline.
+on disk. `register.*` is the write alone, with no scheduler running. `register.evaluated_*` has the schedulers at work,
+and counts the time until no evaluation is pending.
 
-Baseline: a real Nomad 2.0.5 on a machine of the same size, medians of three runs of 2,000 jobs each. A shared machine may
-be half as fast from one minute to the next, and all figures with it: `_processor` says how fast it is meanwhile.
+Baseline: three servers of a real Nomad 1.11.3, which get each run in turns with ours. A shared machine may be half as fast
+from one minute to the next, and all figures with it: `_processor` says how fast it is meanwhile.
 """
 
 import argparse
@@ -15,30 +15,30 @@ import statistics
 import time
 
 from tests.bench.figures import figure
-from tests.bench.servers import three_servers
-from tests.integration.agents import batch_job
+from tests.bench.servers import real_nomad, three_servers
+from tests.integration.agents import Agent, batch_job
 
 CONNECTIONS = 8
-NOMAD: dict[str, tuple[float, float | None]] = {"leader": (315, 73.0), "follower": (231, None)}
-"""Of each: jobs a second, and the 99th percentile of an answer in ms where it was measured."""
-
 
 LOOP_SECONDS = 0.25
 """What `processor` takes on such a machine while its neighbours are quiet; up to 0.45 was seen when they were not."""
+
+Run = tuple[float, list[float]]
+"""The seconds that all jobs took, and those of each answer."""
 
 
 def main() -> None:
     """Print the figures."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--jobs", type=int, default=2_000)
-    parser.add_argument("--runs", type=int, default=3)
+    parser.add_argument("--runs", type=int, default=5)
     options = parser.parse_args()
     for name, schedulers in (("register.", 0), ("register.evaluated_", 2)):
-        for role, baselines in NOMAD.items():
+        for role in ("leader", "follower"):
             before = processor()
-            runs = measure(role, schedulers, options.runs, options.jobs)
+            ours, nomad = measure(role, schedulers, options.runs, options.jobs)
             print(figure(f"{name}{role}_processor", (before + processor()) / 2, "s", LOOP_SECONDS))
-            show(name + role, runs, options.jobs, *baselines)
+            show(name + role, ours, nomad)
 
 
 def processor() -> float:
@@ -49,23 +49,37 @@ def processor() -> float:
     return time.perf_counter() - began
 
 
-def measure(role: str, schedulers: int, runs: int, jobs: int) -> list[tuple[float, list[float]]]:
-    """Return what `register` gave in each run, on a new cluster."""
-    with three_servers(schedulers) as agents:
-        asked = agents[0 if role == "leader" else 1]
-        return [asyncio.run(register(asked.ports.http, role, run, jobs)) for run in range(runs)]
+def measure(role: str, schedulers: int, runs: int, jobs: int) -> tuple[list[Run], list[Run]]:
+    """Return the runs of a new cluster of ours, and those of a new cluster of Nomad."""
+
+    def run(agents: list[Agent], number: int) -> Run:
+        began = time.perf_counter()
+        _, latencies = asyncio.run(register(agents[0 if role == "leader" else 1].ports.http, role, number, jobs))
+        while schedulers and agents[0].get("/v1/evaluations?status=pending&per_page=1").json():
+            time.sleep(0.1)
+        return time.perf_counter() - began, latencies
+
+    with three_servers(schedulers) as ours, three_servers(schedulers, real_nomad()) as nomad:
+        turns = [(run(ours, number), run(nomad, number)) for number in range(runs)]
+    return [turn[0] for turn in turns], [turn[1] for turn in turns]
 
 
-def show(name: str, runs: list[tuple[float, list[float]]], jobs: int, rate: float, p99: float | None) -> None:
-    """Print the medians of the rates and of the percentiles."""
-    for percent, baseline in ((50, None), (99, p99)):
-        found = statistics.median(sorted(latencies)[percent * jobs // 100] for _, latencies in runs)
-        print(figure(f"{name}_p{percent}", 1000 * found, "ms", baseline))
-    print(figure(f"{name}_slowest", 1000 * max(max(latencies) for _, latencies in runs), "ms"))
-    print(figure(name, statistics.median(jobs / seconds for seconds, _ in runs), "jobs/s", rate))
+def show(name: str, ours: list[Run], nomad: list[Run]) -> None:
+    """Print the medians of the percentiles and of the rates."""
+
+    def latency(runs: list[Run], percent: int) -> float:
+        return 1000 * statistics.median(sorted(each)[percent * len(each) // 100] for _, each in runs)
+
+    def rate(runs: list[Run]) -> float:
+        return statistics.median(len(latencies) / seconds for seconds, latencies in runs)
+
+    for percent in (50, 99):
+        print(figure(f"{name}_p{percent}", latency(ours, percent), "ms", latency(nomad, percent)))
+    print(figure(f"{name}_slowest", 1000 * max(max(latencies) for _, latencies in ours), "ms"))
+    print(figure(name, rate(ours), "jobs/s", rate(nomad)), flush=True)
 
 
-async def register(port: int, role: str, run: int, jobs: int) -> tuple[float, list[float]]:
+async def register(port: int, role: str, run: int, jobs: int) -> Run:
     """Return the seconds that *jobs* took, and those of each answer."""
     bodies = [json.dumps(batch_job(f"{role}-{run}-{number}")).encode() for number in range(jobs)]
     latencies: list[float] = []

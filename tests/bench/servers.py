@@ -1,30 +1,48 @@
 """Three servers as processes, and what benchmarks read from them."""
 
 import contextlib
+import re
+import subprocess
 import tempfile
 from pathlib import Path
 
 import psutil
 
 from tests.bench.figures import figure
-from tests.integration.agents import leader_of, server_agents
-from tests.integration.watch import wait_until
+from tests.integration.agents import server_agents
+
+_OFFLINE = """disable_update_check = true
+client { options { "fingerprint.denylist" = "env_aws,env_gce,env_azure,env_digitalocean,consul,vault" } }
+consul { auto_advertise = false server_auto_join = false client_auto_join = false }
+"""
+
+
+def real_nomad():
+    """Return the program that benchmarks compare this agent with."""
+    return subprocess.check_output(["compose/fetch-nomad", "1.11.3"], text=True).strip()
+
+
+def for_nomad(config):
+    """Return *config* for a real Nomad, which has no Raft port, and would wait for clouds and Consul."""
+    return re.sub(r"\braft = \S+", "", config) + _OFFLINE
 
 
 @contextlib.contextmanager
-def three_servers(schedulers=2):
-    """Yield the servers of a new cluster, the leader first."""
+def three_servers(schedulers=2, nomad=""):
+    """Yield the servers of a new cluster, the leader first. With *nomad*, they run that program."""
     with tempfile.TemporaryDirectory() as folder:
         agents = server_agents(Path(folder), 3)
         try:
             for agent in agents:
-                config = agent.file.read_text()
-                agent.file.write_text(config.replace("server {", f"server {{ num_schedulers = {schedulers}"))
+                config = agent.file.read_text().replace("server {", f"server {{ num_schedulers = {schedulers}")
+                agent.file.write_text(for_nomad(config) if nomad else config)
+                if nomad:
+                    agent.command = lambda: [nomad]
                 agent.start()
             for agent in agents:
                 agent.ready().leads()
-            _, leader = wait_until(lambda: leader_of(agents), 20, "a leader")
-            yield sorted(agents, key=lambda agent: agent is not leader)
+            leader = agents[0].get("/v1/status/leader").json()
+            yield sorted(agents, key=lambda agent: not leader.endswith(f":{agent.ports.rpc}"))
         finally:
             for agent in agents:
                 agent.close()

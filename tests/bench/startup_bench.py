@@ -1,10 +1,11 @@
 """`outrider agent -dev`: from the command to the first answer that names a leader.
 
-Baseline: a real Nomad 2.0.5 on a machine of the same size, 1.74 s (1.25 to 1.97).
+Baseline: a real Nomad 1.11.3, started in turns with this agent.
 """
 
 import argparse
 import json
+import statistics
 import subprocess
 import tempfile
 import time
@@ -14,19 +15,21 @@ from pathlib import Path
 
 from compose.local.settings import default_agent_command
 from tests.bench.figures import spread
+from tests.bench.servers import for_nomad, real_nomad
 
-NOMAD_LEADER_SECONDS = 1.74
 GIVE_UP_SECONDS = 20.0
 
 
 def main() -> None:
     """Print the figures."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--starts", type=int, default=7)
+    parser.add_argument("--starts", type=int, default=11)
     parser.add_argument("--port", type=int, default=25_300)
     options = parser.parse_args()
-    times = [start(options.port) for _ in range(options.starts)]
-    print("\n".join(spread("startup.dev_leader", times, "s", NOMAD_LEADER_SECONDS)))
+    nomad = real_nomad()
+    ours, theirs = zip(*((start(options.port), start(options.port, nomad)) for _ in range(options.starts)), strict=True)
+    print("\n".join(spread("startup.nomad_dev_leader", list(theirs), "s")))
+    print("\n".join(spread("startup.dev_leader", list(ours), "s", statistics.median(theirs))))
 
 
 def write_config(folder: str, port: int, *, server: bool) -> Path:
@@ -43,10 +46,13 @@ def write_config(folder: str, port: int, *, server: bool) -> Path:
     return path
 
 
-def start(port: int) -> float:
-    """Return the seconds from exec to the first answer that names a leader."""
+def start(port: int, nomad: str = "") -> float:
+    """Return the seconds from exec to the first answer that names a leader. With *nomad*, run that program."""
     with tempfile.TemporaryDirectory() as folder:
-        command = [*default_agent_command(), "agent", "-dev", "-config", str(write_config(folder, port, server=False))]
+        config = write_config(folder, port, server=False)
+        if nomad:
+            config.write_text(for_nomad(config.read_text()))
+        command = [*([nomad] if nomad else default_agent_command()), "agent", "-dev", "-config", str(config)]
         began = time.monotonic()
         process = subprocess.Popen(command, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         try:
