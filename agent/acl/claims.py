@@ -1,15 +1,12 @@
 """From somebody else's JWT to a token: verifies its claims, and applies the binding rules. Raises ValueError."""
 
+# ruff: noqa: PLC0415 - the libraries for JWTs would add 40 ms to each start of an agent
+
 import contextlib
 import json
 import re
 from collections.abc import Iterable, Mapping
 from typing import Any
-
-import jwt
-from cryptography import x509
-from cryptography.exceptions import UnsupportedAlgorithm
-from cryptography.hazmat.primitives.serialization import load_pem_public_key
 
 from agent.config.units import parse_duration_nanoseconds
 from agent.errors import RequestRefused
@@ -42,6 +39,10 @@ def check_config(method: AuthMethod) -> None:
 
 def static_keys(config: AuthConfig) -> list[Any]:
     """Return the keys that the configuration lists."""
+    from cryptography import x509
+    from cryptography.exceptions import UnsupportedAlgorithm
+    from cryptography.hazmat.primitives.serialization import load_pem_public_key
+
     try:
         return [
             x509.load_pem_x509_certificate(pem).public_key() if b"CERTIFICATE" in pem else load_pem_public_key(pem)
@@ -49,6 +50,16 @@ def static_keys(config: AuthConfig) -> list[Any]:
         ]
     except (ValueError, UnsupportedAlgorithm):
         raise ValueError("JWTValidationPubKeys must be public keys or certificates in PEM") from None
+
+
+def published_keys(jwks: dict[str, Any]) -> list[Any]:
+    """Return the keys in a provider's JWKS."""
+    import jwt
+
+    try:
+        return [each.key for each in jwt.PyJWKSet.from_dict(jwks).keys]
+    except (jwt.PyJWTError, TypeError, AttributeError) as error:
+        raise ValueError("the provider's JWKS has no usable key") from error
 
 
 class UnknownKeyError(ValueError):
@@ -78,6 +89,8 @@ def verify(text: str, keys: Iterable[Any], config: AuthConfig, now: float) -> di
 
 
 def _signed(text: str, keys: Iterable[Any], algorithms: list[str]) -> dict[str, Any]:
+    import jwt
+
     for key in keys:
         with contextlib.suppress(
             jwt.PyJWTError, TypeError, ValueError, RecursionError

@@ -1,14 +1,11 @@
 """Workload identities: JWTs that the servers sign for tasks. Source: the claims of Nomad 1.11.3."""
 
+# ruff: noqa: PLC0415 - the libraries for JWTs would add 40 ms to each start of an agent
+
 import functools
 import re
 from collections.abc import Mapping
-from typing import Any
-
-import jwt
-from cryptography.hazmat.primitives import serialization
-from cryptography.hazmat.primitives.asymmetric import rsa
-from jwt.algorithms import RSAAlgorithm
+from typing import TYPE_CHECKING, Any
 
 from agent.model.acl import Workload
 from agent.model.alloc import Allocation
@@ -18,6 +15,9 @@ from agent.model.node import Node
 from agent.model.records import RootKey
 from agent.state.store import State
 
+if TYPE_CHECKING:
+    from cryptography.hazmat.primitives.asymmetric.rsa import RSAPrivateKey
+
 AUDIENCE = "nomadproject.io"
 ALGORITHM = "RS256"
 _REFERENCE = re.compile(r"\$\{([a-z_.]+)\}")
@@ -25,6 +25,9 @@ _REFERENCE = re.compile(r"\$\{([a-z_.]+)\}")
 
 def new_signing_key() -> bytes:
     """Return a private key; takes a tenth of a second."""
+    from cryptography.hazmat.primitives import serialization
+    from cryptography.hazmat.primitives.asymmetric import rsa
+
     key = rsa.generate_private_key(65537, 2048)
     return key.private_bytes(
         serialization.Encoding.DER, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
@@ -66,11 +69,15 @@ def vault_claims(
 
 def sign(claims: dict[str, Any], key: RootKey) -> str:
     """Return *claims* as a JWT."""
+    import jwt
+
     return jwt.encode(claims, _private(key.signing_key), ALGORITHM, {"kid": key.key_id})
 
 
 def verified(text: str, state: State) -> dict[str, Any] | None:
     """Return the claims of a JWT that this region signed for its own API, or None. The caller checks `exp`."""
+    import jwt
+
     try:
         key = state.get(RootKey, jwt.get_unverified_header(text).get("kid", ""))
         if key is None or not key.signing_key:
@@ -89,12 +96,17 @@ def verified(text: str, state: State) -> dict[str, Any] | None:
 
 def public_key(key: RootKey) -> dict[str, str]:
     """Return the public part of *key*, as a JWK."""
+    from jwt.algorithms import RSAAlgorithm
+
     numbers = RSAAlgorithm.to_jwk(_private(key.signing_key).public_key(), as_dict=True)
     return {"use": "sig", "kty": "RSA", "kid": key.key_id, "alg": ALGORITHM, "n": numbers["n"], "e": numbers["e"]}
 
 
 @functools.lru_cache(maxsize=64)
-def _private(der: bytes) -> rsa.RSAPrivateKey:
+def _private(der: bytes) -> "RSAPrivateKey":
+    from cryptography.hazmat.primitives import serialization
+    from cryptography.hazmat.primitives.asymmetric import rsa
+
     # A server made the key. Validating it again would hold up the event loop for 50 ms.
     key = serialization.load_der_private_key(der, None, unsafe_skip_rsa_key_validation=True)
     assert isinstance(key, rsa.RSAPrivateKey)

@@ -8,7 +8,6 @@ from typing import Any
 from urllib.parse import quote_plus
 
 import aiohttp
-import jwt
 import msgspec
 from yarl import URL
 
@@ -88,10 +87,7 @@ class Provider:
                     raise ValueError(f"the provider calls itself {about.get('issuer')}; use that as OIDCDiscoveryURL")
                 self._about = about
             found = await self._ask(config.jwks_url or self._endpoint("jwks_uri"))
-            try:
-                self._keys = [each.key for each in jwt.PyJWKSet.from_dict(found).keys]
-            except (jwt.PyJWTError, TypeError, AttributeError) as error:
-                raise ValueError("the provider's JWKS has no usable key") from error
+            self._keys = claims.published_keys(found)
             self._fetched_at = self._clock.monotonic()
 
     def _endpoint(self, name: str) -> str:

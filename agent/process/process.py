@@ -185,7 +185,8 @@ class AgentProcess:
             self.failed.set_result(reason)
 
     async def _start_server(self) -> None:
-        from agent.wiring.server import ServerWiring  # noqa: PLC0415 - a client needs no Raft
+        with pauses.unchecked():
+            from agent.wiring.server import ServerWiring  # noqa: PLC0415 - a client needs no Raft
 
         wiring = ServerWiring(
             self._config,
@@ -206,9 +207,10 @@ class AgentProcess:
             self._tasks.spawn("agent-discovery", partial(discover, sources, lacks, use), restart=True)
 
     async def _prepare_client(self) -> None:
-        from agent.client.node import ClientAgent  # noqa: PLC0415
-        from agent.client.servers import ServerPool  # noqa: PLC0415 - a server needs no drivers
-        from agent.client.settings import settings_of  # noqa: PLC0415
+        with pauses.unchecked():
+            from agent.client.node import ClientAgent  # noqa: PLC0415
+            from agent.client.servers import ServerPool  # noqa: PLC0415 - a server needs no drivers
+            from agent.client.settings import settings_of  # noqa: PLC0415
 
         settings = settings_of(self._config, self._data_dir.path)
         logger = logging.getLogger("client")

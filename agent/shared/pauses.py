@@ -74,7 +74,7 @@ def keep_short() -> Aside:
 
 @contextmanager
 def unchecked() -> Iterator[None]:
-    """Set aside what the block builds, without a check: a loaded state. Does nothing before `keep_short`."""
+    """Set aside what the block builds, without a check: a loaded state, or modules. Does nothing before `keep_short`."""
     if not any(isinstance(callback, Aside) for callback in gc.callbacks):
         yield
         return

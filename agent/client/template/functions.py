@@ -15,8 +15,6 @@ from functools import reduce
 from typing import Any
 from urllib.parse import quote_plus
 
-import yaml
-
 from agent.shared.patterns import Matcher
 
 SIZE_MAX = 4 * 1024 * 1024
@@ -77,6 +75,12 @@ def _print(*values: Any) -> str:
     return "".join(
         ("" if isinstance(before, str) or isinstance(each, str) else " ") + shown(each) for before, each in pairs
     )
+
+
+def _yaml(value: Any) -> str:
+    import yaml  # noqa: PLC0415 - takes 20 ms, and only the process that renders templates needs it
+
+    return yaml.safe_dump(json.loads(_json(value))).strip()
 
 
 def _json(value: Any, indent: int | None = None) -> str:
@@ -158,6 +162,6 @@ FUNCTIONS: dict[str, Callable[..., Any]] = {
     "parseFloat": lambda text: float(text or 0), "parseJSON": lambda text: json.loads(text or "{}"),
     "toJSON": lambda value: re.sub("[<>&]", lambda sign: f"\\u{ord(sign[0]):04x}", _json(value)),
     "toUnescapedJSON": _json, "toJSONPretty": lambda value: _json(value, 2),
-    "toYAML": lambda value: yaml.safe_dump(json.loads(_json(value))).strip(),
+    "toYAML": _yaml,
     "sprig_default": lambda usual, value=None: value or usual, "sprig_quote": lambda value: _json(shown(value)),
 }  # fmt: skip

@@ -24,7 +24,9 @@ _ANSWERED, _OUT_OF_MEMORY, _CRASHED = 0, 3, 4
 
 def main() -> None:
     """Answer orders until stdin is closed."""
-    FUNCTIONS["regexMatch"]("", "")  # Loads RE2 once for all children.
+    # Load RE2 and YAML once for all children.
+    FUNCTIONS["regexMatch"]("", "")
+    FUNCTIONS["toYAML"]("")
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)  # Exit quietly if the agent is gone.
     decoder = msgspec.msgpack.Decoder(Order)
     while head := sys.stdin.buffer.read(LENGTH.size):
