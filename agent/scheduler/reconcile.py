@@ -201,7 +201,9 @@ class _Group:
         group, older_job = self._approved(allocs)
         if older_job is not None:
             self._changes.place = [replace(place, group=group, older_job=older_job) for place in self._changes.place]
-        self._add_missing(wanted - served, self._used, Place(group, "", older_job=older_job))
+        # A higher count belongs to the newest version, and waits with it.
+        allowed = min(wanted, group.count - len(kept))
+        self._add_missing(allowed - served, self._used, Place(group, "", older_job=older_job))
         self._keep_canaries([alloc for alloc in allocs if alloc.canary])
         return self._changes
 

@@ -40,10 +40,10 @@ class World(ClusterWorld):
         self.until(lambda: outcome)
         return outcome[0]
 
-    def register(self, version, config=None, job=None, **update):
+    def register(self, version, config=None, job=None, count=COUNT, **update):
         task = {"Name": "t", "Driver": "mock_driver", "Env": {"V": str(version)}, "Config": config or {}}
         times = {"MinHealthyTime": HEALTHY_SECONDS * SECOND_NS, "HealthyDeadline": 20 * SECOND_NS}
-        group = {"Name": "g", "Count": COUNT, "Tasks": [task], "Update": times | update}
+        group = {"Name": "g", "Count": count, "Tasks": [task], "Update": times | update}
         answer = self.call(
             m.JOB_REGISTER,
             m.JobRegisterRequest(job=posted_job({"Job": {"ID": "web", "TaskGroups": [group], **(job or {})}})),
@@ -145,6 +145,19 @@ def test_a_lost_allocation_returns_with_the_old_version_until_the_promotion(worl
     assert [0, 0, 1] == sorted(alloc.job.version for alloc in world.state.allocs() if alloc.serves)
     world.call(r.DEPLOYMENT_CHANGE, r.DeploymentRequest(key=world.deployment.id, operation="resume"))
     world.until_status("successful")
+
+
+def test_a_higher_count_waits_for_the_promotion(world):
+    """As in Nomad. Otherwise the new allocations would run the old version."""
+    world.register(0, count=1)
+    world.until_status("successful")
+    world.register(1, Canary=1)
+    world.until(lambda: world.deployment and world.deployment.task_groups["g"].healthy_allocs)
+    assert [0, 1] == sorted(world.proven())
+    world.call(r.DEPLOYMENT_CHANGE, r.DeploymentRequest(key=world.deployment.id, operation="promote"))
+    world.until_status("successful")
+
+    assert [1] * COUNT == world.proven()
 
 
 def test_starts_missed_without_a_leader_are_made_up_once(world):
