@@ -35,8 +35,7 @@ KEYS = {
         r"^job[1-9]/(job/Version|.*/dispatch.*/version)$", key
     ),
     "A service job whose counts are all 0 stays `running`": lambda key, state: (
-        key == "job0/job/Status"
-        and not any(count for at, count in state.items() if re.fullmatch(r"job0/groups/./0", at))
+        key == "job0/job/Status" and not any(_counts(state))
     ),
     "A daemon of a `raw_exec` task also ends when the task restarts": lambda key, state: (
         key.endswith("/workers") and state.get(key, 0) > 1
@@ -51,8 +50,21 @@ ENDS = {
         and (_placed(ours) > _placed(nomad) or _awaits_promotion(nomad))
         and state["job0/job/Version"] < nomad.get("job0/job/Version", 0)
     ),
-    "A stopped sysbatch job that is run again repeats the work that was killed": lambda _, state, nomad, ours: (
-        state.get("job0/job/Type") == "sysbatch" and _placed(ours) > _placed(nomad) and state["job0/job/Stop"]
+    "A lower count removes the allocations with the highest numbers, also failed ones": lambda _, state, nomad, ours: (
+        "failed" in state.values()
+        and any(now < then for now, then in zip(_counts(nomad), _counts(state), strict=False))
+        and _running(nomad) < _running(ours) <= sum(_counts(ours))
+    ),
+    "A deployment keeps a healthy old allocation until the broken ones are replaced": lambda _, __, nomad, ours: (
+        ours.get("job0/job/Type") == "service"
+        and "failed" in ours.values()
+        and not _awaits_promotion(ours)
+        and _outdated(ours) > _outdated(nomad)
+    ),
+    "A sysbatch job that was stopped or scaled to 0 repeats the killed work": lambda _, state, nomad, ours: (
+        state.get("job0/job/Type") == "sysbatch"
+        and _placed(ours) > _placed(nomad)
+        and (state["job0/job/Stop"] or 0 in _counts(state))
     ),
     "Registering an unchanged job makes no new version": lambda steps, state, nomad, ours: (
         re.search("Preserve|'Scaling': {", str(steps[-1].arguments))
@@ -79,8 +91,18 @@ SCALES = "A group can be scaled during a deployment"
 TEXTS = (*STEPS, *KEYS, *ENDS, ONE_DEPLOYMENT, PURGED, PROMOTES, LENIENT, SCALES)
 
 
+def _counts(state):
+    return [count for key, count in state.items() if re.fullmatch(r"job0/groups/./0", key)]
+
+
 def _placed(state):
     return sum(key.endswith("/status") for key in state)
+
+
+def _outdated(state):
+    """Return how many running allocations have an older version than the job."""
+    versions = (value for key, value in state.items() if re.fullmatch(r"job0/allocations/.*/version", key))
+    return sum(each not in {"", state["job0/job/Version"]} for each in versions)
 
 
 def _awaits_promotion(state):
