@@ -13,6 +13,7 @@ from yarl import URL
 
 from agent.acl import claims
 from agent.model.acl import AuthConfig
+from agent.tls import system
 from telemetry.shared.clock import Clock
 
 ASK_SECONDS = 3.0
@@ -99,7 +100,7 @@ class Provider:
         trusted = "\n".join((*self.config.discovery_ca_pem, self.config.jwks_ca)).strip()
         headers = {"Authorization": authorization} if authorization else {}
         try:
-            tls = ssl.create_default_context(cadata=trusted) if trusted else True
+            tls = ssl.create_default_context(cadata=trusted) if trusted else system.context()
             async with (
                 aiohttp.ClientSession(headers=headers, timeout=aiohttp.ClientTimeout(ASK_SECONDS)) as session,
                 session.request("POST" if form else "GET", url, data=form, ssl=tls, allow_redirects=not form) as answer,

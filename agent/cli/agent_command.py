@@ -9,6 +9,7 @@ from pathlib import Path
 import click
 
 from agent.errors import ConfigError
+from agent.tls import system
 from telemetry.cli.dashes import DashedCommand
 from telemetry.shared.terminal import say_lines
 
@@ -60,8 +61,9 @@ def agent(configs: tuple[str, ...], meta: tuple[str, ...], **given: object) -> N
     os.environ.setdefault("GRPC_VERBOSITY", "NONE")
     # Modules stay until the process ends, so a garbage collection would only slow their import.
     gc.disable()
-    from agent.config.load import AgentFlags, LoadedConfig, load  # noqa: PLC0415 - `outrider --help` needs none of it
-    from agent.process.process import run  # noqa: PLC0415
+    with system.not_loaded():
+        from agent.config.load import AgentFlags, LoadedConfig, load  # noqa: PLC0415 - `outrider --help` needs none
+        from agent.process.process import run  # noqa: PLC0415
 
     gc.freeze()
     gc.enable()

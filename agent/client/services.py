@@ -17,6 +17,7 @@ from agent.model.alloc import Allocation, PortMapping
 from agent.model.job import SECOND_NS, TaskGroup
 from agent.model.records import ServiceRegistration
 from agent.shared.tasks import Tasks
+from agent.tls import system
 from telemetry.shared.address import join_host_port
 from telemetry.shared.clock import Clock
 
@@ -173,7 +174,7 @@ async def _http(check: blocks.Check, url: str) -> tuple[bool, int, str]:
             url,
             headers=headers,
             data=check.body or None,
-            ssl=not check.tls_skip_verify,
+            ssl=False if check.tls_skip_verify else system.context(),
             max_redirects=REDIRECTS_MAX,
         ) as answer,
     ):

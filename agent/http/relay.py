@@ -23,6 +23,7 @@ from agent.model.alloc import Allocation
 from agent.model.base import AllocID, NodeID
 from agent.model.node import Node
 from agent.rpc.methods import ALLOC_GET_ALLOC, NODE_GET_NODE, AllocSpecificRequest, NodeSpecificRequest
+from agent.tls import system
 
 RELAYED = "X-Outrider-Relayed"
 """Marks a forwarded request. Its receiver answers or refuses, and never forwards it again."""
@@ -54,7 +55,7 @@ async def relay_socket(api: AgentApi, request: web.Request, alloc_id: AllocID, n
             aiohttp.ClientSession(timeout=aiohttp.ClientTimeout(sock_connect=CONNECT_SECONDS)) as session,
             session.ws_connect(
                 _url(request, node),
-                ssl=api.relay_tls or True,
+                ssl=api.relay_tls or system.context(),
                 headers={RELAYED: "true", "X-Nomad-Token": token_of(request)},
             ) as far,
         ):
@@ -115,7 +116,7 @@ async def _asked(api: AgentApi, request: web.Request, node: Node) -> Reply:
             request.method,
             _url(request, node),
             data=body,
-            ssl=api.relay_tls or True,
+            ssl=api.relay_tls or system.context(),
             allow_redirects=False,
             headers={RELAYED: "true", "X-Nomad-Token": token_of(request), "Accept-Encoding": "identity"},
         )

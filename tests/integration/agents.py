@@ -87,8 +87,7 @@ class Agent:
                 [*self.command(), "agent", *self.flags, "-config", str(self.file)],
                 stdout=out,
                 stderr=err,
-                # No test needs the system's CA certificates, and loading them is a tenth of an agent's start.
-                env={**os.environ, "TMPDIR": str(self.folder), "SSL_CERT_FILE": os.devnull},
+                env={**os.environ, "TMPDIR": str(self.folder)},
                 preexec_fn=limit if file_bytes_max else None,  # noqa: PLW1509 - no thread of the tests holds a lock here
             )
         return self
