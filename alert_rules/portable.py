@@ -78,11 +78,11 @@ def _carrying(spec: AlertSpec, detail: Carried) -> AlertSpec:
     """Return *spec* with *detail* in `__name__`, the one label that a template sees and that is no part of the alert."""
     newest = f"topk by ({detail.on}) (1, timestamp({detail.series}) or 0 * ({detail.always}))"
     joined = f"({spec.expr}) * on ({detail.on}) group_left ({detail.label}) ({newest} >= bool 0)"
-    said = f'{{{{ with index $labels "__name__" }}}}{detail.said}{{{{ end }}}}'
+    template = f'{{{{ with index $labels "__name__" }}}}{detail.said}{{{{ end }}}}'
     return replace(
         spec,
         expr=f'max by (__name__, {detail.by}) (label_replace({joined}, "__name__", "$1", "{detail.label}", "(.+)"))',
-        description=spec.description.replace(detail.word, said),
+        description=spec.description.replace(detail.word, template),
         why=f"{spec.why} {_WHY_CARRIED.format(label=detail.label)}",
     )
 

@@ -19,7 +19,7 @@ from alert_rules.recording.slow import SLOW_SECONDS
 from alert_rules.rule_types import AlertRule, Part, RecordingRule, RuleError
 from alert_rules.settings import Choice, RuleSettings, Severity
 from alert_rules.sight import outlasting, outlasting_targets
-from alert_rules.spec import AlertSpec, yielding
+from alert_rules.spec import AlertSpec, with_inhibition
 from telemetry.scrape.duration import format_duration
 
 NOMAD_FILE = "rules/nomad.yml"
@@ -84,7 +84,7 @@ def _stateful(spec: AlertSpec, rule: AlertRule, earlier: dict[str, AlertRule], s
     """Return *rule* with the clauses that read `ALERTS`: it yields to its causes, and outlasts blindness."""
     causes = tuple(cause for cause in spec.silenced_by if cause in earlier)
     fresh = budget.window_seconds(settings.times) if rule.severity is Severity.CRITICAL else 0.0
-    rule = yielding(rule, causes, settings.windows.events_seconds if spec.counts_events else 0.0, fresh)
+    rule = with_inhibition(rule, causes, settings.windows.events_seconds if spec.counts_events else 0.0, fresh)
     if spec.needs_client_targets and settings.has_discovery:
         rule = outlasting_targets(rule, budget.window_seconds(settings.times))
     return outlasting(rule) if spec.is_owned and not spec.is_portable else rule

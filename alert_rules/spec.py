@@ -245,7 +245,7 @@ class AlertSpec:
         words = standard(settings) | {number.name: number.written(values[number.name]) for number in self.numbers}
         parts = []
         for part in self.parts:
-            parts.append(replace(part, expr=filled(part.expr, words, self.alert)))
+            parts.append(replace(part, expr=substitute(part.expr, words, self.alert)))
             words[part.name.partition(":")[0]] = parts[-1].text
         texts = {number.name: number.shown(values[number.name]) for number in self.numbers}
         texts |= windows(settings) | {"hold": format_duration(hold_seconds)}
@@ -254,12 +254,12 @@ class AlertSpec:
             alert=self.alert,
             group=self.group,
             why=self.why,
-            expr=filled(expr, words, self.alert),
+            expr=substitute(expr, words, self.alert),
             # Other rulers store a recorded series later, so each name would cost an evaluation.
             parts=() if settings.is_portable else tuple(parts),
             severity=choice.severity or self.severity,
-            summary=filled(self.summary, texts, self.alert),
-            description=filled(self.description, texts, self.alert) + (_WHY if self.is_about_a_cluster else ""),
+            summary=substitute(self.summary, texts, self.alert),
+            description=substitute(self.description, texts, self.alert) + (_WHY if self.is_about_a_cluster else ""),
             onset=self.onset if isinstance(self.onset, Onset) else self.onset(Context(settings, values)),
             hold_seconds=hold_seconds,
             keep_firing_seconds=self.keep_firing_seconds,
@@ -315,7 +315,7 @@ def windows(settings: RuleSettings) -> dict[str, str]:
     }
 
 
-def filled(text: str, words: Mapping[str, str], name: str) -> str:
+def substitute(text: str, words: Mapping[str, str], name: str) -> str:
     """Return *text* with each `$word` replaced; raise RuleError for one that nobody knows, with *name* as the place."""
 
     def replace_word(match: re.Match[str]) -> str:
@@ -329,7 +329,9 @@ def filled(text: str, words: Mapping[str, str], name: str) -> str:
     return _NAME.sub(replace_word, text)
 
 
-def yielding(rule: AlertRule, causes: tuple[str, ...], memory_seconds: float, fresh_seconds: float = 0.0) -> AlertRule:
+def with_inhibition(
+    rule: AlertRule, causes: tuple[str, ...], memory_seconds: float, fresh_seconds: float = 0.0
+) -> AlertRule:
     """Return *rule* so that it neither begins under one of *causes* nor ends before it.
 
     Alertmanager drops what is inhibited, the end of an alert included. So what fired before its cause stays until the

@@ -82,7 +82,7 @@ def dashboard_link(view: View, address: str, labels: frozenset[str], dialect: Di
         return address
     grafana = address.partition(_PAGE)[0]
     shown = [f"viewPanel={panel_id(panel)}"] if panel and view not in READ_WHOLE else []
-    query = "&".join([*_filled(view, labels, dialect), *shown])
+    query = "&".join([*_variable_parameters(view, labels, dialect), *shown])
     return f"{grafana}{_PAGE}{view.uid}{f'?{query}' if query else ''}"
 
 
@@ -103,7 +103,7 @@ def _is_ours(address: str) -> bool:
     return bool(found) and page.split("/")[0].split("?")[0] in _UIDS
 
 
-def _filled(view: View, labels: frozenset[str], dialect: Dialect) -> Iterator[str]:
+def _variable_parameters(view: View, labels: frozenset[str], dialect: Dialect) -> Iterator[str]:
     for name in view.variables:
         label = label_of(name)
         if label in labels and dialect.label(label):

@@ -72,7 +72,7 @@ class Grafana:
         """
         path = f"/api/dashboards/uid/{uid}"
         answer = self._send("GET", path, None)
-        newer = _NEWER_ADDRESS.search(_said(answer)) if answer.status_code == _NOT_ACCEPTABLE else None
+        newer = _NEWER_ADDRESS.search(_message_of(answer)) if answer.status_code == _NOT_ACCEPTABLE else None
         if newer is None:
             return self._read(answer, "GET", path)
         found = self._ask("GET", newer.group()) or {}
@@ -84,9 +84,9 @@ class Grafana:
     def save(self, document: dict[str, Any], folder: str, message: str) -> int:
         """Save *document* in the folder, replacing the dashboard with its uid, and return the new version."""
         body = {"dashboard": document, "folderUid": folder, "message": message, "overwrite": True}
-        return int(self._need("POST", "/api/dashboards/db", body).get("version", 0))
+        return int(self._ask_or_raise("POST", "/api/dashboards/db", body).get("version", 0))
 
-    def _need(self, method: str, path: str, body: Any) -> dict[str, Any]:
+    def _ask_or_raise(self, method: str, path: str, body: Any) -> dict[str, Any]:
         answer = self._ask(method, path, body)
         if answer is None:
             raise self._stranger(path)
@@ -116,17 +116,17 @@ class Grafana:
             ) from None
 
     def _shown(self, answer: requests.Response) -> str:
-        return without_token(_said(answer), self._token)[:_SAID_MAX]
+        return without_token(_message_of(answer), self._token)[:_SAID_MAX]
 
     def _read(self, answer: requests.Response, method: str, path: str) -> dict[str, Any] | None:
-        said = self._shown(answer)
+        message = self._shown(answer)
         if answer.status_code == _NOT_FOUND and method == "GET":
             if not _is_object(answer):
                 raise self._stranger(path)
             return None
         if answer.status_code >= _FIRST_REFUSAL:
             raise GrafanaError(
-                f"Grafana at {self._url} refused {method} {path} with {answer.status_code}: {said}{_remedy(answer, said)}"
+                f"Grafana at {self._url} refused {method} {path} with {answer.status_code}: {message}{_remedy(answer, message)}"
             )
         if not _is_object(answer):
             raise self._stranger(path)
@@ -141,7 +141,7 @@ def _is_object(answer: requests.Response) -> bool:
         return False
 
 
-def _said(answer: requests.Response) -> str:
+def _message_of(answer: requests.Response) -> str:
     """Return Grafana's message, or the body on one line."""
     try:
         found = answer.json()
@@ -150,10 +150,10 @@ def _said(answer: requests.Response) -> str:
     return str(found.get("message") or "") if isinstance(found, dict) else ""
 
 
-def _remedy(answer: requests.Response, said: str) -> str:
-    if "provisioned" in said:
+def _remedy(answer: requests.Response, message: str) -> str:
+    if "provisioned" in message:
         return "; the dashboard is provisioned from files: change those files, or remove their provider from Grafana"
-    if "changed by someone else" in said:
+    if "changed by someone else" in message:
         return "; someone else saved the dashboard at the same moment: run this command again"
     if answer.is_redirect:
         return f"the request is redirected to {answer.headers.get('Location')}; use that address"

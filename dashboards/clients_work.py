@@ -29,7 +29,7 @@ _FULL = ((None, Color.GOOD), (0.8, Color.CAUTION), (0.95, Color.BAD))
 """HashiCorp advises to keep a fifth of the capacity free for the allocations of a lost client."""
 
 
-def _promised(what: str) -> str:
+def _allocated_share(what: str) -> str:
     """Return PromQL for the allocated share of *what* on the fullest clients."""
     taken, free = f"nomad_client_allocated_{what}{{{_MINE}}}", f"nomad_client_unallocated_{what}{{{_MINE}}}"
     return f"topk({SHOWN_MAX}, max by (instance) ({taken} / ({taken} + {free} > 0)))"
@@ -134,7 +134,7 @@ _CLIENTS = Row(
                 "the allocations of a lost client need room."
             ),
             kind=PanelKind.BAR_GAUGE,
-            series=(Series(_promised("cpu"), "{{instance}}"),),
+            series=(Series(_allocated_share("cpu"), "{{instance}}"),),
             steps=_FULL,
             width=8,
             height=8,
@@ -146,7 +146,7 @@ _CLIENTS = Row(
                 "clients: the allocations of a lost client need room."
             ),
             kind=PanelKind.BAR_GAUGE,
-            series=(Series(_promised("memory"), "{{instance}}"),),
+            series=(Series(_allocated_share("memory"), "{{instance}}"),),
             steps=_FULL,
             width=8,
             height=8,
@@ -158,7 +158,7 @@ _CLIENTS = Row(
                 "clients or reduce the `ephemeral_disk` of large jobs."
             ),
             kind=PanelKind.BAR_GAUGE,
-            series=(Series(_promised("disk"), "{{instance}}"),),
+            series=(Series(_allocated_share("disk"), "{{instance}}"),),
             steps=_FULL,
             width=8,
             height=8,

@@ -205,7 +205,7 @@ def _states(document: Document) -> _Found:
             )
 
 
-def _nothing(document: Document) -> _Found:
+def _no_value_problems(document: Document) -> _Found:
     """Yield the panels that have no word, or a wrong one, where their queries find nothing."""
     for panel in _panels(document):
         shows_names = panel["type"] == "stat" and (panel.get("options") or {}).get("textMode") == "name"
@@ -367,7 +367,7 @@ _RULES: tuple[Callable[[Document], _Found], ...] = (
     _units,
     _dates,
     _states,
-    _nothing,
+    _no_value_problems,
     _targets,
     _variables,
     _marks,

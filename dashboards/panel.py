@@ -254,8 +254,8 @@ class Row:
     def __post_init__(self) -> None:
         for panel in self.panels:
             for series in panel.series:
-                is_said = self.is_ours or "exporter" in panel.description
-                if not is_said and _needs_ours(pp.parse(substituted(series.expr))):
+                is_documented = self.is_ours or "exporter" in panel.description
+                if not is_documented and _needs_ours(pp.parse(substituted(series.expr))):
                     raise PanelError(
                         f"panel {panel.title!r}: {series.expr} is of no Nomad: mark the row as ours, or name the exporter"
                     )

@@ -120,14 +120,14 @@ def token_for(claims: Mapping[str, Any], method: AuthMethod, state: State) -> To
     words = {f"value.{name}": value for name, value in values.items()}
     words |= {"auth_method_type": method.type, "auth_method_name": method.name}
 
-    def filled(text: str) -> str:
+    def interpolate(text: str) -> str:
         return re.sub(r"\$\{([^${}]*)\}", lambda found: words.get(found[1].strip(), found[0]), text)
 
     bound: dict[str, set[str]] = {"policy": set(), "role": set(), MANAGEMENT: set()}
     for rule in state.owned(BindingRule, method.name):
         with contextlib.suppress(KeyError, RequestRefused):
             if selector(rule)({"value": values, "list": lists}):
-                bound[rule.bind_type].add(filled(rule.bind_name))
+                bound[rule.bind_type].add(interpolate(rule.bind_name))
     policies = [name for name in sorted(bound["policy"]) if state.get(Policy, name)]
     roles = [Link(name=name) for name in sorted(bound["role"]) if state.owned(Role, name)]
     if not (policies or roles or bound[MANAGEMENT]):
@@ -136,7 +136,10 @@ def token_for(claims: Mapping[str, Any], method: AuthMethod, state: State) -> To
         {"type": MANAGEMENT} if bound[MANAGEMENT] else {"type": CLIENT, "policies": policies or None, "roles": roles}
     )
     return Token(
-        name=filled(method.token_name_format), is_global=method.is_global, expiration_ttl=method.max_token_ttl, **rights
+        name=interpolate(method.token_name_format),
+        is_global=method.is_global,
+        expiration_ttl=method.max_token_ttl,
+        **rights,
     )
 
 

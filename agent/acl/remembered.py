@@ -32,7 +32,7 @@ class RememberedRights:
         known, now = self._known.get((region, token)), self._clock.monotonic()
         if known is None or now - known.asked_at >= self._ttl_seconds:
             try:
-                who = await _asked(caller, token, region)
+                who = await _resolve(caller, token, region)
                 known = _Known(
                     Rights((each.rules for each in who.policies), management=who.management), now, who.expires
                 )
@@ -50,7 +50,7 @@ class RememberedRights:
         return known.rights
 
 
-async def _asked(caller: Caller, token: str, region: str) -> WhoResponse:
+async def _resolve(caller: Caller, token: str, region: str) -> WhoResponse:
     """Any server can answer, also without a leader. But only the leader surely knows a new token."""
     try:
         return await caller.call(WHO_AM_I, Request(region, allow_stale=True, auth_token=token), CALL_SECONDS)

@@ -63,23 +63,23 @@ class Replication:
 
     async def run(self) -> None:
         """Copy until cancelled."""
-        around, region, said = self._around, self._config.authoritative_region, ""
+        around, region, last_error = self._around, self._config.authoritative_region, ""
         self._copied_at = around.clock.monotonic()
         try:
             while True:
                 try:
-                    await self._copy(0.0 if said else WAIT_SECONDS)
+                    await self._copy(0.0 if last_error else WAIT_SECONDS)
                 except OutriderError as error:
-                    if said != type(error).__name__:
+                    if last_error != type(error).__name__:
                         around.logger.warning(
                             "ACLs are not replicated: authoritative_region=%s reason=%r", region, str(error)
                         )
-                    said = type(error).__name__
+                    last_error = type(error).__name__
                     await asyncio.sleep(RETRY_SECONDS)
                 else:
-                    if said:
+                    if last_error:
                         around.logger.info("ACLs are replicated: authoritative_region=%s", region)
-                    self._copied_at, said = around.clock.monotonic(), ""
+                    self._copied_at, last_error = around.clock.monotonic(), ""
         finally:
             self._copied_at = None
 

@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from agent.cli.acl_records import AUTH_METHOD, BINDING_RULE, POLICY, ROLE, TOKEN, Kind
-from agent.cli.session import AS_JSON, World, show, text_of, told, uses_api
+from agent.cli.session import AS_JSON, World, exit_on_error, show, text_of, uses_api
 from agent.model.base import nomad_name
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.apis.tokens import TokenError, token_in
@@ -37,7 +37,7 @@ def bootstrap(api: NomadApi, _world: World, *, file: str | None, as_json: bool) 
         secret = text and token_in(text, "standard input" if file == "-" else str(file))
     except TokenError as error:
         fail(f"Error bootstrapping: {error}")
-    with told("Error bootstrapping"):
+    with exit_on_error("Error bootstrapping"):
         found = api.put("/v1/acl/bootstrap", {"BootstrapSecret": secret}).value
     show(found, TOKEN.text, as_json=as_json)
 
@@ -61,7 +61,7 @@ def apply(api: NomadApi, _world: World, *, name: str, file: str, description: st
     namespace = click.get_current_context().params["namespace"]
     if namespace or any(tasks.values()):
         body["JobACL"] = {"Namespace": namespace, "JobID": tasks["job"], "Group": tasks["group"], "Task": tasks["task"]}
-    with told("Error writing ACL policy"):
+    with exit_on_error("Error writing ACL policy"):
         api.put(POLICY.path(name), body)
     say(f'Successfully wrote "{name}" ACL policy!')
 
@@ -93,7 +93,7 @@ def _token(_api: NomadApi, key: str, *, role_id: list[str], role_name: list[str]
 
 
 def _role(api: NomadApi, key: str, *, policies: list[str], no_merge: bool, **given: Any) -> dict[str, Any]:
-    with told("Error reading ACL role"):
+    with exit_on_error("Error reading ACL role"):
         kept = api.get(ROLE.path(key)).value["Policies"] if key and not no_merge else []
     return given | {"policies": [*kept, *({"Name": name} for name in policies)]}
 
@@ -152,5 +152,5 @@ _writable(
 @uses_api
 def own(api: NomadApi, _world: World, *, as_json: bool) -> None:
     """Show the token in use."""
-    with told("Error fetching self token"):
+    with exit_on_error("Error fetching self token"):
         show(api.get("/v1/acl/token/self").value, TOKEN.text, as_json=as_json)

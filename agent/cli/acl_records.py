@@ -9,7 +9,7 @@ from urllib.parse import quote
 import click
 
 from agent.cli.formats import boolean
-from agent.cli.session import AS_JSON, World, show, told, uses_api
+from agent.cli.session import AS_JSON, World, exit_on_error, show, uses_api
 from agent.cli.tables import columns, key_values
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedGroup
@@ -43,7 +43,7 @@ class Kind:
 
     def write(self, api: NomadApi, key: str, fields: Mapping[str, Any], *, as_json: bool) -> None:
         """Create a record, or with *key* change those of its *fields* that are given; then show it."""
-        with told(f"Error {'updating' if key else 'creating'} ACL {self.name}"):
+        with exit_on_error(f"Error {'updating' if key else 'creating'} ACL {self.name}"):
             known = api.get(self.path(key)).value if key else {}
             given = {name: value for name, value in fields.items() if value not in (None, [])}
             show(api.put(self.path(key), known | given).value, self.text, as_json=as_json)
@@ -57,7 +57,7 @@ class Kind:
         @AS_JSON
         @uses_api
         def list_all(api: NomadApi, _world: World, *, as_json: bool) -> None:
-            with told(f"Error listing ACL {self.plural}"):
+            with exit_on_error(f"Error listing ACL {self.plural}"):
                 found = api.get(f"/v1/acl/{self.plural}").value or []
             titles = self.listed.split(",")
             rows = [[_cell(each, title) for title in titles] for each in found]
@@ -69,7 +69,7 @@ class Kind:
         @AS_JSON
         @uses_api
         def info(api: NomadApi, _world: World, *, key: str, by_name: bool, as_json: bool) -> None:
-            with told(f"Error reading ACL {self.name}"):
+            with exit_on_error(f"Error reading ACL {self.name}"):
                 path = f"{self.path('name')}/{quote(key, safe='')}" if by_name else self.path(key)
                 show(api.get(path).value, self.text, as_json=as_json)
 
@@ -77,7 +77,7 @@ class Kind:
         @key
         @uses_api
         def delete(api: NomadApi, _world: World, *, key: str) -> None:
-            with told(f"Error deleting ACL {self.name}"):
+            with exit_on_error(f"Error deleting ACL {self.name}"):
                 api.delete(self.path(key))
             say(f"Successfully deleted {key} {self.name}!")
 

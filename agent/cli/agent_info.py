@@ -2,7 +2,7 @@
 
 import click
 
-from agent.cli.session import World, show_json, told, uses_api
+from agent.cli.session import World, exit_on_error, show_json, uses_api
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedCommand
 from telemetry.shared.terminal import say
@@ -13,7 +13,7 @@ from telemetry.shared.terminal import say
 @uses_api
 def agent_info(api: NomadApi, _world: World, *, as_json: bool) -> None:
     """Show an agent's configuration and statistics."""
-    with told("Error querying agent info"):
+    with exit_on_error("Error querying agent info"):
         info = api.get("/v1/agent/self").value
     if as_json:
         show_json(info)

@@ -6,7 +6,7 @@ import json
 import click
 
 from agent.cli.node_choice import found
-from agent.cli.session import World, told, uses_api
+from agent.cli.session import World, exit_on_error, uses_api
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedCommand
 from telemetry.shared.terminal import say_lines
@@ -19,7 +19,7 @@ from telemetry.shared.terminal import say_lines
 @uses_api
 def monitor(api: NomadApi, _world: World, *, log_level: str, node_id: str | None, as_json: bool) -> None:
     """Follow an agent's log."""
-    with told("Error monitoring logs"):
+    with exit_on_error("Error monitoring logs"):
         params = {
             "log_level": log_level,
             "log_json": str(as_json),

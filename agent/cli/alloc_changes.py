@@ -7,7 +7,7 @@ import click
 
 from agent.cli.alloc_files import alloc_of_job, find_alloc, task_of
 from agent.cli.monitor import Monitor
-from agent.cli.session import World, told, uses_api
+from agent.cli.session import World, exit_on_error, uses_api
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedCommand
 from telemetry.shared.terminal import fail, say
@@ -20,7 +20,7 @@ from telemetry.shared.terminal import fail, say
 def stop(api: NomadApi, world: World, *, wanted: str, detach: bool) -> None:
     """Stop an allocation and place a new one. To stop it for good, use `job stop`."""
     alloc = find_alloc(api, world, wanted)
-    with told("Error stopping allocation"):
+    with exit_on_error("Error stopping allocation"):
         answer = api.put(f"/v1/allocation/{alloc['ID']}/stop", {}).value
     if detach:
         say(answer["EvalID"])
@@ -37,7 +37,7 @@ def stop(api: NomadApi, world: World, *, wanted: str, detach: bool) -> None:
 def restart(api: NomadApi, world: World, *, wanted: str, task: str, task_option: str | None, all_tasks: bool) -> None:
     """Restart a TASK of an allocation, or all running tasks."""
     alloc = find_alloc(api, world, wanted)
-    with told("Failed to restart allocation"):
+    with exit_on_error("Failed to restart allocation"):
         body = {"TaskName": task_option or task, "AllTasks": all_tasks}
         api.put(f"/v1/client/allocation/{alloc['ID']}/restart", body)
 
@@ -51,7 +51,7 @@ def restart(api: NomadApi, world: World, *, wanted: str, task: str, task_option:
 def signal_tasks(api: NomadApi, world: World, *, wanted: str, task: str, task_option: str | None, name: str) -> None:
     """Send a signal to a TASK of an allocation, or to all running tasks."""
     alloc = find_alloc(api, world, wanted)
-    with told("Error signalling allocation"):
+    with exit_on_error("Error signalling allocation"):
         api.put(f"/v1/client/allocation/{alloc['ID']}/signal", {"Task": task_option or task, "Signal": name})
 
 
@@ -81,5 +81,5 @@ def execute(
     alloc = alloc_of_job(api, wanted) if is_job else find_alloc(api, world, wanted)
     params = {"task": task_of(alloc, task), "command": json.dumps(command), "namespace": alloc["Namespace"]}
     terminal = terminal or (sys.stdin.isatty() and sys.stdout.isatty())
-    with told("failed to exec into task"):
+    with exit_on_error("failed to exec into task"):
         raise SystemExit(run(api.settings, f"/v1/client/allocation/{alloc['ID']}/exec", params, terminal=terminal))

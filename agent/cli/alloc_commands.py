@@ -9,7 +9,7 @@ from agent.cli.alloc_changes import execute, restart, signal_tasks, stop
 from agent.cli.alloc_files import find_alloc, fs, logs
 from agent.cli.formats import MIB, ago, mebibytes, short, stamp, wall_time
 from agent.cli.job_status import allocs_table
-from agent.cli.session import World, even_prefix, one_of, show_json, told, uses_api
+from agent.cli.session import World, even_prefix, exit_on_error, one_of, show_json, uses_api
 from agent.cli.tables import columns, key_values
 from telemetry.apis.nomad_api import ApiFailure, NomadApi
 from telemetry.cli.dashes import DashedGroup
@@ -32,14 +32,14 @@ for command in (execute, fs, logs, restart, signal_tasks, stop):
 @uses_api
 def alloc_status(api: NomadApi, world: World, *, alloc_id: str | None, as_json: bool, verbose: bool) -> None:
     """Show an allocation, or without ALLOCATION all of them. The beginning of an id is enough."""
-    with told("Error querying allocation"):
+    with exit_on_error("Error querying allocation"):
         params = {"prefix": even_prefix(alloc_id)} if alloc_id else None
         stubs = api.get("/v1/allocations", params).value
     if alloc_id is None:
         show_json(stubs) if as_json else say_lines(allocs_table(stubs, world.now()))
         return
     stub = one_of(stubs, alloc_id, "allocation", lambda: allocs_table(stubs, world.now()))
-    with told("Error querying allocation"):
+    with exit_on_error("Error querying allocation"):
         found = api.get(f"/v1/allocation/{stub['ID']}").value
     if as_json:
         show_json(found)
@@ -61,7 +61,7 @@ def alloc_status(api: NomadApi, world: World, *, alloc_id: str | None, as_json: 
 def checks(api: NomadApi, world: World, *, wanted: str) -> None:
     """Show the last result of each health check of an allocation."""
     stub = find_alloc(api, world, wanted)
-    with told("Error querying allocation checks"):
+    with exit_on_error("Error querying allocation checks"):
         found = api.get(f"/v1/client/allocation/{stub['ID']}/checks").value or {}
     say_lines(f"Status of {len(found)} Nomad Service Checks")
     for each in found.values():

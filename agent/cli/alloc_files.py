@@ -11,7 +11,7 @@ import click
 
 from agent.cli.formats import short, stamp
 from agent.cli.job_status import allocs_table, find_job
-from agent.cli.session import World, even_prefix, job_path, one_of, told, uses_api
+from agent.cli.session import World, even_prefix, exit_on_error, job_path, one_of, uses_api
 from agent.cli.tables import columns
 from telemetry.apis.nomad_api import ApiFailure, NomadApi
 from telemetry.cli.dashes import DashedCommand
@@ -48,7 +48,7 @@ def logs(
     path = f"/v1/client/fs/logs/{alloc['ID']}"
     if not follow:
         for name in streams:
-            with told("Error reading logs"):
+            with exit_on_error("Error reading logs"):
                 data = b"".join(_data(api.follow(path, {**params, "type": name})))
             if lines is not None and count is None:
                 data = b"".join(data.splitlines(keepends=True)[-lines:] if lines else [])
@@ -89,7 +89,7 @@ def fs(api: NomadApi, world: World, *, wanted: str, path: str, stat_only: bool) 
     """List a directory of an allocation, or show a file."""
     alloc = find_alloc(api, world, wanted)
     params = {"path": path}
-    with told("Error reading files"):
+    with exit_on_error("Error reading files"):
         found = api.get(f"/v1/client/fs/stat/{alloc['ID']}", params).value
         if found["IsDir"] and not stat_only:
             found = api.get(f"/v1/client/fs/ls/{alloc['ID']}", params).value
@@ -106,7 +106,7 @@ def fs(api: NomadApi, world: World, *, wanted: str, path: str, stat_only: bool) 
 
 def find_alloc(api: NomadApi, world: World, wanted: str) -> Mapping[str, Any]:
     """Return the one allocation whose id is *wanted* or begins with it; ends when it is none or several."""
-    with told("Error querying allocation"):
+    with exit_on_error("Error querying allocation"):
         stubs = api.get("/v1/allocations", {"prefix": even_prefix(wanted)}).value
     return one_of(stubs, wanted, "allocation", lambda: allocs_table(stubs, world.now()))
 
@@ -114,7 +114,7 @@ def find_alloc(api: NomadApi, world: World, wanted: str) -> Mapping[str, Any]:
 def alloc_of_job(api: NomadApi, wanted: str) -> Mapping[str, Any]:
     """Return the newest allocation of a job, one that runs if any does."""
     job = find_job(api, wanted)
-    with told("Error querying allocations"):
+    with exit_on_error("Error querying allocations"):
         allocs = api.get(f"{job_path(job['ID'])}/allocations", {"namespace": job["Namespace"]}).value
     if not allocs:
         fail(f'No allocations for job "{printable(job["ID"])}" found')

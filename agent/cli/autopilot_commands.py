@@ -5,7 +5,7 @@ from typing import Any
 import click
 
 from agent.cli.formats import boolean
-from agent.cli.session import World, show_json, told, uses_api
+from agent.cli.session import World, exit_on_error, show_json, uses_api
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedCommand
 from telemetry.shared.terminal import fail, say
@@ -30,7 +30,7 @@ _SETTINGS = (
 @uses_api
 def get_config(api: NomadApi, _world: World, *, as_json: bool) -> None:
     """Show the settings of autopilot."""
-    with told("Error querying Autopilot configuration"):
+    with exit_on_error("Error querying Autopilot configuration"):
         found = api.get(_PATH).value
     if as_json:
         show_json(found)
@@ -60,9 +60,9 @@ def set_config(api: NomadApi, _world: World, **options: Any) -> None:
     }
     if not wanted:
         fail("Error setting Autopilot configuration: name a setting to change; set-config -h lists them")
-    with told("Error querying Autopilot configuration"):
+    with exit_on_error("Error querying Autopilot configuration"):
         found = api.get(_PATH).value
-    with told("Error setting Autopilot configuration"):
+    with exit_on_error("Error setting Autopilot configuration"):
         updated = api.put(_PATH, {**found, **wanted}, {"cas": found["ModifyIndex"]}).value
     if not updated:
         fail("Configuration could not be atomically updated, please try again")

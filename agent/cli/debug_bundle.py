@@ -14,7 +14,7 @@ from typing import Any, BinaryIO
 import click
 
 from agent.cli.formats import NANOSECONDS, wall_time
-from agent.cli.session import World, told, uses_api
+from agent.cli.session import World, exit_on_error, uses_api
 from agent.config.units import parse_duration
 from agent.shared.redaction import HIDDEN, without_credentials
 from telemetry.apis.nomad_api import ApiFailure, NomadApi
@@ -60,7 +60,7 @@ def debug(api: NomadApi, world: World, *, duration: float, interval: float, log_
     """Record state, metrics and log in an archive, without secrets. Ctrl-C ends it early."""
     if interval <= 0 or duration < 0:
         fail("-interval must be above 0, and -duration at least 0")
-    with told("Error querying the agent"):
+    with exit_on_error("Error querying the agent"):
         api.get("/v1/agent/self")
     name = f"outrider-debug-{wall_time(int(world.now() * NANOSECONDS)).replace(':', '')}"
     file, log = Path(output, f"{name}.tar.gz"), list[bytes]()

@@ -8,7 +8,7 @@ import click
 from agent.cli.formats import short
 from agent.cli.job_status import Json, deployed_table, find_job
 from agent.cli.monitor import Monitor
-from agent.cli.session import AS_JSON, DETACH, World, even_prefix, job_path, one_of, show, told, uses_api
+from agent.cli.session import AS_JSON, DETACH, World, even_prefix, exit_on_error, job_path, one_of, show, uses_api
 from agent.cli.tables import columns, key_values
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedCommand, DashedGroup
@@ -29,7 +29,7 @@ def deployment() -> None:
 @uses_api
 def list_all(api: NomadApi, _world: World, *, as_json: bool) -> None:
     """List all deployments, newest first."""
-    with told("Error retrieving deployments"):
+    with exit_on_error("Error retrieving deployments"):
         show(api.get("/v1/deployments", {"reverse": "true"}).value, _table, as_json=as_json)
 
 
@@ -114,7 +114,7 @@ def _promote(api: NomadApi, world: World, found: Json, groups: tuple[str, ...], 
 
 
 def _change(api: NomadApi, found: Json, operation: str, body: dict[str, Any]) -> Any:
-    with told(f"Cannot {operation} the deployment"):
+    with exit_on_error(f"Cannot {operation} the deployment"):
         return api.put(
             f"/v1/deployment/{operation}/{found['ID']}",
             {"DeploymentID": found["ID"], **body},
@@ -124,13 +124,13 @@ def _change(api: NomadApi, found: Json, operation: str, body: dict[str, Any]) ->
 
 def _of_job(api: NomadApi, job_id: str) -> list[Json]:
     job = find_job(api, job_id)
-    with told("Error retrieving deployments"):
+    with exit_on_error("Error retrieving deployments"):
         found = api.get(f"{job_path(job['ID'])}/deployments", {"namespace": job["Namespace"]}).value
     return sorted(found, key=lambda each: -each["CreateIndex"])
 
 
 def _find(api: NomadApi, wanted: str) -> Json:
-    with told("Error retrieving deployment"):
+    with exit_on_error("Error retrieving deployment"):
         found = api.get("/v1/deployments", {"prefix": even_prefix(wanted)}).value
     return one_of(found, wanted, "deployment", lambda: _table(found))
 

@@ -7,7 +7,7 @@ import click
 
 from agent.cli.formats import ago, boolean, short
 from agent.cli.placements import placement_reasons
-from agent.cli.session import World, even_prefix, one_of, show_json, told, uses_api
+from agent.cli.session import World, even_prefix, exit_on_error, one_of, show_json, uses_api
 from agent.cli.tables import columns, key_values
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedGroup
@@ -26,7 +26,7 @@ def evaluation() -> None:
 def eval_list(api: NomadApi, _world: World, *, as_json: bool, expression: str | None) -> None:
     """List all evaluations, newest first."""
     params = {"reverse": "true", **({"filter": expression} if expression else {})}
-    with told("Error querying evaluations"):
+    with exit_on_error("Error querying evaluations"):
         found = api.get("/v1/evaluations", params).value
     if as_json:
         show_json(found)
@@ -40,10 +40,10 @@ def eval_list(api: NomadApi, _world: World, *, as_json: bool, expression: str | 
 @uses_api
 def eval_status(api: NomadApi, world: World, *, eval_id: str, as_json: bool) -> None:
     """Show an evaluation. The beginning of its id is enough."""
-    with told("Error querying evaluation"):
+    with exit_on_error("Error querying evaluation"):
         stubs = api.get("/v1/evaluations", {"prefix": even_prefix(eval_id)}).value
     stub = one_of(stubs, eval_id, "evaluation", lambda: _table(stubs))
-    with told("Error querying evaluation"):
+    with exit_on_error("Error querying evaluation"):
         found = api.get(f"/v1/evaluation/{stub['ID']}").value
     if as_json:
         show_json(found)

@@ -5,7 +5,7 @@ import os
 
 import click
 
-from agent.cli.session import World, told, uses_api
+from agent.cli.session import World, exit_on_error, uses_api
 from agent.cli.tables import columns
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedGroup
@@ -35,7 +35,7 @@ def generate() -> None:
 def list_keys(api: NomadApi, _world: World) -> None:
     """List the keys, how many servers have each, and which one encrypts."""
     say("Gathering installed encryption keys...")
-    with told("error"):
+    with exit_on_error("error"):
         found = api.get("/v1/agent/keyring/list").value
     primary = found.get("PrimaryKeys") or {}
     rows = [
@@ -71,5 +71,5 @@ def remove(api: NomadApi, _world: World, *, key: str) -> None:
 
 def _change(api: NomadApi, operation: str, key: str, doing: str) -> None:
     say(doing)
-    with told("error"):
+    with exit_on_error("error"):
         api.put(f"/v1/agent/keyring/{operation}", {"Key": key})

@@ -8,7 +8,7 @@ from agent.cli.formats import boolean, wall_time
 from agent.cli.job_plan import diff_lines
 from agent.cli.job_status import find_job
 from agent.cli.monitor import Monitor
-from agent.cli.session import World, job_path, show_json, told, uses_api
+from agent.cli.session import World, exit_on_error, job_path, show_json, uses_api
 from agent.cli.tables import key_values
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedCommand
@@ -24,7 +24,7 @@ from telemetry.shared.terminal import fail, printable, say_lines
 def history(api: NomadApi, _world: World, *, job_id: str, with_diff: bool, wanted: int | None, as_json: bool) -> None:
     """List the versions of a job, newest first."""
     found = find_job(api, job_id)
-    with told("Error retrieving job versions"):
+    with exit_on_error("Error retrieving job versions"):
         params = {"namespace": found["Namespace"], "diffs": "true"}
         answer = api.get(f"{job_path(found['ID'])}/versions", params).value
     versions = answer["Versions"]
@@ -73,7 +73,7 @@ def scale(api: NomadApi, world: World, *, job_id: str, wanted: tuple[str, ...], 
     if len(named) > 1 or not text.isdecimal():
         fail(f"Error scaling job: found {' '.join(wanted)!r}, expected [GROUP] COUNT, the count a whole number")
     found = find_job(api, job_id)
-    with told("Error scaling job"):
+    with exit_on_error("Error scaling job"):
         path, params = job_path(found["ID"]), {"namespace": found["Namespace"]}
         groups = [group["Name"] for group in api.get(path, params).value["TaskGroups"]]
     if not named and len(groups) != 1:
@@ -97,6 +97,6 @@ def _ask(
     api: NomadApi, world: World, found: Any, operation: str, body: dict[str, Any], doing: str, *, detach: bool
 ) -> None:
     """Put *body* to the job *found*, and follow the evaluation that comes of it."""
-    with told(doing):
+    with exit_on_error(doing):
         answer = api.put(f"{job_path(found['ID'])}/{operation}", body, {"namespace": found["Namespace"]}).value
     Monitor(api, world, found["Namespace"]).finish(answer["EvalID"], detach=detach)

@@ -7,7 +7,7 @@ import click
 
 from agent.cli.job_status import find_job
 from agent.cli.monitor import Monitor
-from agent.cli.session import DETACH, World, job_path, pairs, told, uses_api
+from agent.cli.session import DETACH, World, exit_on_error, job_path, pairs, uses_api
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedCommand, DashedGroup
 from telemetry.shared.terminal import say
@@ -35,7 +35,7 @@ def dispatch(
     """Start a parameterized job, with the file PAYLOAD (- reads standard input)."""
     job = find_job(api, job_id)
     body = {"Meta": pairs(meta), "Payload": base64.b64encode(payload.read(1 << 20) if payload else b"").decode()}
-    with told("Failed to dispatch job"):
+    with exit_on_error("Failed to dispatch job"):
         answer = api.put(
             f"{job_path(job['ID'])}/dispatch", body, {"namespace": job["Namespace"], "idempotency_token": once}
         ).value
@@ -56,6 +56,6 @@ def periodic() -> None:
 def force(api: NomadApi, world: World, *, job_id: str, detach: bool) -> None:
     """Start a periodic job now."""
     job = find_job(api, job_id)
-    with told("Error forcing periodic job"):
+    with exit_on_error("Error forcing periodic job"):
         answer = api.put(f"{job_path(job['ID'])}/periodic/force", {}, {"namespace": job["Namespace"]}).value
     Monitor(api, world, job["Namespace"]).finish(answer["EvalID"], detach=detach)

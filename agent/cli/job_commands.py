@@ -13,7 +13,7 @@ from agent.cli.job_file import JOB_BYTES_MAX, names_job_file, read_submission
 from agent.cli.job_plan import plan
 from agent.cli.job_status import find_job, status
 from agent.cli.monitor import Monitor
-from agent.cli.session import World, job_path, show_json, told, uses_api
+from agent.cli.session import World, exit_on_error, job_path, show_json, uses_api
 from agent.model.base import nomad_name
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
 from telemetry.cli.dashes import DashedGroup
@@ -55,7 +55,7 @@ def run(api: NomadApi, world: World, *, file: str, detach: bool, check_index: in
     if check_index is not None:
         body |= {"EnforceIndex": True, "JobModifyIndex": check_index}
     namespace = str(spec.get("Namespace") or api.settings.namespace or "default")
-    with told("Error submitting job"):
+    with exit_on_error("Error submitting job"):
         answer = api.put("/v1/jobs", body, {"namespace": namespace}).value
     if answer.get("Warnings"):
         say_lines(f"Job Warnings:\n{answer['Warnings']}\n")
@@ -82,7 +82,7 @@ def stop(api: NomadApi, world: World, *, job_id: str, purge: bool, detach: bool,
     if found["ID"] != job_id and not yes:
         click.confirm(f'Are you sure you want to stop job "{printable(found["ID"])}"?', abort=True)
     params = {"namespace": found["Namespace"], **({"purge": "true"} if purge else {})}
-    with told("Error deregistering job"):
+    with exit_on_error("Error deregistering job"):
         answer = api.delete(job_path(found["ID"]), params).value
     if not answer["EvalID"]:
         return
@@ -107,7 +107,7 @@ def inspect(
         fail("Use either -json, or -hcl with an optional -with-vars")
     found = find_job(api, job_id)
     path, params = job_path(found["ID"]), {"namespace": found["Namespace"]}
-    with told("Error inspecting job"):
+    with exit_on_error("Error inspecting job"):
         if version is None:
             value = api.get(path, params).value
         else:

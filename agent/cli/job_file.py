@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from agent.cli.session import World, told, uses_api
+from agent.cli.session import World, exit_on_error, uses_api
 from agent.errors import ConfigError
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedCommand
@@ -41,7 +41,7 @@ def names_job_file(command: Callable[..., None]) -> Callable[..., None]:
 def validate(api: NomadApi, _world: World, *, file: str, **reading: Any) -> None:
     """Check the job in FILE. Nothing is changed."""
     spec = read_job(file, **reading)
-    with told("Error validating job"):
+    with exit_on_error("Error validating job"):
         answer = api.put("/v1/validate/job", {"Job": spec}).value
     problems = answer.get("ValidationErrors") or ([answer["Error"]] if answer.get("Error") else [])
     if problems:

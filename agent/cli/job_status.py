@@ -7,7 +7,7 @@ import click
 
 from agent.cli.formats import NANOSECONDS, ago, boolean, job_status, job_type, short, stamp, unix_seconds, wall_time
 from agent.cli.placements import placement_reasons
-from agent.cli.session import World, job_path, show_json, told, uses_api
+from agent.cli.session import World, exit_on_error, job_path, show_json, uses_api
 from agent.cli.tables import NONE, columns, key_values
 from telemetry.apis.nomad_api import ApiError, NomadApi
 from telemetry.cli.dashes import DashedCommand
@@ -26,7 +26,7 @@ SUMMARY_COLUMNS = ("Queued", "Starting", "Running", "Failed", "Complete", "Lost"
 def status(api: NomadApi, world: World, *, job_id: str | None, as_json: bool, brief: bool) -> None:
     """List all jobs, or show one. The beginning of its id is enough."""
     if job_id is None:
-        with told("Error querying jobs"):
+        with exit_on_error("Error querying jobs"):
             jobs = api.get("/v1/jobs").value
         if as_json:
             show_json(jobs)
@@ -34,19 +34,19 @@ def status(api: NomadApi, world: World, *, job_id: str | None, as_json: bool, br
         say_lines(jobs_table(jobs) if jobs else "No running jobs")
         return
     found = find_job(api, job_id)
-    with told("Error querying job"):
+    with exit_on_error("Error querying job"):
         params = {"namespace": found["Namespace"]}
         job = api.get(job_path(found["ID"]), params).value
     if as_json:
         show_json(job)
         return
-    with told("Error querying job"):
+    with exit_on_error("Error querying job"):
         _show_job(api, world, job, brief=brief)
 
 
 def find_job(api: NomadApi, wanted: str) -> Json:
     """Return the one job whose id is *wanted* or begins with it; ends with exit code 1 when it is none or several."""
-    with told("Error querying job prefix"):
+    with exit_on_error("Error querying job prefix"):
         jobs = api.get("/v1/jobs", {"prefix": wanted}).value
     exact = [job for job in jobs if job["ID"] == wanted]
     if len(exact) == 1 or len(jobs) == 1:

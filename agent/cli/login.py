@@ -11,7 +11,7 @@ from urllib.parse import parse_qsl, urlsplit
 import click
 
 from agent.cli.acl_records import TOKEN
-from agent.cli.session import AS_JSON, World, show, text_of, told, uses_api
+from agent.cli.session import AS_JSON, World, exit_on_error, show, text_of, uses_api
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedCommand
 from telemetry.shared.terminal import fail, say
@@ -35,7 +35,7 @@ def login(
     api: NomadApi, _world: World, *, method: str | None, login_token: str | None, oidc_callback_addr: str, as_json: bool
 ) -> None:
     """Get a token by logging in."""
-    with told("Error performing login"):
+    with exit_on_error("Error performing login"):
         methods = api.get("/v1/acl/auth-methods").value
         chosen = next((each for each in methods if (each["Name"] == method if method else each["Default"])), None)
         if chosen is None:

@@ -8,7 +8,7 @@ from typing import Any
 
 from agent.cli.formats import NANOSECONDS, short, wall_time
 from agent.cli.placements import placement_reasons
-from agent.cli.session import World, job_path, told
+from agent.cli.session import World, exit_on_error, job_path
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.shared.terminal import say
 
@@ -35,7 +35,7 @@ class Monitor:
         self._head(f'Monitoring evaluation "{short(eval_id)}"')
         status = ""
         while True:
-            with told("Error reading evaluation"):
+            with exit_on_error("Error reading evaluation"):
                 found = self._api.get(f"/v1/evaluation/{eval_id}", self._params).value
             status = self._report(found, status)
             if status in _TERMINAL:
@@ -52,19 +52,19 @@ class Monitor:
     def follow_deployment(self, deployment_id: str) -> int:
         """Say how a deployment progresses until it ends or needs an operator; returns the exit code."""
         self._head(f'Monitoring deployment "{short(deployment_id)}"')
-        said = ""
+        progress = ""
         while True:
-            with told("Error reading deployment"):
+            with exit_on_error("Error reading deployment"):
                 found = self._api.get(f"/v1/deployment/{deployment_id}", self._params).value
             groups = sorted(found["TaskGroups"].items())
             counts = ", ".join(
                 f"{name} {each['HealthyAllocs']}/{each['DesiredTotal']} healthy" for name, each in groups
             )
-            if said != (said := f"{found['StatusDescription']}: {counts}"):
-                self._line(said)
+            if progress != (progress := f"{found['StatusDescription']}: {counts}"):
+                self._line(progress)
             if found["Status"] in {"successful", "failed", "cancelled", "paused"}:
                 return int(found["Status"] in {"failed", "cancelled"})
-            if "manual promotion" in said and all(
+            if "manual promotion" in progress and all(
                 each["HealthyAllocs"] >= each["DesiredCanaries"] for _, each in groups
             ):
                 self._head(f"The canaries are healthy. Go on with: outrider deployment promote {short(deployment_id)}")
@@ -85,7 +85,7 @@ class Monitor:
 
     def _allocations(self, found: Mapping[str, Any]) -> None:
         """Say which allocations of the evaluation are new or have changed."""
-        with told("Error reading allocations"):
+        with exit_on_error("Error reading allocations"):
             allocs = self._api.get(f"{job_path(found['JobID'])}/allocations", self._params).value
         for alloc in allocs:
             before = self._seen.get(alloc["ID"])

@@ -8,7 +8,7 @@ import click
 
 from agent.cli import node_choice
 from agent.cli.formats import short
-from agent.cli.session import AS_JSON, World, show, text_of, told, uses_api
+from agent.cli.session import AS_JSON, World, exit_on_error, show, text_of, uses_api
 from agent.cli.tables import columns, key_values
 from agent.config.reader import convert, plain
 from agent.config.schema_keys import Kind
@@ -70,7 +70,7 @@ def _group(name: str, noun: str, path: str, info: str) -> click.Group:
     @AS_JSON
     @uses_api
     def list_all(api: NomadApi, _world: World, *, as_json: bool) -> None:
-        with told(f"Error retrieving {noun}s"):
+        with exit_on_error(f"Error retrieving {noun}s"):
             found = api.get(f"{path}s").value
         rows = [(each["Name"], each["Description"]) for each in found]
         show(found, lambda _: columns([("Name", "Description"), *rows]), as_json=as_json)
@@ -80,7 +80,7 @@ def _group(name: str, noun: str, path: str, info: str) -> click.Group:
     @AS_JSON
     @uses_api
     def status(api: NomadApi, _world: World, *, name: str, as_json: bool) -> None:
-        with told(f"Error retrieving {noun}"):
+        with exit_on_error(f"Error retrieving {noun}"):
             show(api.get(f"{path}/{quote(name, safe='')}").value, _described, as_json=as_json)
 
     @group.command(
@@ -91,7 +91,7 @@ def _group(name: str, noun: str, path: str, info: str) -> click.Group:
     @click.option("--json", is_flag=True, expose_value=False, hidden=True)
     @uses_api
     def apply(api: NomadApi, _world: World, *, name: str, description: str | None) -> None:
-        with told(f"Error applying {noun}"):
+        with exit_on_error(f"Error applying {noun}"):
             if name == "-" or set(name) & set("./"):
                 known = _specified(name)
             else:
@@ -106,7 +106,7 @@ def _group(name: str, noun: str, path: str, info: str) -> click.Group:
     @click.argument("name")
     @uses_api
     def delete(api: NomadApi, _world: World, *, name: str) -> None:
-        with told(f"Error deleting {noun}"):
+        with exit_on_error(f"Error deleting {noun}"):
             api.delete(f"{path}/{quote(name, safe='')}")
         say(f'Successfully deleted {noun} "{name}"!')
 
@@ -123,7 +123,7 @@ pool = _group("pool", "node pool", "/v1/node/pool", "info")
 @uses_api
 def pool_nodes(api: NomadApi, _world: World, *, name: str, as_json: bool) -> None:
     """List the clients of the node pool NAME."""
-    with told("Error querying nodes"):
+    with exit_on_error("Error querying nodes"):
         found = api.get(f"/v1/node/pool/{quote(name, safe='')}/nodes").value
     show(found, lambda _: node_choice.table(found, verbose=False) if found else "No nodes", as_json=as_json)
 
@@ -134,7 +134,7 @@ def pool_nodes(api: NomadApi, _world: World, *, name: str, as_json: bool) -> Non
 @uses_api
 def pool_jobs(api: NomadApi, _world: World, *, name: str, as_json: bool) -> None:
     """List the jobs of the node pool NAME."""
-    with told("Error querying jobs"):
+    with exit_on_error("Error querying jobs"):
         found = api.get(f"/v1/node/pool/{quote(name, safe='')}/jobs").value
     head = ("ID", "Namespace", "Type", "Priority", "Status")
     rows = [[each[key] for key in head] for each in found]
@@ -151,7 +151,7 @@ def service() -> None:
 @uses_api
 def list_services(api: NomadApi, _world: World, *, as_json: bool) -> None:
     """List the services."""
-    with told("Error listing service registrations"):
+    with exit_on_error("Error listing service registrations"):
         found = api.get("/v1/services").value
     rows = [(each["ServiceName"], f"[{','.join(each['Tags'])}]") for space in found for each in space["Services"]]
     show(
@@ -167,7 +167,7 @@ def list_services(api: NomadApi, _world: World, *, as_json: bool) -> None:
 @uses_api
 def info(api: NomadApi, _world: World, *, name: str, as_json: bool) -> None:
     """Show where a service runs."""
-    with told("Error listing service registrations"):
+    with exit_on_error("Error listing service registrations"):
         found = api.get(f"/v1/service/{quote(name, safe='')}").value
     rows = [
         (

@@ -4,7 +4,7 @@ from collections.abc import Mapping, Sequence
 from typing import Any
 
 from agent.cli.formats import boolean, short
-from agent.cli.session import even_prefix, one_of, told
+from agent.cli.session import even_prefix, exit_on_error, one_of
 from agent.cli.tables import columns
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.shared.terminal import fail
@@ -42,7 +42,7 @@ def table(nodes: Sequence[Mapping[str, Any]], *, verbose: bool) -> str:
 
 def own_id(api: NomadApi) -> str:
     """Return the id of the client that is asked; ends when it is none."""
-    with told("Error querying agent info"):
+    with exit_on_error("Error querying agent info"):
         stats = api.get("/v1/agent/self").value["stats"]
     if "client" not in stats:
         fail("Nomad not running in client mode")

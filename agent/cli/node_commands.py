@@ -11,7 +11,7 @@ from agent.cli.job_status import allocs_table
 from agent.cli.name_commands import pool
 from agent.cli.node_choice import chosen, found, own_id, table
 from agent.cli.node_drain import drain_text, node_drain
-from agent.cli.session import World, even_prefix, one_of, show_json, told, uses_api
+from agent.cli.session import World, even_prefix, exit_on_error, one_of, show_json, uses_api
 from agent.cli.tables import columns, key_values
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedGroup
@@ -34,7 +34,7 @@ node.add_command(pool)
 @uses_api
 def purge(api: NomadApi, _world: World, *, node_id: str) -> None:
     """Remove a client that is gone for good. One that still runs registers again."""
-    with told("Error purging node"):
+    with exit_on_error("Error purging node"):
         whole_id = node_choice.found(api, node_id)["ID"]
         api.put(f"/v1/node/{whole_id}/purge", None)
     say(f'Node "{whole_id}" purged')
@@ -62,7 +62,7 @@ def node_status(
     """List all clients, or show one. The beginning of its id is enough."""
     node_id = own_id(api) if itself else node_id
     params = {"prefix": even_prefix(node_id or ""), "filter": expression or ""}
-    with told("Error querying node status"):
+    with exit_on_error("Error querying node status"):
         nodes = api.get("/v1/nodes", {name: value for name, value in params.items() if value}).value
     if node_id is None:
         if as_json:
@@ -71,18 +71,18 @@ def node_status(
             say_lines(table(nodes, verbose=verbose))
         return
     stub = one_of(nodes, node_id, "node", lambda: table(nodes, verbose=verbose))
-    with told("Error querying node"):
+    with exit_on_error("Error querying node"):
         details = api.get(f"/v1/node/{stub['ID']}").value
     if as_json:
         show_json(details)
         return
-    with told("Error querying node allocations"):
+    with exit_on_error("Error querying node allocations"):
         allocs = api.get(f"/v1/node/{stub['ID']}/allocations").value
     say_lines(key_values(_basics(details)))
     say_lines(_events(details["Events"] or ()))
     say_lines(_allocated(details, allocs))
     if stats:
-        with told("Error fetching node stats"):
+        with exit_on_error("Error fetching node stats"):
             say_lines(_stats(api.get("/v1/client/stats", {"node_id": stub["ID"]}).value))
     say_lines("\nAllocations\n" + (allocs_table(allocs, world.now()) if allocs else "No allocations placed"))
 
@@ -100,7 +100,7 @@ def node_eligibility(
     if enable == disable:
         fail(f"Either the '-enable' or '-disable' flag must be set\n{_HELP}")
     wanted = chosen(api, node_id, itself=itself, help_line=_HELP)
-    with told("Error updating scheduling eligibility"):
+    with exit_on_error("Error updating scheduling eligibility"):
         meant = found(api, wanted)
         body = {"Eligibility": "eligible" if enable else "ineligible"}
         api.put(f"/v1/node/{meant['ID']}/eligibility", body)

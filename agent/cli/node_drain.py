@@ -10,7 +10,7 @@ import click
 
 from agent.cli.formats import NANOSECONDS, stamp, unix_seconds, wall_time
 from agent.cli.node_choice import chosen, found
-from agent.cli.session import World, told, uses_api
+from agent.cli.session import World, exit_on_error, uses_api
 from agent.config.units import parse_duration_nanoseconds
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedCommand
@@ -65,12 +65,12 @@ def node_drain(
         fail(f"-disable can't be combined with flags configuring drain strategy\n{_HELP}")
     deadline_ns = _deadline_ns(deadline, force=force, no_deadline=no_deadline)
     wanted = chosen(api, node_id, itself=itself, help_line=_HELP)
-    with told("Error toggling drain mode"):
+    with exit_on_error("Error toggling drain mode"):
         node = found(api, wanted)
     if wanted != node["ID"] and not yes:
         _confirm("enable" if enable else "disable", node["ID"])
     spec = {"Deadline": deadline_ns, "IgnoreSystemJobs": ignore_system} if enable else None
-    with told("Error updating drain specification"):
+    with exit_on_error("Error updating drain specification"):
         api.put(f"/v1/node/{node['ID']}/drain", {"DrainSpec": spec, "MarkEligible": not keep_ineligible, "Meta": {}})
     if disable or detach:
         say(f'Node "{node["ID"]}" drain strategy {"set" if enable else "unset"}')
@@ -140,55 +140,55 @@ class _Follow:
 
     def run(self) -> None:
         """Say what happens until there is nothing more to say."""
-        self._say("Ctrl-C to stop monitoring: will not cancel the node drain")
-        self._say(f'Node "{self._node_id}" drain strategy set')
+        self._print("Ctrl-C to stop monitoring: will not cancel the node drain")
+        self._print(f'Node "{self._node_id}" drain strategy set')
         is_over = is_empty = False
         while not (is_over and is_empty):
             if not is_over:
-                is_over = self._look_at_node()
+                is_over = self._report_node()
             if not is_empty:
-                is_empty = self._look_at_allocs()
+                is_empty = self._report_allocs()
             if not (is_over and is_empty):
                 self._world.pause(POLL_SECONDS)
 
-    def _look_at_node(self) -> bool:
+    def _report_node(self) -> bool:
         """Say what is new about the client; returns whether its drain is over."""
-        with told("Error monitoring node"):
+        with exit_on_error("Error monitoring node"):
             node = self._api.get(f"/v1/node/{self._node_id}").value
         strategy = node["DrainStrategy"]
         if strategy is None:
-            self._say(f"Drain complete for node {self._node_id}")
+            self._print(f"Drain complete for node {self._node_id}")
             return True
         is_down = node["Status"] == "down"
         if is_down and not self._was_down:
-            self._say(f'Node "{self._node_id}" down')
+            self._print(f'Node "{self._node_id}" down')
         if self._strategy is not None and strategy != self._strategy:
-            self._say(f'Node "{self._node_id}" drain updated: {drain_text(node)}')
+            self._print(f'Node "{self._node_id}" drain updated: {drain_text(node)}')
         self._strategy, self._was_down = strategy, is_down
         return False
 
-    def _look_at_allocs(self) -> bool:
+    def _report_allocs(self) -> bool:
         """Say what is new about the client's allocations; returns whether none goes on that has to stop."""
-        with told("Error monitoring allocations"):
+        with exit_on_error("Error monitoring allocations"):
             allocs: Sequence[Mapping[str, Any]] = self._api.get(f"/v1/node/{self._node_id}/allocations").value
         going = 0
         for alloc in allocs:
             before = self._seen.get(alloc["ID"])
-            news = _news(before, alloc) if before is not None else ""
+            news = _describe_change(before, alloc) if before is not None else ""
             if news:
-                self._say(f'Alloc "{alloc["ID"]}" {news}')
+                self._print(f'Alloc "{alloc["ID"]}" {news}')
             self._seen[alloc["ID"]] = alloc
             ignored = self._ignore_system and (alloc.get("Job") or {}).get("Type") == "system"
             going += not ignored and alloc["ClientStatus"] in _GOING
         if not going:
-            self._say(f'All allocations on node "{self._node_id}" have stopped')
+            self._print(f'All allocations on node "{self._node_id}" have stopped')
         return not going
 
-    def _say(self, text: str) -> None:
+    def _print(self, text: str) -> None:
         say(f"{wall_time(int(self._world.now()) * NANOSECONDS)}: {text}")
 
 
-def _news(before: Mapping[str, Any], now: Mapping[str, Any]) -> str:
+def _describe_change(before: Mapping[str, Any], now: Mapping[str, Any]) -> str:
     """Return what is new about an allocation, "" for nothing."""
     if before["ClientStatus"] != now["ClientStatus"]:
         return f"status {before['ClientStatus']} -> {now['ClientStatus']}"

@@ -12,7 +12,7 @@ from agent.cli.formats import boolean, stamp
 from agent.cli.gossip_commands import gossip
 from agent.cli.root_keyring_commands import root
 from agent.cli.scheduler_commands import scheduler
-from agent.cli.session import World, show_json, told, uses_api
+from agent.cli.session import World, exit_on_error, show_json, uses_api
 from agent.cli.snapshot_commands import snapshot
 from agent.cli.tables import columns
 from telemetry.apis.nomad_api import NomadApi
@@ -40,7 +40,7 @@ def raft() -> None:
 @uses_api
 def list_peers(api: NomadApi, _world: World, *, stale: bool, as_json: bool) -> None:
     """List the servers in the Raft configuration."""
-    with told("Failed to retrieve raft configuration"):
+    with exit_on_error("Failed to retrieve raft configuration"):
         found = api.get("/v1/operator/raft/configuration", stale=stale).value
     if as_json:
         show_json(found)
@@ -66,7 +66,7 @@ def remove_peer(api: NomadApi, _world: World, *, peer_id: str, peer_address: str
     """
     if bool(peer_id) == bool(peer_address):
         fail("Error removing peer: name it either with -peer-id or with -peer-address")
-    with told("Error removing peer"):
+    with exit_on_error("Error removing peer"):
         api.delete("/v1/operator/raft/peer", {"id": peer_id} if peer_id else {"address": peer_address})
     say(f'Removed peer with {"id" if peer_id else "address"} "{peer_id or peer_address}"')
 
@@ -85,7 +85,7 @@ def transfer_leadership(api: NomadApi, _world: World, *, peer_id: str, peer_addr
     if peer_id and peer_address:
         fail(f"{doing}: cannot give both an address and id")
     params = {"id": peer_id} if peer_id else {"address": peer_address}
-    with told(doing):
+    with exit_on_error(doing):
         api.put("/v1/operator/raft/transfer-leadership", None, params)
     named = f'id "{peer_id}"' if peer_id else f'address "{peer_address}"'
     say(f"Transferred leadership to peer with {named}")
@@ -105,7 +105,7 @@ autopilot.add_command(set_config)
 @uses_api
 def autopilot_health(api: NomadApi, _world: World, *, as_json: bool) -> None:
     """Show the health of all servers, as the leader sees it."""
-    with told("Error querying Autopilot configuration"):
+    with exit_on_error("Error querying Autopilot configuration"):
         found = api.get("/v1/operator/autopilot/health", accept={429}).value
     if as_json:
         show_json(found)
@@ -138,7 +138,7 @@ def _server(server: dict[str, Any]) -> tuple[object, ...]:
 @uses_api
 def metrics(api: NomadApi, _world: World, *, wanted: str | None, pretty: bool) -> None:
     """Print the metrics of the agent."""
-    with told("Error getting metrics"):
+    with exit_on_error("Error getting metrics"):
         text = api.get_text("/v1/metrics", {"format": wanted} if wanted else None)
     if wanted and sys.stdout.isatty():
         say_lines(text, nl=False)  # unlike JSON, this format leaves control characters in labels as they are

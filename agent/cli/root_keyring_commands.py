@@ -6,7 +6,7 @@ from urllib.parse import quote
 import click
 
 from agent.cli.formats import wall_time
-from agent.cli.session import World, told, uses_api
+from agent.cli.session import World, exit_on_error, uses_api
 from agent.cli.tables import columns
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedGroup
@@ -27,7 +27,7 @@ def keyring() -> None:
 @uses_api
 def list_keys(api: NomadApi, _world: World) -> None:
     """List the keys."""
-    with told("Error listing keys"):
+    with exit_on_error("Error listing keys"):
         _print(api.get("/v1/operator/keyring/keys").value)
 
 
@@ -37,7 +37,7 @@ def list_keys(api: NomadApi, _world: World) -> None:
 @uses_api
 def rotate(api: NomadApi, _world: World, *, full: bool) -> None:
     """Make a new key. The old ones still verify identities and decrypt variables."""
-    with told("Error rotating the key"):
+    with exit_on_error("Error rotating the key"):
         _print([api.put("/v1/operator/keyring/rotate", None, {"full": "true"} if full else {}).value["Key"]])
 
 
@@ -47,7 +47,7 @@ def rotate(api: NomadApi, _world: World, *, full: bool) -> None:
 @uses_api
 def remove(api: NomadApi, _world: World, *, key: str, force: bool) -> None:
     """Remove a key that is not in use."""
-    with told("Error removing the key"):
+    with exit_on_error("Error removing the key"):
         api.delete(f"/v1/operator/keyring/key/{quote(key, safe='')}", {"force": "true"} if force else {})
     say(f"removed encryption key {key}")
 

@@ -5,7 +5,7 @@ from typing import Any
 import click
 
 from agent.cli.formats import boolean
-from agent.cli.session import AS_JSON, World, show, told, uses_api
+from agent.cli.session import AS_JSON, World, exit_on_error, show, uses_api
 from agent.cli.tables import key_values
 from agent.model.base import nomad_name
 from telemetry.apis.nomad_api import NomadApi
@@ -25,7 +25,7 @@ def scheduler() -> None:
 @uses_api
 def get_config(api: NomadApi, _world: World, *, as_json: bool) -> None:
     """Show the settings."""
-    with told("Error querying scheduler configuration"):
+    with exit_on_error("Error querying scheduler configuration"):
         found = api.get(_PATH).value
     config = found["SchedulerConfig"]
     rows = [
@@ -60,7 +60,7 @@ def set_config(api: NomadApi, _world: World, *, check_index: int | None, **optio
         if (value := options.pop(f"preempt_{name.lower()}_scheduler")) is not None
     }
     wanted = {nomad_name(name): value for name, value in options.items() if value is not None}
-    with told("Error setting scheduler configuration"):
+    with exit_on_error("Error setting scheduler configuration"):
         found = api.get(_PATH).value["SchedulerConfig"]
         found["PreemptionConfig"] |= preempts
         index = found["ModifyIndex"] if check_index is None else check_index

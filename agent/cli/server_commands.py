@@ -7,7 +7,7 @@ from urllib.parse import quote
 import click
 
 from agent.cli.formats import boolean
-from agent.cli.session import World, show_json, told, uses_api
+from agent.cli.session import World, exit_on_error, show_json, uses_api
 from agent.cli.tables import columns
 from telemetry.apis.nomad_api import ApiFailure, NomadApi
 from telemetry.cli.dashes import DashedGroup
@@ -26,7 +26,7 @@ def server() -> None:
 @uses_api
 def members(api: NomadApi, _world: World, *, detailed: bool, as_json: bool) -> None:
     """List the servers. The exit code is 1 if a region has no leader."""
-    with told("Error querying servers"):
+    with exit_on_error("Error querying servers"):
         found = api.get("/v1/agent/members").value["Members"] or []
     if as_json:
         show_json(found)
@@ -47,7 +47,7 @@ def join(api: NomadApi, _world: World, *, addresses: tuple[str, ...]) -> None:
     """Join other servers. ADDR is the host or host:port of their gossip (port 4648)."""
     # A list of equal names in a query is more than the parameters of a request can say.
     query = "&".join(f"address={quote(address, safe='')}" for address in addresses)
-    with told("Error joining"):
+    with exit_on_error("Error joining"):
         found = api.put(f"/v1/agent/join?{query}", None).value
     if found["error"]:
         fail(f"Error joining: {found['error']}")
@@ -60,7 +60,7 @@ def join(api: NomadApi, _world: World, *, addresses: tuple[str, ...]) -> None:
 @uses_api
 def force_leave(api: NomadApi, _world: World, *, name: str, prune: bool) -> None:
     """Mark a failed server as left. NAME is as in `server members`, such as server-1.global."""
-    with told(f"Error force-leaving server {name}"):
+    with exit_on_error(f"Error force-leaving server {name}"):
         api.put("/v1/agent/force-leave", None, {"node": name, **({"prune": "true"} if prune else {})})
 
 

@@ -66,7 +66,7 @@ def uses_api(command: Callable[..., None]) -> Callable[..., None]:
 
 
 @contextmanager
-def told(doing: str) -> Iterator[None]:
+def exit_on_error(doing: str) -> Iterator[None]:
     """Turn a failure of the API inside into "*doing*: reason" and exit code 1."""
     try:
         yield

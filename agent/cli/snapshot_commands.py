@@ -7,7 +7,7 @@ from pathlib import Path
 
 import click
 
-from agent.cli.session import World, told, uses_api
+from agent.cli.session import World, exit_on_error, uses_api
 from agent.cli.tables import columns
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedGroup
@@ -31,7 +31,7 @@ def save(api: NomadApi, world: World, *, stale: bool, file: Path | None) -> None
         fail(f'Destination file already exists: "{path}"')
     download = functools.partial(api.download, "/v1/operator/snapshot", stale=stale)
     try:
-        with told("Failed to get snapshot file"):
+        with exit_on_error("Failed to get snapshot file"):
             # Readable for its owner alone: it has the secrets of all nodes.
             write_files([File(path, download, Way.CREATE, 0o600)])
     except NotWritten as error:
@@ -49,7 +49,7 @@ def restore(api: NomadApi, _world: World, *, file: Path) -> None:
     lacks.
     """
     try:
-        with file.open("rb") as content, told("Failed to restore snapshot"):
+        with file.open("rb") as content, exit_on_error("Failed to restore snapshot"):
             api.upload("/v1/operator/snapshot", content)
     except OSError as error:
         fail(f"Error opening snapshot file: {error}")

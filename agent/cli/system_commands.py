@@ -2,7 +2,7 @@
 
 import click
 
-from agent.cli.session import World, told, uses_api
+from agent.cli.session import World, exit_on_error, uses_api
 from telemetry.apis.nomad_api import NomadApi
 from telemetry.cli.dashes import DashedGroup
 
@@ -16,5 +16,5 @@ def system() -> None:
 @uses_api
 def gc(api: NomadApi, _world: World) -> None:
     """Remove dead jobs and ended evaluations and allocations now, not after some hours."""
-    with told("Error running system garbage-collection"):
+    with exit_on_error("Error running system garbage-collection"):
         api.put("/v1/system/gc", None)

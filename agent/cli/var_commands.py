@@ -9,7 +9,7 @@ from urllib.parse import quote
 import click
 
 from agent.cli.formats import wall_time
-from agent.cli.session import World, pairs, show, text_of, told, uses_api
+from agent.cli.session import World, exit_on_error, pairs, show, text_of, uses_api
 from agent.cli.tables import columns, key_values
 from agent.config.variable_spec import VariableSpec, parse_spec
 from agent.errors import ConfigError
@@ -80,7 +80,7 @@ def put(
 @uses_api
 def get(api: NomadApi, _world: World, *, path: str, item: str | None, out: str) -> None:
     """Show a variable."""
-    with told("Error retrieving variable"):
+    with exit_on_error("Error retrieving variable"):
         found = api.get(_path(path)).value
     if item is None:
         show(found, _variable, as_json=out == "json")
@@ -96,7 +96,7 @@ def get(api: NomadApi, _world: World, *, path: str, item: str | None, out: str) 
 @uses_api
 def list_all(api: NomadApi, _world: World, *, prefix: str, out: str) -> None:
     """List the variables whose path begins with PREFIX."""
-    with told("Error retrieving vars"):
+    with exit_on_error("Error retrieving vars"):
         found = api.get("/v1/vars", {"prefix": prefix}).value
     rows = [(each["Namespace"], each["Path"], wall_time(each["ModifyTime"])) for each in found]
     show(
@@ -119,8 +119,8 @@ def purge(api: NomadApi, _world: World, *, path: str, check_index: int | None) -
 
 @contextmanager
 def _writing(doing: str) -> Iterator[None]:
-    """As `told`, but without the body of a conflict, which has the variable's values."""
-    with told(doing):
+    """As `exit_on_error`, but without the body of a conflict, which has the variable's values."""
+    with exit_on_error(doing):
         try:
             yield
         except ApiError as error:

@@ -23,9 +23,9 @@ async def alloc_stats(
     handles: Mapping[str, TaskHandle], drivers: Mapping[str, Driver], node: Node, clock: Clock
 ) -> Json:
     """Return the use of the tasks with these *handles*, by name and together."""
-    began, before = clock.monotonic(), await asyncio.to_thread(_look, handles, drivers)
+    began, before = clock.monotonic(), await asyncio.to_thread(_read_usage, handles, drivers)
     await asyncio.sleep(MOMENT_SECONDS)
-    after = await asyncio.to_thread(_look, handles, drivers)
+    after = await asyncio.to_thread(_read_usage, handles, drivers)
     seconds, at = clock.monotonic() - began, int(clock.wall() * 1e9)
     used = {
         name: _used(before.get(name, usage), usage, seconds, core_mhz(node)) for name, usage in sorted(after.items())
@@ -60,7 +60,7 @@ def _disk(disk: Disk) -> Json:
     return dict(zip(names, astuple(disk), strict=True))
 
 
-def _look(handles: Mapping[str, TaskHandle], drivers: Mapping[str, Driver]) -> dict[str, TaskUsage]:
+def _read_usage(handles: Mapping[str, TaskHandle], drivers: Mapping[str, Driver]) -> dict[str, TaskUsage]:
     found: dict[str, TaskUsage] = {}
     for name, handle in handles.items():
         usage = drivers[handle.driver].usages([handle]).get(handle.task_id)

@@ -32,11 +32,11 @@ def kill(process: asyncio.subprocess.Process) -> None:
 async def run(*command: str, **options: Any) -> None:
     """Run *command*; raises OSError with the end of its stderr unless it succeeds."""
     async with started(*command, stdin=DEVNULL, stdout=DEVNULL, stderr=PIPE, **options) as process:
-        said = b""
+        stderr = b""
         while process.stderr is not None and (part := await process.stderr.read(1 << 16)):
-            said = (said + part)[-_MESSAGE_BYTES:]
+            stderr = (stderr + part)[-_MESSAGE_BYTES:]
         if code := await process.wait():
-            raise OSError(f"{command[0]} ended with exit code {code}: {said.decode(errors='replace').strip()}")
+            raise OSError(f"{command[0]} ended with exit code {code}: {stderr.decode(errors='replace').strip()}")
 
 
 def succeeds(*command: str) -> bool:

@@ -233,8 +233,8 @@ def _git(*words: str, protocols: str = "") -> Iterator["subprocess.Popen[bytes]"
         code = process.wait()
         listener.join()
     if code:
-        said = b" ".join(lines).decode(errors="replace")
-        raise MemoryError if "fatal: Out of memory" in said else OSError(f"git ended with exit code {code}: {said}")
+        output = b" ".join(lines).decode(errors="replace")
+        raise MemoryError if "fatal: Out of memory" in output else OSError(f"git ended with exit code {code}: {output}")
 
 
 def _has_ended(process: "subprocess.Popen[bytes]") -> bool:

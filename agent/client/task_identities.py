@@ -63,14 +63,14 @@ class TaskIdentities:
             return False
 
     async def _signed(self, identity: Identity, post: Callable[[Event], None]) -> str:
-        said = False
+        is_reported = False
         while True:
             try:
                 return await self._sign(identity.name)
             except OutriderError as error:
-                if not said:
+                if not is_reported:
                     post(Note("Identity", f"Waiting for the servers to sign the identity {identity.name}: {error}"))
-                said = True
+                is_reported = True
                 await asyncio.sleep(RETRY_SECONDS)
 
     def _hand_over(self, identity: Identity, jwt: str) -> None:

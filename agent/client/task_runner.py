@@ -322,14 +322,14 @@ def _restart_running(at: _At, life: TaskLife, event: Event) -> Step:
     return _stop(at, _with(life, info=info, failing=event.failure))
 
 
-def _noted(at: _At, life: TaskLife, event: Event) -> Step:
+def _on_note(at: _At, life: TaskLife, event: Event) -> Step:
     assert isinstance(event, Note)
     return _with(life, info=_note(life.info, at.now, event.kind, message=event.message, display=event.message)), ()
 
 
 def _notify(at: _At, life: TaskLife, event: Event) -> Step:
     assert isinstance(event, Notify)
-    life, _ = _noted(at, life, Note("Signaling", event.reason))
+    life, _ = _on_note(at, life, Note("Signaling", event.reason))
     return life, () if life.handle is None else (Signal(life.handle, event.signal),)
 
 
@@ -355,8 +355,8 @@ _TABLE: Mapping[tuple[Phase, type], Callable[[_At, TaskLife, Event], Step]] = Ma
         (Phase.STARTING, SetupFailed): _setup_failed,
         (Phase.STARTING, Kill): _kill_starting,
         (Phase.STARTING, Aborted): _aborted,
-        (Phase.STARTING, Note): _noted,
-        (Phase.RUNNING, Note): _noted,
+        (Phase.STARTING, Note): _on_note,
+        (Phase.RUNNING, Note): _on_note,
         (Phase.RUNNING, Notify): _notify,
         (Phase.RUNNING, Exited): _exited,
         (Phase.RUNNING, Kill): _kill_running,

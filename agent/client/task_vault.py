@@ -117,7 +117,7 @@ class TaskVault:
 
     async def _log_in(self, post: Post, *, may_fail: bool) -> Auth:
         """Return a new token, however long Vault or the servers are away. With *may_fail*, raise Vault's refusal."""
-        settings, said = self._api.settings, ""
+        settings, last_error = self._api.settings, ""
         path, nobody = (
             f"auth/{settings.jwt_auth_backend_path.strip('/')}/login",
             Access("", self._session.access.namespace),
@@ -133,8 +133,8 @@ class TaskVault:
                 if may_fail and isinstance(error, VaultError) and error.is_refusal:
                     raise
                 self._api.failing.add(self)
-                if str(error) != said:
-                    post(Note("Vault", f"Vault: failed to log in, and will try again: {(said := str(error))}"))
+                if str(error) != last_error:
+                    post(Note("Vault", f"Vault: failed to log in, and will try again: {(last_error := str(error))}"))
                 await asyncio.sleep(next(waits))
             else:
                 self._api.failing.discard(self)

@@ -143,14 +143,14 @@ class ClientTelemetry:
             for alloc_id, runner in runners.items()
             for name, handle in runner.handles().items()
         }
-        sample = await asyncio.to_thread(self._look, handles)
+        sample = await asyncio.to_thread(self._take_sample, handles)
         if self._settings.publish_node_metrics:
             self._emit_host(node, labels, sample)
         if self._settings.publish_allocation_metrics:
             self._emit_tasks(node, runners, sample)
         self._last = sample
 
-    def _look(self, handles: Mapping[TaskKey, TaskHandle]) -> Sample:
+    def _take_sample(self, handles: Mapping[TaskKey, TaskHandle]) -> Sample:
         at = self._clock.monotonic()
         tasks: dict[TaskKey, TaskUsage] = {}
         if self._settings.publish_allocation_metrics:

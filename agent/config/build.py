@@ -99,7 +99,7 @@ def build(
     *source* names problems that belong to no line.
     """
     problems = Problems(settings, source)
-    settings = {path: _filled(path, setting, host, problems) for path, setting in settings.items()}
+    settings = {path: _expand_templates(path, setting, host, problems) for path, setting in settings.items()}
     ports = Ports(**_fields(settings, "ports.", _block(AGENT, "ports")))
     config = AgentConfig(
         hostname=host.hostname,
@@ -150,7 +150,7 @@ def build(
     return config, problems.found, warnings
 
 
-def _filled(path: str, setting: Setting, host: Host, problems: Problems) -> Setting:
+def _expand_templates(path: str, setting: Setting, host: Host, problems: Problems) -> Setting:
     """Return *setting* with its address templates filled in, if it is one of those that name no listener."""
     value = setting.value
     try:
@@ -295,26 +295,26 @@ def _with_addresses(config: AgentConfig, settings: Settings, host: Host, problem
     if not given("addresses.raft"):
         bound["raft"] = bound["rpc"]
     http = tuple(bound["http"].split()) or (bind,)
-    told: dict[str, str] = {}
+    announced: dict[str, str] = {}
     for name in _LISTENERS:
         if name in {"serf", "raft"} and not config.server.enabled:
-            told[name] = ""
+            announced[name] = ""
             continue
         port = getattr(config.ports, name)
         wanted = given(f"advertise.{name}")
-        if name == "raft" and not wanted and given("advertise.rpc") and told["rpc"]:
-            wanted = split_host_port(told["rpc"], 0)[0]
+        if name == "raft" and not wanted and given("advertise.rpc") and announced["rpc"]:
+            wanted = split_host_port(announced["rpc"], 0)[0]
             wanted = f"[{wanted}]" if ":" in wanted else wanted
         try:
-            told[name] = advertised(wanted, http[0] if name == "http" else bound[name], port, host, dev=config.dev)
+            announced[name] = advertised(wanted, http[0] if name == "http" else bound[name], port, host, dev=config.dev)
         except ValueError as error:
-            told[name] = ""
+            announced[name] = ""
             problems.add(f"advertise.{name}", f"advertise.{name}: {error}")
     return replace(
         config,
         bind_addr=bind,
         addresses=Addresses(http=http, rpc=bound["rpc"], serf=bound["serf"], raft=bound["raft"]),
-        advertise=Advertise(**told),
+        advertise=Advertise(**announced),
     )
 
 

@@ -142,17 +142,17 @@ def load(
     problems += of_consul if config.consul.enabled else []
     tls = None
     if config.tls.is_on and not problems:
-        tls, problems, told_of_tls = _read_tls(config, reading.settings, whole)
-        warnings += told_of_tls
+        tls, problems, tls_warnings = _read_tls(config, reading.settings, whole)
+        warnings += tls_warnings
     if problems:
         raise _error(problems)
     later = without_effect(reading.later, reading.settings)
-    told = [_later_warning(later)] if later else []
+    notices = [_later_warning(later)] if later else []
     if environ.get("CONSUL_HTTP_ADDR") and not config.consul.enabled:
-        told.append(
+        notices.append(
             "CONSUL_HTTP_ADDR is set, but the agent does not use Consul. To use Consul, add the block consul {}."
         )
-    return LoadedConfig(config, files, (*told, *reading.ignored, *warnings), tls)
+    return LoadedConfig(config, files, (*notices, *reading.ignored, *warnings), tls)
 
 
 def _read_consul_variables(environ: Mapping[str, str], reading: Reading) -> list[Problem]:

@@ -187,8 +187,8 @@ def _read_key(item: ast.Attribute | ast.Block, key: Key, path: str, reading: Rea
     try:
         value = _value_of(item, key)
     except HclError as error:
-        said = "put it in quotes" if _is_secret(path) else error.args[0].split(": ", 1)[-1]
-        reading.problems.append(Problem(error.position, f"{path}: {said}."))
+        hint = "put it in quotes" if _is_secret(path) else error.args[0].split(": ", 1)[-1]
+        reading.problems.append(Problem(error.position, f"{path}: {hint}."))
         return
     except ValueError as error:
         shown = "" if isinstance(item, ast.Block) or _is_secret(path) else show(item.value)

@@ -85,7 +85,7 @@ def _is_in(networks: str, each: Interface) -> bool:
 
 
 def _is_of_rfc(number: str, each: Interface) -> bool:
-    return each.is_private if number == "6890" else _is_in(_one("RFC", number, _RFCS | {"6890": ""}), each)
+    return each.is_private if number == "6890" else _is_in(_look_up("RFC", number, _RFCS | {"6890": ""}), each)
 
 
 _SELECTORS: Mapping[str, Callable[[str, Interface], bool]] = {
@@ -94,14 +94,14 @@ _SELECTORS: Mapping[str, Callable[[str, Interface], bool]] = {
     "network": _is_in,
     "size": lambda bits, each: str(each.ip.network.prefixlen) in bits.split("|"),
     "type": lambda names, each: any(
-        each.ip.version in _one("type", name, {"ip": (4, 6), "ipv4": (4,), "ipv6": (6,)}) for name in names.split("|")
+        each.ip.version in _look_up("type", name, {"ip": (4, 6), "ipv4": (4,), "ipv6": (6,)}) for name in names.split("|")
     ),
-    **dict.fromkeys(("flag", "flags"), lambda names, each: all(_one("flag", name, _FLAGS)(each) for name in names.split("|"))),
+    **dict.fromkeys(("flag", "flags"), lambda names, each: all(_look_up("flag", name, _FLAGS)(each) for name in names.split("|"))),
     **dict.fromkeys(("rfc", "rfcs"), lambda numbers, each: any(_is_of_rfc(one.strip(), each) for one in numbers.split("|"))),
 }  # fmt: skip
 
 
-def _one(kind: str, name: str, known: Mapping[str, Any]) -> Any:
+def _look_up(kind: str, name: str, known: Mapping[str, Any]) -> Any:
     if name.strip().lower() not in known:
         raise ValueError(f'the {kind} "{name}" is not supported; use one of {", ".join(sorted(known))}')
     return known[name.strip().lower()]
@@ -109,17 +109,17 @@ def _one(kind: str, name: str, known: Mapping[str, Any]) -> Any:
 
 def _sort(orders: str, found: Interfaces) -> Interfaces:
     for order in reversed(orders.replace(" ", "").split(",")):
-        found = sorted(found, key=_one("order", order.lstrip("+-"), _ORDERS), reverse=order.startswith("-"))
+        found = sorted(found, key=_look_up("order", order.lstrip("+-"), _ORDERS), reverse=order.startswith("-"))
     return found
 
 
 def _unique(name: str, found: Interfaces) -> Interfaces:
-    value = _one("attribute", name, _ATTRIBUTES)
+    value = _look_up("attribute", name, _ATTRIBUTES)
     return [each for at, each in enumerate(found) if not at or value(each) != value(found[at - 1])]
 
 
 def _join(name: str, between: str, found: Interfaces) -> str:
-    return between.join(map(str, map(_one("attribute", name, _ATTRIBUTES), found)))
+    return between.join(map(str, map(_look_up("attribute", name, _ATTRIBUTES), found)))
 
 
 def _count(text: str) -> int:
@@ -152,8 +152,8 @@ _SOURCES: Mapping[str, tuple[int, Callable[..., Interfaces | str]]] = {
 }
 _STEPS: Mapping[str, tuple[int, Callable[..., Interfaces | str]]] = {
     "attr": (1, lambda name, found: _join(name, "", found[:1])),
-    "exclude": (2, lambda by, value, found: [e for e in found if not _one("selector", by, _SELECTORS)(value, e)]),
-    "include": (2, lambda by, value, found: [e for e in found if _one("selector", by, _SELECTORS)(value, e)]),
+    "exclude": (2, lambda by, value, found: [e for e in found if not _look_up("selector", by, _SELECTORS)(value, e)]),
+    "include": (2, lambda by, value, found: [e for e in found if _look_up("selector", by, _SELECTORS)(value, e)]),
     "join": (2, _join),
     "limit": (1, lambda count, found: found[: _count(count)]),
     "offset": (1, lambda count, found: found[_count(count) :]),

@@ -72,7 +72,7 @@ class _Outgoing:
     dial_at: float
     is_guest: bool = False
     connection: Connection | None = None
-    said_hello: bool = False
+    has_hello: bool = False
     is_open: bool = False
     complaint: str = ""  # the last trouble that was logged: each is logged once, not at each attempt
 
@@ -214,12 +214,12 @@ class TcpTransport:
             case Hello() if trouble := trouble_with(self._hello, answer) or self._claim(link, answer):
                 self._drop(link, trouble)
             case Hello():
-                is_first, link.said_hello, self._identities[link.node] = not link.said_hello, True, answer
+                is_first, link.has_hello, self._identities[link.node] = not link.has_hello, True, answer
                 if is_first and self._settings.tls is not None and link.connection:
                     link.connection.write(encode_frame(self._hello))
             case Refused():
                 self._drop(link, f"it refused: {answer.reason}")
-            case Accepted() if link.said_hello and not link.is_open:
+            case Accepted() if link.has_hello and not link.is_open:
                 link.is_open, link.complaint = True, ""
                 self._log.info("raft: connected node=%s name=%s", link.node, self._identities[link.node].name)
                 self._listener.on_connected(link.node)
@@ -238,7 +238,7 @@ class TcpTransport:
     def _drop(self, link: _Outgoing, why: str) -> None:
         if link.connection is not None:
             link.connection.close()
-        was_open, link.connection, link.said_hello, link.is_open = link.is_open, None, False, False
+        was_open, link.connection, link.has_hello, link.is_open = link.is_open, None, False, False
         link.dial_at = self._now() + self._rng.uniform(*self._settings.retry_seconds)
         if why and why != link.complaint:
             link.complaint = why

@@ -113,7 +113,7 @@ def _take(log: Replayed, record: Record, path: Path, offset: int) -> None:
     elif record.kind == RecordKind.TRUNCATE and (not entries or index <= entries[-1][1]):
         keep = max(0, index - entries[0][1]) if entries else 0
         del entries[keep:], log.appended_ms[keep:]
-        log.identities = {at: said for at, said in log.identities.items() if at < index}
+        log.identities = {at: recorded for at, recorded in log.identities.items() if at < index}
     elif record.kind == RecordKind.RESET:
         log.entries, log.appended_ms, log.identities = [mark(index, record.term)], [record.wall_ms], {}
     else:

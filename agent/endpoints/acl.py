@@ -60,7 +60,7 @@ class AclEndpoint:
         }
         for each in acl.RECORDS:
             found[each.listing] = finder(each.kind, partial(_stubs, each.kind))
-            found[each.get] = finder(each.kind, partial(_one, each.kind))
+            found[each.get] = finder(each.kind, partial(_read_record, each.kind))
             found[each.put] = partial(self._put, each)
             found[each.delete] = partial(self._delete, each)
         return found
@@ -79,7 +79,9 @@ class AclEndpoint:
         context = self._context
         packed = [pack(each) for each in (hashed(record), *more)]
         result = await context.propose(ChangeRecords(context.new_id(), context.now_ns(), packed))
-        return context.fresh(Found(records=_one(type(record), context.state, Asked(key=record.key))), result.index)
+        return context.fresh(
+            Found(records=_read_record(type(record), context.state, Asked(key=record.key))), result.index
+        )
 
     async def _put(self, methods: acl.Methods, request: Put[AclRecord]) -> Response:
         if is_shared(request.record) and not self._is_home:
@@ -147,7 +149,7 @@ class AclEndpoint:
         return context.fresh(answer, context.state.index)
 
 
-def _one(kind: type[AclRecord], state: State, asked: Asked) -> list[AclRecord]:
+def _read_record(kind: type[AclRecord], state: State, asked: Asked) -> list[AclRecord]:
     match found := state.get(kind, asked.key):
         case None:
             return []

@@ -6,6 +6,7 @@ FORMER_NAMES = {
     "certificates": "process.certificates",
     "cli.dashes": "..telemetry.cli.dashes",
     "cli.process_list": "..telemetry.cli.process_list",
+    "cli.session:told": "cli.session:exit_on_error",
     "client.files": "shared.files",
     "client.proc": "client.drivers.proc",
     "client.settings:RAW_EXEC_OPTION": "config.options:_ENABLE",

@@ -102,15 +102,15 @@ def joinable(choice: Choice | None, own_id: str, region: str, views: Sequence[Me
 
 def agreed(choice: Choice, own_id: str, views: Sequence[MemberView]) -> Choice | Waiting:
     """Return *choice* as formed if all its other servers chose the same, or one of them has begun."""
-    told = {view.tags["id"]: view.tags.get(TAG, "") for view in views if view.tags.get("id") in choice.peers}
+    tags_by_id = {view.tags["id"]: view.tags.get(TAG, "") for view in views if view.tags.get("id") in choice.peers}
     others = sorted(set(choice.peers) - {own_id})
     formed = Choice(choice.peers, formed=True)
-    if any(told.get(peer) == formed.tag for peer in others):
+    if any(tags_by_id.get(peer) == formed.tag for peer in others):
         return formed
-    missing = [peer for peer in others if told.get(peer, "") != Choice(choice.peers).tag]
+    missing = [peer for peer in others if tags_by_id.get(peer, "") != Choice(choice.peers).tag]
     if not missing:
         return formed
-    differing = [peer for peer in missing if told.get(peer)]
+    differing = [peer for peer in missing if tags_by_id.get(peer)]
     if differing:
         return Waiting(f"other servers chose another group: {', '.join(differing)}; see bootstrap.json of each")
     return Waiting(f"others have not chosen yet: {', '.join(missing)}")

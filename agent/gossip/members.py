@@ -160,7 +160,7 @@ class Membership:
         self._tombstones: dict[str, _Tombstone] = {}
         self._changes: list[Change] = []
         self._news: list[PacketMessage] = []
-        self._told: list[tuple[Address, PacketMessage]] = []
+        self._direct_messages: list[tuple[Address, PacketMessage]] = []
         self._adopted: list[Member] = []
         self.refutations = 0
 
@@ -179,8 +179,8 @@ class Membership:
 
     def drain(self) -> tuple[list[Change], list[PacketMessage], list[tuple[Address, PacketMessage]]]:
         """Return and forget the changes since the last call, the news for all members, and that for one."""
-        drained = self._changes, self._news, self._told
-        self._changes, self._news, self._told = [], [], []
+        drained = self._changes, self._news, self._direct_messages
+        self._changes, self._news, self._direct_messages = [], [], []
         return drained
 
     def adopted(self) -> list[Member]:
@@ -232,7 +232,7 @@ class Membership:
         tombstone = self._tombstones.get(news.name)
         if tombstone is not None and news.incarnation <= tombstone.incarnation:
             # It does not know that it counts as failed, and cannot ask about a member that nobody lists.
-            self._told.append((address, Dead(news.name, tombstone.incarnation, self.own.name)))
+            self._direct_messages.append((address, Dead(news.name, tombstone.incarnation, self.own.name)))
             return
         if len(self._members) >= MEMBERS_MAX:
             return

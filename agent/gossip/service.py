@@ -131,7 +131,7 @@ class Gossip:
         self._joins: dict[int, asyncio.Future[str]] = {}
         self._departed = asyncio.Event()
         self._forgotten: set[str] = set()
-        self._told: dict[tuple[Event, str], float] = {}
+        self._logged_at: dict[tuple[Event, str], float] = {}
         self._known = KnownMembers(settings.known_file, self._logger)
         self._known_changed = asyncio.Event()
         self._writing_known = asyncio.Lock()
@@ -264,8 +264,8 @@ class Gossip:
             raise RequestRefused(str(error), 400) from error
         views = [view for view in self.members() if view.status in {Status.ALIVE, Status.LEAVING}]
         answers = KeyringAnswers(asked=len(views))
-        told = await asyncio.gather(*(self._ask_keyring(view, operation, key) for view in views))
-        for view, answer in zip(views, told, strict=True):
+        replies = await asyncio.gather(*(self._ask_keyring(view, operation, key) for view in views))
+        for view, answer in zip(views, replies, strict=True):
             answers.add(view.name, answer)
         return answers
 
@@ -321,7 +321,7 @@ class Gossip:
 
     async def _join_loop(self) -> None:
         """Join until one of the addresses answers, with short pauses at first."""
-        settings, tries, said = self._settings, 0, ""
+        settings, tries, last_reason = self._settings, 0, ""
         # The known members at the start; later ones are found through gossip.
         addresses = tuple(dict.fromkeys((*settings.join, *self._known.addresses.values())))
         pause = min(FIRST_RETRY_SECONDS, settings.retry_interval_seconds)
@@ -337,10 +337,10 @@ class Gossip:
                 self._logger.error("giving up joining: reason=%r", reason)
                 self._on_given_up(reason)
                 return
-            told = "; ".join(errors)
-            if told != said and pause >= settings.retry_interval_seconds:
-                self._logger.warning("join failed: retry_interval=%.1fs reason=%r", pause, told)
-                said = told
+            failures = "; ".join(errors)
+            if failures != last_reason and pause >= settings.retry_interval_seconds:
+                self._logger.warning("join failed: retry_interval=%.1fs reason=%r", pause, failures)
+                last_reason = failures
             await asyncio.sleep(pause)
             pause = min(2 * pause, settings.retry_interval_seconds)
 
@@ -437,11 +437,11 @@ class Gossip:
             self._forgotten.add(member.tags["id"])
         if event in _REPEATED:
             now = self._clock.monotonic()
-            if now - self._told.get((event, member.name), float("-inf")) < REPEATED_SECONDS:
+            if now - self._logged_at.get((event, member.name), float("-inf")) < REPEATED_SECONDS:
                 return
-            if len(self._told) > 1000:
-                self._told.clear()
-            self._told[event, member.name] = now
+            if len(self._logged_at) > 1000:
+                self._logged_at.clear()
+            self._logged_at[event, member.name] = now
         self._logger.log(
             _LEVELS.get(event, logging.INFO), "server event: type=%s name=%s addr=%s:%d%s",
             event.value, member.name, *member.address, f" by={change.by}" if change.by else "",

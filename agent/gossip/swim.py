@@ -93,7 +93,7 @@ class Swim:
         self._far = Circle(settings.far, rng, now)
         self._probes = Probes()
         self.awareness = Awareness()
-        self._heard: dict[Address, float] = {}
+        self._received_at: dict[Address, float] = {}
         self._exchanges: dict[int, _Exchange] = {}
         self._effects: list[Effect] = []
         self._now = now
@@ -137,9 +137,9 @@ class Swim:
         except wire.WireError:
             self.undecodable += 1
             return self._taken()
-        if len(self._heard) >= HEARD_MAX:
-            self._heard.clear()
-        self._heard[source] = self._now
+        if len(self._received_at) >= HEARD_MAX:
+            self._received_at.clear()
+        self._received_at[source] = self._now
         for message in messages:
             if self._horizon.admits(message, self._now):
                 self._on_message(source, message)
@@ -225,7 +225,7 @@ class Swim:
             alone = not self._near.live_count + self._far.live_count
             self._say_left_at = now + (0.0 if alone else LEAVING_SECONDS)
             self._spread()
-            self._tell_all()
+            self._send_to_all()
         return self._taken()
 
     def force_leave(self, name: str, now: float, *, prune: bool = False) -> tuple[bool, list[Effect]]:
@@ -342,7 +342,7 @@ class Swim:
             self._recorder.observe(memberlist.PROBE_NODE, (self._now - probe.began_at) * 1000)
             member = self.members.get(probe.target)
             # A helper that was alive and did not report anything speaks against this member's own link.
-            there = sum(self._heard.get(helper, -math.inf) >= probe.ask_at for helper in probe.helpers)
+            there = sum(self._received_at.get(helper, -math.inf) >= probe.ask_at for helper in probe.helpers)
             self._keep_up(max(0, there - probe.nacks))
             if member is not None:
                 self.members.suspect(wire.Suspect(member.name, member.incarnation, self._settings.name), self._now)
@@ -378,7 +378,7 @@ class Swim:
             first = [self._verdict(member)] if member.gone else []
             self._send(member.address, first, circle)
 
-    def _tell_all(self) -> None:
+    def _send_to_all(self) -> None:
         """Send the news to every member directly: a leaving member has no time for gossip."""
         for circle in (self._near, self._far):
             for member in circle.live()[:TOLD_DIRECTLY_MAX]:
@@ -395,7 +395,7 @@ class Swim:
             self._departed_at = self._now + (0.0 if alone else DEPARTING_SECONDS)
             self.members.say_left(self._now)
             self._spread()
-            self._tell_all()
+            self._send_to_all()
         if self._now >= self._departed_at:
             self._departed_at = math.inf
             self._effects.append(Departed())
@@ -494,7 +494,7 @@ class Swim:
 
     def _spread(self) -> None:
         """Turn the changes of the member list into effects, queued news and metrics."""
-        changes, news, told = self.members.drain()
+        changes, news, direct_messages = self.members.drain()
         for change in changes:
             self._effects.append(change)
             if (metric := _COUNTED.get(change.event)) is not None:
@@ -518,7 +518,7 @@ class Swim:
                 self._recorder.add(memberlist.MSG_ALIVE)
             for circle in (self._near, self._far):
                 circle.put(message)
-        for address, message in told:
+        for address, message in direct_messages:
             self._send(address, [message])
 
     def _place(self, member: Member) -> None:

@@ -84,12 +84,12 @@ def _stub(record: AclRecord) -> dict[str, Any]:
 
 def _routes(methods: acl.Methods, one: str, many: str, key_field: str) -> Iterator[Route]:
     async def put(api: AgentApi, request: web.Request) -> Reply:
-        said = read_json(await read_body(request))
-        if isinstance(said, dict) and isinstance(
-            config := said.get("Config"), dict
+        document = read_json(await read_body(request))
+        if isinstance(document, dict) and isinstance(
+            config := document.get("Config"), dict
         ):  # unlike a task's, it has no nulls
-            said["Config"] = {name: value for name, value in config.items() if value is not None}
-        posted = read_as(said, methods.kind)
+            document["Config"] = {name: value for name, value in config.items() if value is not None}
+        posted = read_as(document, methods.kind)
         key = request.match_info.get("key", posted.key)
         if posted.key not in {"", key}:
             raise RequestRefused(f"{methods.noun}: {nomad_name(key_field)} does not match the request's path", 400)

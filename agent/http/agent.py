@@ -81,8 +81,8 @@ async def keyring(api: AgentApi, request: web.Request) -> Reply:
         key = decode_body(await read_body(request), KeyBody).key
     answers = await gossip.keyring(operation, key)
     if answers.messages:
-        told = "; ".join(f"{name}: {message}" for name, message in sorted(answers.messages.items()))
-        raise RequestRefused(f"{len(answers.messages)}/{answers.asked} servers reported failure: {told}", 500)
+        reasons = "; ".join(f"{name}: {message}" for name, message in sorted(answers.messages.items()))
+        raise RequestRefused(f"{len(answers.messages)}/{answers.asked} servers reported failure: {reasons}", 500)
     return json_reply(answers.body())
 
 

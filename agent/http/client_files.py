@@ -110,7 +110,7 @@ def _next(output: TaskOutput) -> tuple[str, int, bytes]:
 def _followed(request: web.Request, read: Read, *, follow: bool) -> Reply:
     """Stream what *read* returns, plain or in Nomad's frames. With *follow*, wait for more at the end."""
     plain = boolean(request.query, "plain", bare=True)
-    parts = _pieces(read, _as_it_is if plain else _frame, follow=follow)
+    parts = _pieces(read, _unframed if plain else _frame, follow=follow)
     return _plain(parts) if plain else Reply(b"", content_type=JSON, parts=parts)
 
 
@@ -132,7 +132,7 @@ async def _pieces(read: Read, shown: Callable[[str, int, bytes], bytes], *, foll
             await asyncio.sleep(LOOK_SECONDS)
 
 
-def _as_it_is(_file: str, _offset: int, data: bytes) -> bytes:
+def _unframed(_file: str, _offset: int, data: bytes) -> bytes:
     return data
 
 

@@ -73,26 +73,26 @@ def decode_body(body: bytes, kind: type[T]) -> T:
 def read_json(body: bytes) -> Any:
     """Return what *body* says, without members that are null; raises RequestRefused with status 400."""
     try:
-        said = _without_nulls(_bounded(_FAST.decode(body), len(body)), DEPTH_MAX)
+        document = _without_nulls(_bounded(_FAST.decode(body), len(body)), DEPTH_MAX)
     except (msgspec.DecodeError, RecursionError, UnicodeDecodeError):
-        said = _without_nulls(_bounded(_slowly(body), len(body)), DEPTH_MAX)
+        document = _without_nulls(_bounded(_slowly(body), len(body)), DEPTH_MAX)
     try:
-        msgspec.msgpack.encode(said)  # RPC and the log can hold less than JSON can
+        msgspec.msgpack.encode(document)  # RPC and the log can hold less than JSON can
     except OverflowError:
         raise RequestRefused("the body has a number of more than 64 bits; send it as a string", 400) from None
     except (UnicodeEncodeError, RecursionError):
         raise RequestRefused("the body has half a UTF-16 pair, such as \\ud800, or is nested too deeply", 400) from None
-    return said
+    return document
 
 
-def _bounded(said: Any, size_bytes: int) -> Any:
-    """Return *said*, unless it has so many values that reading them would hold up the event loop."""
+def _bounded(document: Any, size_bytes: int) -> Any:
+    """Return *document*, unless it has so many values that reading them would hold up the event loop."""
     try:
         if size_bytes > bounds.VALUES_MAX:
-            bounds.measure(said)
+            bounds.measure(document)
     except bounds.TooLargeError as error:
         raise RequestRefused(f"the body is too large: {error}", 413) from error
-    return said
+    return document
 
 
 def _slowly(body: bytes) -> Any:

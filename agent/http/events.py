@@ -32,7 +32,9 @@ async def stream(api: AgentApi, request: web.Request) -> Reply:
     query = read_query(api, request)
     topics = read_topics(request.query.getall("topic", [ALL]))
     # The index itself is included; nothing of interest happens at the first.
-    first = await _asked(api, query, topics, max(1, query.min_query_index - 1) if query.min_query_index else 0, 0.0)
+    first = await _fetch_events(
+        api, query, topics, max(1, query.min_query_index - 1) if query.min_query_index else 0, 0.0
+    )
     return Reply(b"", parts=_lines(api, query, topics, first))
 
 
@@ -47,7 +49,7 @@ def read_topics(texts: Iterable[str]) -> Topics:
     return topics
 
 
-async def _asked(api: AgentApi, query: Query, topics: Topics, after: int, seconds: float) -> EventsResponse:
+async def _fetch_events(api: AgentApi, query: Query, topics: Topics, after: int, seconds: float) -> EventsResponse:
     # Any server can tell: what is not applied there yet comes later.
     asked = EventsRequest(
         region=query.region,
@@ -68,7 +70,7 @@ async def _lines(api: AgentApi, query: Query, topics: Topics, answer: EventsResp
             if events:
                 yield msgspec.json.encode({"Index": index, "Events": events}) + b"\n"
         try:
-            answer = await _asked(api, query, topics, answer.after, HEARTBEAT_SECONDS)
+            answer = await _fetch_events(api, query, topics, answer.after, HEARTBEAT_SECONDS)
         except OutriderError:
             return
         if answer.gap:

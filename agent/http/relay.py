@@ -37,14 +37,14 @@ _KEPT = ("X-Content-Type-Options",)
 
 async def relay(api: AgentApi, request: web.Request, alloc_id: AllocID) -> Reply:
     """Return the answer of the agent that runs *alloc_id*; raises RequestRefused when there is none, or Unreachable."""
-    return await _asked(api, request, await _node_of(api, request, alloc_id))
+    return await _forward(api, request, await _node_of(api, request, alloc_id))
 
 
 async def relay_to_node(api: AgentApi, request: web.Request, node_id: str) -> Reply:
     """Return the answer of a node's agent; raises as `relay`."""
     if not node_id or RELAYED in request.headers:
         raise RequestRefused("No local Node and node_id not provided", 400)
-    return await _asked(api, request, await _node(api, request, node_id, "agent"))
+    return await _forward(api, request, await _node(api, request, node_id, "agent"))
 
 
 async def relay_socket(api: AgentApi, request: web.Request, alloc_id: AllocID, near: web.WebSocketResponse) -> None:
@@ -107,7 +107,7 @@ def _url(request: web.Request, node: Node) -> URL:
     return URL(f"{scheme}://{node.http_addr}{request.rel_url.raw_path_qs}", encoded=True)
 
 
-async def _asked(api: AgentApi, request: web.Request, node: Node) -> Reply:
+async def _forward(api: AgentApi, request: web.Request, node: Node) -> Reply:
     body = await read_body(request) if request.can_read_body else None
     timeout = aiohttp.ClientTimeout(total=None, sock_connect=CONNECT_SECONDS, sock_read=SILENCE_SECONDS)
     session = aiohttp.ClientSession(timeout=timeout, auto_decompress=False)

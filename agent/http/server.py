@@ -212,7 +212,7 @@ class HttpServer:
         try:
             return await asyncio.shield(task)
         except asyncio.CancelledError:
-            task.add_done_callback(_told_to_nobody)
+            task.add_done_callback(_discard_error)
             raise
         finally:
             del task  # its error would keep this frame, and the frame the task
@@ -305,7 +305,7 @@ def _response(request: web.Request, reply: Reply) -> web.Response:
     return response
 
 
-def _told_to_nobody(task: asyncio.Task[Reply]) -> None:
+def _discard_error(task: asyncio.Task[Reply]) -> None:
     """Let go what a write failed with whose sender had hung up."""
     if not task.cancelled() and (error := task.exception()) is not None:
         forget_frames(error)

@@ -49,9 +49,9 @@ async def reviewed(path: str, request: web.Request) -> list[str]:
 def _of_body(review: Review, route: Names, body: bytes) -> bytes:
     """Review *body*, and return it if the spelling of a field was corrected."""
     try:
-        said = msgspec.json.decode(body)
-        review.body(route.body, said)
-        return msgspec.json.encode(said) if review.is_respelt else b""
+        document = msgspec.json.decode(body)
+        review.body(route.body, document)
+        return msgspec.json.encode(document) if review.is_respelt else b""
     except (msgspec.MsgspecError, RecursionError, UnicodeError, OverflowError):
         return b""  # the handler says what is wrong with it
 

@@ -88,14 +88,14 @@ class BlockedEvals:
             blocked=len(self._by_job),
             escaped=self._escaped,
             quota_limit=self._quota_limit,
-            by_job={key: _asked(self._by_job[key]) for key in sorted(islice(self._by_job, JOBS_SHOWN))},
+            by_job={key: _exhausted_resources(self._by_job[key]) for key in sorted(islice(self._by_job, JOBS_SHOWN))},
             by_place={place: sums[1:] for place, sums in sorted(self._by_place.items())},
         )
 
     def _count(self, evaluation: Evaluation, sign: int) -> None:
         self._escaped += sign * evaluation.escaped_computed_class
         self._quota_limit += sign * bool(evaluation.quota_limit_reached)
-        cpu_mhz, memory_mb = _asked(evaluation)
+        cpu_mhz, memory_mb = _exhausted_resources(evaluation)
         for place in _places(evaluation):
             count, cpu_sum, memory_sum = self._by_place.pop(place, (0, 0, 0))
             if count + sign:
@@ -107,7 +107,7 @@ class BlockedEvals:
         self._escaped = self._quota_limit = 0
 
 
-def _asked(evaluation: Evaluation) -> tuple[int, int]:
+def _exhausted_resources(evaluation: Evaluation) -> tuple[int, int]:
     asked = [
         resources
         for metric in (evaluation.failed_tg_allocs or {}).values()

@@ -62,7 +62,7 @@ class JobGauges:
         self._recorder = recorder
         self._dispatched = dispatched
         self._again = min(again_seconds, SAID_AGAIN_SECONDS)
-        self._said: dict[JobKey, tuple[JobSummary, float]] = {}
+        self._recorded: dict[JobKey, tuple[JobSummary, float]] = {}
         """What was last recorded for a job, and until when that is recent enough."""
         self._groups = 0
         self.left_out = 0
@@ -78,38 +78,38 @@ class JobGauges:
             if work >= _WORK_AT_ONCE:
                 work = 0.0
                 await asyncio.sleep(0)
-        self.left_out = len(state.job_summaries()) - len(self._said)
+        self.left_out = len(state.job_summaries()) - len(self._recorded)
 
     def _known_jobs(self, state: State) -> Iterator[float]:
         """Record the jobs that have series, or forget them; yield the cost of each."""
-        now, said, summaries = self._clock.monotonic(), self._said, state.job_summaries()
-        for key in list(said):
-            before, until = said[key]
+        now, recorded, summaries = self._clock.monotonic(), self._recorded, state.job_summaries()
+        for key in list(recorded):
+            before, until = recorded[key]
             summary = summaries.get(key)
             if summary is None:
-                self._groups -= len(said.pop(key)[0].summary)
+                self._groups -= len(recorded.pop(key)[0].summary)
             elif summary is before and now < until:
                 yield _LOOK
             else:
                 self._groups += len(summary.summary) - len(before.summary)
-                said[key] = summary, now + self._again
-                yield _SAY * self._say(state, key, summary)
+                recorded[key] = summary, now + self._again
+                yield _SAY * self._record_counts(state, key, summary)
 
     def _new_jobs(self, state: State) -> Iterator[float]:
         """Give series to further jobs while there is room, so that jobs beyond the limit cost nothing."""
-        now, said, summaries = self._clock.monotonic(), self._said, state.job_summaries()
+        now, recorded, summaries = self._clock.monotonic(), self._recorded, state.job_summaries()
         for key, summary in summaries.items():
-            if self._groups >= GROUPS_MAX or len(said) == len(summaries):
+            if self._groups >= GROUPS_MAX or len(recorded) == len(summaries):
                 return
-            if key in said:
+            if key in recorded:
                 yield _LOOK
                 continue
             self._groups += len(summary.summary)
             # A new leader records everything at once. Spread the next time, so that not everything is due together.
-            said[key] = summary, now + self._again * (1 + len(said) % _SHARES) / _SHARES
-            yield _SAY_FIRST * self._say(state, key, summary)
+            recorded[key] = summary, now + self._again * (1 + len(recorded) % _SHARES) / _SHARES
+            yield _SAY_FIRST * self._record_counts(state, key, summary)
 
-    def _say(self, state: State, key: JobKey, summary: JobSummary) -> int:
+    def _record_counts(self, state: State, key: JobKey, summary: JobSummary) -> int:
         """Record the counts of each group; return how many groups there were."""
         entry = state.job(*key)
         if entry is None or (entry.dispatched and not self._dispatched):

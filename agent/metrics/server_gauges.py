@@ -156,13 +156,13 @@ class ServerObserver:
         if status.state is not RaftState.LEADER:
             # Never heard is not 0: a server that starts without a leader must not look healthy.
             return float("inf") if status.last_contact_seconds is None else status.last_contact_seconds
-        heard = sorted(
+        contact_ages = sorted(
             float("inf") if entry.last_contact_seconds is None else entry.last_contact_seconds
             for entry in status.peers
             if entry.voter
         )
-        needed = (1 + len(heard)) // 2
-        return heard[needed - 1] if needed else 0.0
+        needed = (1 + len(contact_ages)) // 2
+        return contact_ages[needed - 1] if needed else 0.0
 
     def _queues(self) -> None:
         duties, put = self._observed.duties, self._recorder.set

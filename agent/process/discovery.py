@@ -43,7 +43,7 @@ async def discover(
     sources: list[Source], lacks: Callable[[], bool], use: Callable[[list[str]], Awaitable[object]]
 ) -> None:
     """Give *use* what the sources find, once at the start and whenever the agent *lacks* servers."""
-    logger, said = logging.getLogger("agent.joiner"), ""
+    logger, last_error = logging.getLogger("agent.joiner"), ""
     found: list[str] = []
     while True:
         if not found or lacks():
@@ -53,8 +53,10 @@ async def discover(
                     found += await source()
                 except OutriderError as error:
                     errors.append(str(error))
-            if (news := f"found={','.join(found) or 'none'}" + "".join(f" error={each!r}" for each in errors)) != said:
-                logger.log(logging.WARNING if errors else logging.INFO, "looking for servers: %s", said := news)
+            if (
+                news := f"found={','.join(found) or 'none'}" + "".join(f" error={each!r}" for each in errors)
+            ) != last_error:
+                logger.log(logging.WARNING if errors else logging.INFO, "looking for servers: %s", last_error := news)
             if found:
                 await use(found)
         await asyncio.sleep(LOOK_SECONDS)

@@ -239,9 +239,9 @@ class RpcClient:
             channel = self._channels.pop(address, None)
             if channel is not None:
                 self._retire(address, channel, CLOSE_GRACE_SECONDS)
-        self._spawn(self._look_why(address, self._tls.current), f"rpc-look-{address}")
+        self._spawn(self._diagnose_tls(address, self._tls.current), f"rpc-look-{address}")
 
-    async def _look_why(self, address: str, tls: Tls) -> None:
+    async def _diagnose_tls(self, address: str, tls: Tls) -> None:
         try:
             await look(address, tls, LOOK_SECONDS, self._foreign.get(address, ""))
         except TlsRefused as error:

@@ -48,21 +48,21 @@ class _Outbox:
 
     def __init__(self) -> None:
         self.frames: dict[int, Frame] = {}
-        self._filled = asyncio.Event()
+        self._has_items = asyncio.Event()
 
     def put(self, frame: Frame) -> None:
         self.frames[frame.number] = frame
-        self._filled.set()
+        self._has_items.set()
 
     async def send(self, stream: Any) -> None:
         """Write until cancelled, or until the stream ends; its reader reports that."""
-        while await self._filled.wait():
+        while await self._has_items.wait():
             batch, size = [], 0
             while self.frames and size < BATCH_BYTES:
                 batch.append(self.frames.pop(next(iter(self.frames))))
                 size += len(batch[-1].body) + _FRAME_BYTES
             if not self.frames:
-                self._filled.clear()
+                self._has_items.clear()
             try:
                 await stream.write(_ENCODER.encode(batch))
             except (grpc.aio.AioRpcError, grpc.aio.BaseError, asyncio.InvalidStateError):

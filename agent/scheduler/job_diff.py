@@ -149,7 +149,7 @@ def _object(name: str, old: Body, new: Body) -> list[Body]:
     if not fields and not objects:
         return []
     kind = _kind(old, new)
-    return [_told(kind if kind is not Change.NONE else Change.EDITED, name, fields, objects)]
+    return [_object_diff(kind if kind is not Change.NONE else Change.EDITED, name, fields, objects)]
 
 
 def _set(name: str, old: list[Any], new: list[Any]) -> list[Body]:
@@ -161,11 +161,11 @@ def _set(name: str, old: list[Any], new: list[Any]) -> list[Body]:
         come = [_field(name, None, text) for text in sorted((after - before).elements())]
         fields = [field for found in (*gone, *come) for field in found]
         kind = _kind(old, new)
-        return [_told(kind if kind is not Change.NONE else Change.EDITED, name, fields, [])] if fields else []
+        return [_object_diff(kind if kind is not Change.NONE else Change.EDITED, name, fields, [])] if fields else []
     one = f"{name[:-3]}y" if name.endswith("ies") else name.removesuffix("s")
     return [
-        *(_told(Change.DELETED, one, *_parts(item, {})) for item in _without(old, new)),
-        *(_told(Change.ADDED, one, *_parts({}, item)) for item in _without(new, old)),
+        *(_object_diff(Change.DELETED, one, *_parts(item, {})) for item in _without(old, new)),
+        *(_object_diff(Change.ADDED, one, *_parts({}, item)) for item in _without(new, old)),
     ]
 
 
@@ -175,7 +175,7 @@ def _without(items: list[Any], others: list[Any]) -> list[Any]:
     return [item for item in items if encode(item) not in known]
 
 
-def _told(kind: Change, name: str, fields: list[Body], objects: list[Body]) -> Body:
+def _object_diff(kind: Change, name: str, fields: list[Body], objects: list[Body]) -> Body:
     return {"Type": kind, "Name": name, "Fields": fields or None, "Objects": objects or None}
 
 

@@ -81,7 +81,7 @@ class Membership:
         """Check and act until cancelled."""
         while True:
             await asyncio.sleep(LOOK_SECONDS)
-            self._tell()
+            self._update_gossip_tag()
             if self._leads():
                 began = self._clock.monotonic()
                 await self._lead()
@@ -99,7 +99,7 @@ class Membership:
         """Do not add the removed *server_id* again before it has been away: an operator removed it."""
         self._sent_away[server_id] = self._clock.wall()
 
-    def _tell(self) -> None:
+    def _update_gossip_tag(self) -> None:
         status, now = self._replicator.status(), self._clock.monotonic()
         if status.leader is not None:
             self._leader_at = now

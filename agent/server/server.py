@@ -232,25 +232,25 @@ class ServerAgent:
         """
         if self._membership is not None:
             self._membership.leave()
-        told = asyncio.create_task(self.gossip.leave(), name="gossip: leave") if self.gossip is not None else None
+        leaving = asyncio.create_task(self.gossip.leave(), name="gossip: leave") if self.gossip is not None else None
         try:
             await self._hand_over()
             await self._give_up_vote()
         finally:
-            if told is not None:
-                await told
+            if leaving is not None:
+                await leaving
 
     async def _give_up_vote(self) -> None:
         """Ask the leader to remove this server. It does not act on gossip alone while Raft still hears the server."""
         request = m.RaftPeerRequest(region=self._config.region, id=self._identity.peer.server_id)
         with suppress(TimeoutError):
             async with asyncio.timeout(LEAVE_RAFT_SECONDS):
-                while self._membership is not None and self._is_one_of_several():
+                while self._membership is not None and self._has_peers():
                     with suppress(OutriderError):
                         await self.own_caller.call(m.OPERATOR_RAFT_REMOVE_PEER, request, LEAVE_RAFT_SECONDS)
                     await asyncio.sleep(LEAVE_LOOK_SECONDS)
 
-    def _is_one_of_several(self) -> bool:
+    def _has_peers(self) -> bool:
         status = self.status()
         return status.standing is not Standing.NONE and bool(status.peers)
 

@@ -75,16 +75,16 @@ class _Parser:
         return parts[0] if len(parts) == 1 else lambda item: any(part(item) for part in parts)
 
     def _both(self, depth: int) -> Keeps:
-        parts = [self._one(depth)]
+        parts = [self._negation_or_term(depth)]
         while self._take("and"):
-            parts.append(self._one(depth))
+            parts.append(self._negation_or_term(depth))
         return parts[0] if len(parts) == 1 else lambda item: all(part(item) for part in parts)
 
-    def _one(self, depth: int) -> Keeps:
+    def _negation_or_term(self, depth: int) -> Keeps:
         if depth > DEPTH_MAX:
             raise RequestRefused("filter: nested too deeply", 400)
         if self._take("not"):
-            inner = self._one(depth + 1)
+            inner = self._negation_or_term(depth + 1)
             return lambda item: not inner(item)
         if self._take("("):
             inner = self.either(depth + 1)

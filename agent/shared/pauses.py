@@ -107,9 +107,9 @@ def forget_frames(error: BaseException) -> None:
     An error that one of those variables refers to is a cycle, and can keep megabytes of a refused request in memory.
     Errors may be causes of each other: one that is kept and raised again `from` a later one.
     """
-    told: BaseException | None = error
+    cause: BaseException | None = error
     seen: set[int] = set()
-    while told is not None and id(told) not in seen:
-        seen.add(id(told))
-        told.__traceback__ = None
-        told = told.__cause__ or told.__context__
+    while cause is not None and id(cause) not in seen:
+        seen.add(id(cause))
+        cause.__traceback__ = None
+        cause = cause.__cause__ or cause.__context__

@@ -121,7 +121,7 @@ def _divided(state: State, indexes: int, rest: Rest) -> dict[int, _Objects]:
     found: dict[int, _Objects] = defaultdict(_Objects)
 
     def each(items: Iterable[T]) -> Iterator[T]:
-        return _resting(items, rest, _LOOKED_AT_ONCE)
+        return _with_pauses(items, rest, _LOOKED_AT_ONCE)
 
     for node in each(state.nodes_by_id.values()):
         found[node.create_index // indexes].nodes.append(node)
@@ -144,13 +144,13 @@ def _part(objects: _Objects, rest: Rest) -> _Part:
     allocs = sorted(objects.allocs, key=_ID)
     return _Part(
         nodes=sorted(objects.nodes, key=_ID),
-        versions=[[pool.place(job) for job in kept] for kept in _resting(versions, rest)],
+        versions=[[pool.place(job) for job in kept] for kept in _with_pauses(versions, rest)],
         summaries=sorted(objects.summaries, key=attrgetter("namespace", "job_id")),
         evals=sorted(objects.evals, key=_ID),
-        allocs=[msgspec.structs.replace(alloc, job=None) for alloc in _resting(allocs, rest)],
-        alloc_jobs=[-1 if alloc.job is None else pool.place(alloc.job) for alloc in _resting(allocs, rest)],
+        allocs=[msgspec.structs.replace(alloc, job=None) for alloc in _with_pauses(allocs, rest)],
+        alloc_jobs=[-1 if alloc.job is None else pool.place(alloc.job) for alloc in _with_pauses(allocs, rest)],
         job_pool=pool.jobs,
-        records=sorted(map(pack, _resting(objects.records, rest))),
+        records=sorted(map(pack, _with_pauses(objects.records, rest))),
     )
 
 
@@ -161,13 +161,13 @@ def _encoded(part: _Part, rest: Rest) -> bytes:
         out.append(_ENCODER.encode(name))
         if isinstance(value, list):
             out.append(_head(len(value), 0x90, 0xDC))
-            out += map(_ENCODER.encode, _resting(value, rest))
+            out += map(_ENCODER.encode, _with_pauses(value, rest))
         else:
             out.append(_ENCODER.encode(value))
     return b"".join(out)
 
 
-def _resting(items: Iterable[T], rest: Rest, steps: int = _ENCODED_AT_ONCE) -> Iterator[T]:
+def _with_pauses(items: Iterable[T], rest: Rest, steps: int = _ENCODED_AT_ONCE) -> Iterator[T]:
     for number, item in enumerate(items, start=1):
         if number % steps == 0:
             rest()

@@ -154,8 +154,8 @@ def _check_time(
     starts, ends = certificate.not_valid_before_utc, certificate.not_valid_after_utc
     moment = datetime.fromtimestamp(now, UTC)
     if moment > ends:
-        told = f"{path} has expired ({ends:%Y-%m-%d %H:%M} UTC): others refuse it; renew it and send SIGHUP"
-        findings.append(Finding(key, told, is_fatal=False))
+        message = f"{path} has expired ({ends:%Y-%m-%d %H:%M} UTC): others refuse it; renew it and send SIGHUP"
+        findings.append(Finding(key, message, is_fatal=False))
     elif moment < starts:
-        told = f"{path} is not valid before {starts:%Y-%m-%d %H:%M} UTC: others refuse it until then"
-        findings.append(Finding(key, told, is_fatal=False))
+        message = f"{path} is not valid before {starts:%Y-%m-%d %H:%M} UTC: others refuse it until then"
+        findings.append(Finding(key, message, is_fatal=False))

@@ -19,16 +19,16 @@ class Refusals:
     def __init__(self, event: str, logger: logging.Logger) -> None:
         self._event = event
         self._logger = logger
-        self._told: OrderedDict[tuple[str, str], float] = OrderedDict()
+        self._logged_at: OrderedDict[tuple[str, str], float] = OrderedDict()
 
     def tell(self, now: float, address: str, reason: str) -> None:
         """Log *address* (host:port) and *reason*, unless its host was told of for the same a moment ago."""
         kind = (address.rpartition(":")[0], reason)
-        last = self._told.get(kind)
+        last = self._logged_at.get(kind)
         if last is not None and now - last < REPEAT_SECONDS:
             return
-        self._told[kind] = now
-        self._told.move_to_end(kind)
-        if len(self._told) > KINDS_MAX:
-            self._told.popitem(last=False)
+        self._logged_at[kind] = now
+        self._logged_at.move_to_end(kind)
+        if len(self._logged_at) > KINDS_MAX:
+            self._logged_at.popitem(last=False)
         self._logger.warning("%s=%s reason=%r", self._event, address, reason)

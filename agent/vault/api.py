@@ -107,7 +107,7 @@ class VaultApi:
 
     async def watch(self, on_attributes: Callable[[dict[str, str]], None]) -> None:
         """Probe Vault until cancelled. *on_attributes* gets what a node says about Vault, whenever that changes."""
-        logger, said, known = logging.getLogger("client.vault"), "", _Status()
+        logger, last_trouble, known = logging.getLogger("client.vault"), "", _Status()
         while True:
             try:
                 async with asyncio.timeout(PROBE_SECONDS):
@@ -118,14 +118,14 @@ class VaultApi:
             except (VaultError, TimeoutError) as error:
                 found, trouble = known, str(error) or f"Vault at {self.settings.address} does not answer: timed out"
             self.is_up = not trouble
-            if trouble != said and trouble:
+            if trouble != last_trouble and trouble:
                 logger.warning("Vault is unavailable; running tasks keep running: reason=%r", trouble)
-            elif trouble != said:
+            elif trouble != last_trouble:
                 logger.info("Vault is available again")
             if found != known:
                 names = ("version", "cluster_id", "cluster_name")
                 on_attributes({f"vault.{name}": getattr(found, name) for name in names} | {"vault.accessible": "true"})
-            said, known = trouble, found
+            last_trouble, known = trouble, found
             await asyncio.sleep(PROBE_SECONDS)
 
     async def ask(

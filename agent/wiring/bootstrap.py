@@ -38,7 +38,7 @@ class Bootstrap:
         self._path = path
         self._choice = _read(path) if path is not None else None
         self._logger = logging.getLogger("nomad")
-        self._said = ""
+        self._logged_reason = ""
 
     @property
     def has_begun(self) -> bool:
@@ -79,7 +79,7 @@ class Bootstrap:
                 await self._keep(found)
                 gossip.add_tags({TAG: found.tag})
             else:
-                self._say(found)
+                self._log_waiting(found)
                 await asyncio.sleep(LOOK_SECONDS)
         if self.peers is None:
             self._logger.info("bootstrap: there is a group: waiting for its leader to take this server in")
@@ -92,9 +92,9 @@ class Bootstrap:
             await asyncio.to_thread(write_atomically, self._path, _encode(choice), durable=True)
         self._choice = choice
 
-    def _say(self, waiting: Waiting) -> None:
-        if waiting.reason != self._said:
-            self._said = waiting.reason
+    def _log_waiting(self, waiting: Waiting) -> None:
+        if waiting.reason != self._logged_reason:
+            self._logged_reason = waiting.reason
             self._logger.info("bootstrap: waiting: %s", waiting.reason)
 
 

@@ -38,6 +38,8 @@ FORMER_NAMES = {
     "runbooks:QUERY": "former.rebuilt",
     "runbooks:pages_in": "former.rebuilt",
     "scheduler": "alerts.scheduler",
+    "spec:filled": "spec:substitute",
+    "spec:yielding": "spec:with_inhibition",
     "trust": "alerts.agents",
     "trust:TRUST": "alerts.agents:ALERTS",
     "views:VIEWS": "former.rebuilt",

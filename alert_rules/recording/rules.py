@@ -12,7 +12,7 @@ from alert_rules.recording.slow import OF_A_GROUP, SLOW_RULES
 from alert_rules.recording.voters import VOTER_RULES
 from alert_rules.rule_types import Recorded, RecordingRule
 from alert_rules.settings import RuleSettings
-from alert_rules.spec import filled, standard
+from alert_rules.spec import standard, substitute
 
 
 def recording_rules(settings: RuleSettings) -> list[RecordingRule]:
@@ -24,7 +24,7 @@ def recording_rules(settings: RuleSettings) -> list[RecordingRule]:
             RecordingRule(
                 record=each.record,
                 group=each.group,
-                expr=filled(each.expr, words, each.record.name),
+                expr=substitute(each.expr, words, each.record.name),
                 why=each.why,
                 is_slow=each.group is Group.USAGE,
             )

@@ -98,7 +98,7 @@ def parse_runbook(alert: str, text: str) -> Runbook:
     for title, _ in checks:
         if [other for other, _ in checks].count(title) > 1:
             raise RunbookError(f"{alert}.md: it has the check {title!r} twice; rename one")
-    looks = tuple(_look(f"{alert}.md: {title!r}", title, body) for title, body in checks)
+    looks = tuple(_parse_check(f"{alert}.md: {title!r}", title, body) for title, body in checks)
     silences = tuple(_COMMAND.findall(sections["Silence"]))
     return Runbook(alert, text, sections, looks, silences, "".join(_COMMAND.findall(top)))
 
@@ -109,7 +109,7 @@ def _parts(text: str, mark: str) -> Iterator[tuple[str, str]]:
     return zip(pieces[::2], map(str.strip, pieces[1::2]), strict=True)
 
 
-def _look(place: str, title: str, text: str) -> Look:
+def _parse_check(place: str, title: str, text: str) -> Look:
     commands = _COMMAND.findall(text)
     if len(commands) != 1:
         raise RunbookError(f"{place} has {len(commands)} commands; write one block that begins with ```sh")

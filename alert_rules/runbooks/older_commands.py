@@ -35,9 +35,9 @@ NEWER_COMMANDS = (
 
 def with_older_ways(page: str) -> str:
     """Return *page* with a note at the end of each section that has a newer command."""
-    return "\n## ".join(map(_noted, page.split("\n## ")))
+    return "\n## ".join(map(_with_notes, page.split("\n## ")))
 
 
-def _noted(section: str) -> str:
+def _with_notes(section: str) -> str:
     notes = [newer.note for newer in NEWER_COMMANDS if newer.command in section]
     return "\n".join([section.rstrip("\n"), "", *notes, ""]) if notes else section

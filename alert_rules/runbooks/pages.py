@@ -18,7 +18,7 @@ from alert_rules.dialect import ALERTMANAGER_ROLE, CLUSTER, PROMETHEUS_ROLE, REG
 from alert_rules.recording.series import KNOWN
 from alert_rules.rule_set import rule_set
 from alert_rules.runbooks.older_commands import with_older_ways
-from alert_rules.runbooks.subject import LABELS, QUERY, Subject, filled
+from alert_rules.runbooks.subject import LABELS, QUERY, Subject, with_subject
 from alert_rules.settings import SHIPPED, Choice, RuleSettings, Severity
 from alert_rules.spec import AlertSpec, standard, windows
 from telemetry.catalogue.metric import Unit
@@ -85,7 +85,7 @@ def _pages(alerts: Iterable[str], settings: RuleSettings, subject: Subject) -> I
             raise RunbookError(f"{alert}.md: there is no such alert; rename the file, or add the alert")
         text = _with_shared_checks(source(f"{alert}.md"), alert) + _generated_end(BY_NAME[alert])
         text = with_older_ways(_with_silence(_with_queries(text, alert, queries, dialect), alert, dialect))
-        yield alert, _CHECK.sub(_with_samples, filled(_filled(text, prose, alert), alert, subject))
+        yield alert, _CHECK.sub(_with_samples, with_subject(_substitute(text, prose, alert), alert, subject))
 
 
 def _with_shared_checks(page: str, alert: str) -> str:
@@ -115,7 +115,7 @@ def _with_queries(page: str, alert: str, numbers: Mapping[str, str], dialect: Di
         return f"{metric}{{{space}{', '.join([*added, own] if own else added)}}}"
 
     def query(found: re.Match[str]) -> str:
-        expression = dialect.expression(_SELECTOR.sub(scoped, _filled(found[2], numbers, alert)))
+        expression = dialect.expression(_SELECTOR.sub(scoped, _substitute(found[2], numbers, alert)))
         # The operator's selectors may have single quotes, which would end the shell word.
         return f"""{found[1]} '{expression.replace("'", '"')}'"""
 
@@ -228,7 +228,7 @@ def _numbers(settings: RuleSettings) -> tuple[dict[str, str], dict[str, str]]:
     return prose, queries
 
 
-def _filled(text: str, values: Mapping[str, str], page: str) -> str:
+def _substitute(text: str, values: Mapping[str, str], page: str) -> str:
     """Return *text* with each name replaced; raise RunbookError for an unknown one."""
 
     def value(match: re.Match[str]) -> str:

@@ -59,7 +59,7 @@ class Subject:
     address: str = ""
 
 
-def filled(page: str, alert: str, subject: Subject) -> str:
+def with_subject(page: str, alert: str, subject: Subject) -> str:
     """Return *page* with the values of *subject*. The first look begins with the variables that are left."""
     values = {name: subject.labels[label] for name, label in LABELS.items() if subject.labels.get(label)}
 

@@ -138,8 +138,8 @@ class Alertmanagers:
                 continue
             self.last = url
             if answer.status_code >= _NO_CONTENT_TO_SHOW:
-                said = " ".join(data.decode("utf-8", "replace").split())[:300]
-                raise AlertmanagerError(f"Alertmanager at {url} refused with {answer.status_code}: {said}")
+                excerpt = " ".join(data.decode("utf-8", "replace").split())[:300]
+                raise AlertmanagerError(f"Alertmanager at {url} refused with {answer.status_code}: {excerpt}")
             return data
         raise AlertmanagerError(f"no Alertmanager answered ({'; '.join(failures)}): is it running there?")
 

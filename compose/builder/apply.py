@@ -110,16 +110,16 @@ def _announcing_wait(merged: Merged, url: str, on_wait: Callable[[str], object])
 
 def _reload(merged: Merged, url: str) -> None:
     answer = _ask(merged, "POST", url, "/-/reload", RELOAD_SECONDS)
-    said = " ".join(answer.text.split())[:_SAID_MAX]
-    if "failed to reload" in said:
-        raise _Refused(said)
+    excerpt = " ".join(answer.text.split())[:_SAID_MAX]
+    if "failed to reload" in excerpt:
+        raise _Refused(excerpt)
     if answer.status_code == requests.codes.ok:
         return
     # Without --web.enable-lifecycle, which is off by default, only a signal reloads Prometheus.
     readers = list(_readers(merged.theirs)) if merged.program == PROMETHEUS else []
     if not readers:
         raise NotApplied(
-            f"{merged.program} at {url} answered the reload request with status {answer.status_code} ({said}); "
+            f"{merged.program} at {url} answered the reload request with status {answer.status_code} ({excerpt}); "
             f"{_by_hand(merged)}"
         )
 

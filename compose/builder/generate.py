@@ -189,7 +189,7 @@ def foreign_inhibitions(settings: Settings, existing: Path) -> Iterator[str]:
         yield f"{existing}:{found.line}: this inhibition rule can inhibit {first}{more}: {why}; {remedy}"
 
 
-def unheard(settings: Settings) -> list[str]:
+def unrouted_severities(settings: Settings) -> list[str]:
     """Return the severities that should notify somebody and, for this cluster, reach no receiver."""
     rules = settings.rules
     return [each.value for each in NOTIFYING if receivers_of(rules, TEST_ALERT, each.value) == (NOBODY,)]
@@ -251,27 +251,27 @@ def check_merged_prometheus(out: Path, theirs: Path) -> Check:
     def checked(file: Path) -> Check:
         return _run(Tool.PROMTOOL, MERGED_PROMETHEUS_FILE, "check", "config", "--syntax-only", str(file))
 
-    said = checked(out / MERGED_PROMETHEUS_FILE)
-    if said.passed or (original := checked(theirs)).passed:
-        return _explained(said)
+    result = checked(out / MERGED_PROMETHEUS_FILE)
+    if result.passed or (original := checked(theirs)).passed:
+        return _explained(result)
     reason = " ".join(original.output.partition("FAILED:")[2].split()) or original.output
     return Check(
-        said.name,
+        result.name,
         None,
-        f"{said.name} was not checked, because promtool already rejects your original file {theirs}: {reason}",
+        f"{result.name} was not checked, because promtool already rejects your original file {theirs}: {reason}",
     )
 
 
-def _explained(said: Check) -> Check:
+def _explained(result: Check) -> Check:
     """Return what promtool said, and why, where it does not know a discovery that Prometheus has."""
-    missing = re.search(r"field (\w+_sd_configs) not found", said.output)
+    missing = re.search(r"field (\w+_sd_configs) not found", result.output)
     if missing is None:
-        return said
+        return result
     reason = (
         f"\nthis promtool does not support {missing[1]}. Debian's packages lack that feature, so Debian's Prometheus"
         " will reject the file too. Install the upstream Prometheus, or set `discovery` to http or file"
     )
-    return replace(said, output=f"{said.output}{reason}")
+    return replace(result, output=f"{result.output}{reason}")
 
 
 def _too_old(settings: Settings) -> Check | None:
@@ -279,10 +279,10 @@ def _too_old(settings: Settings) -> Check | None:
     wanted = settings.rules.alertmanager_version
     try:
         program = find_tool(Tool.AMTOOL)
-        said = subprocess.run(
+        finished = subprocess.run(
             [program, "--version"], capture_output=True, text=True, timeout=_CHECK_TIMEOUT_SECONDS, check=False
         )
-        version = parse_version((said.stdout + said.stderr).partition("version ")[2].split("+")[0].split()[0])
+        version = parse_version((finished.stdout + finished.stderr).partition("version ")[2].split("+")[0].split()[0])
     except (ToolError, ValueError, IndexError):
         return None
     if version >= wanted:

@@ -26,7 +26,7 @@ _REACH_BY_TLS = (
 )
 
 
-def _asked(facts: Facts) -> Sequence[AgentFacts]:
+def _subjects(facts: Facts) -> Sequence[AgentFacts]:
     return facts.agents
 
 
@@ -197,8 +197,10 @@ def _versions(region: str, facts: Facts) -> Iterator[Seen]:
         if agent.version:
             by_version.setdefault(agent.version, []).append(agent.name)
     if len(by_version) > 1:
-        said = "; ".join(f"{version} on {', '.join(names)}" for version, names in sorted(by_version.items()))
-        yield Seen(Weight.WARNING, f"region {region}", f"the region's servers run {len(by_version)} versions: {said}")
+        listing = "; ".join(f"{version} on {', '.join(names)}" for version, names in sorted(by_version.items()))
+        yield Seen(
+            Weight.WARNING, f"region {region}", f"the region's servers run {len(by_version)} versions: {listing}"
+        )
     oldest = min(by_version, key=ordered, default="")
     for agent in facts.clients:
         if agent.region == region and Role.SERVER not in agent.roles and is_older(oldest, agent.version):
@@ -217,7 +219,7 @@ AGENT_CHECKS = (
         what="Each configured agent must answer.",
         why="Prometheus cannot scrape an agent that does not answer.",
         remedy="Start the agent, or correct its address in outrider.yaml or in `--address`.",
-        subjects=_asked,
+        subjects=_subjects,
         look=_answers,
     ),
     Check(
@@ -225,7 +227,7 @@ AGENT_CHECKS = (
         what="Each agent must answer scrapes. This requires `prometheus_metrics = true`.",
         why="Every scrape of this agent fails, so Prometheus reports it as down.",
         remedy="Set `telemetry { prometheus_metrics = true }` in the agent's configuration and restart it.",
-        subjects=_asked,
+        subjects=_subjects,
         look=_prometheus_metrics,
     ),
     Check(

@@ -68,7 +68,7 @@ def _found(
     for prometheus in watchers:
         for target in agents_among(prometheus, description.clusters, dialect):
             role = _WORDS.get(target.labels.get(ROLE, "")) or roles_of(target, dialect)
-            cluster, region = (_said(target, name, dialect) for name in (CLUSTER, REGION))
+            cluster, region = (_label_value(target, name, dialect) for name in (CLUSTER, REGION))
             if role and cluster and (address := target.address):
                 yield Configured(
                     name=target.labels.get(dialect.label(INSTANCE), address),
@@ -80,11 +80,11 @@ def _found(
                 )
 
 
-def _said(target: ScrapeTarget, name: str, dialect: Dialect) -> str:
+def _label_value(target: ScrapeTarget, name: str, dialect: Dialect) -> str:
     """Return the cluster or region of *target*; where no label says it, there is only one."""
     label = dialect.label(name)
-    said: Mapping[str, str] = target.labels if label else dialect.literals
-    return said.get(label or name, "")
+    labels: Mapping[str, str] = target.labels if label else dialect.literals
+    return labels.get(label or name, "")
 
 
 def _certified(role: Role) -> str:

@@ -344,7 +344,7 @@ class Facts:
     """The labels of one critical alert of each region, as Alertmanager sees them."""
     fingerprint: str = ""
     """The mark of an Alertmanager configuration that was built from the settings."""
-    has_unheard_pages: bool = False
+    has_unrouted_pages: bool = False
     """Whether the receivers in the settings leave critical alerts to nobody."""
     token_files: Mapping[str, str] = field(default_factory=dict)
     """The token files of Prometheus that can be read here, each with why Prometheus cannot use it; empty if it can."""

@@ -39,7 +39,7 @@ def ask_agent(
         try:
             answer = session.get("/v1/agent/self")
         except ApiFailure as error:
-            found["self_error"] = _said(error, api, "agent:read")
+            found["self_error"] = _describe_error(error, api, "agent:read")
         else:
             found |= {"body": answer.value or {}, "served_at": answer.served_at}
         found["took_seconds"] = clock.monotonic() - before
@@ -95,7 +95,7 @@ def ask_region(name: str, address: str, api: ApiSettings) -> RegionFacts:
                 # Stale: a server without a leader holds every other question for five seconds, and answers none.
                 return session.get(path, stale=True, accept=accept).value or empty
             except ApiFailure as error:
-                errors.append(f"{path} of {address}: {_said(error, api, rule)}")
+                errors.append(f"{path} of {address}: {_describe_error(error, api, rule)}")
                 return empty
 
         leader = ask("/v1/status/leader", "")
@@ -110,7 +110,7 @@ def ask_region(name: str, address: str, api: ApiSettings) -> RegionFacts:
         )
 
 
-def _said(error: ApiFailure, api: ApiSettings, rule: str) -> str:
+def _describe_error(error: ApiFailure, api: ApiSettings, rule: str) -> str:
     """Return what went wrong, and for a token that is not allowed it which *rule* of a policy it lacks."""
     is_denied = isinstance(error, ApiError) and error.status == HTTPStatus.FORBIDDEN
     return f"{error}; {token_remedy(api, f'a token with {rule}')}" if is_denied else str(error)

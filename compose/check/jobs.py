@@ -7,7 +7,7 @@ from compose.check.facts import Facts
 from telemetry.shared.finding import Weight
 
 
-def _asked(facts: Facts) -> Sequence[Facts]:
+def _subjects(facts: Facts) -> Sequence[Facts]:
     return [facts] if facts.prometheus else []
 
 
@@ -24,7 +24,7 @@ JOB_CHECKS = (
         " of every periodic job.",
         why="An invalid setting is ignored. If Outrider cannot parse a job's schedule, it cannot detect a missed run.",
         remedy="Correct the job file, and run the job again.",
-        subjects=_asked,
+        subjects=_subjects,
         look=_problems,
     ),
 )

@@ -15,7 +15,7 @@ def _answering(facts: Facts) -> Sequence[AlertmanagerFacts]:
     return [alertmanager for alertmanager in facts.alertmanagers if alertmanager.routing is not None]
 
 
-def _asked(facts: Facts) -> Sequence[Facts]:
+def _subjects(facts: Facts) -> Sequence[Facts]:
     """Return *facts* themselves, once, where a file of settings was read."""
     return [facts] if facts.settings is not None else []
 
@@ -28,7 +28,7 @@ def _receivers(_: Facts, facts: Facts) -> Iterator[Seen]:
         for alertmanager in loaded:
             if alertmanager.routing is not None and not alertmanager.routing.notified(labels):
                 yield Seen(Weight.ERROR, alertmanager.url, f"no route sends critical alerts to a receiver ({where})")
-    if not loaded and facts.has_unheard_pages:
+    if not loaded and facts.has_unrouted_pages:
         yield Seen(Weight.ERROR, "receivers in outrider.yaml", "no receiver gets critical alerts")
 
 
@@ -61,7 +61,7 @@ NOTIFICATION_CHECKS = (
         what="Critical alerts must reach a receiver.",
         why="Nobody is paged when a critical alert fires.",
         remedy="Add a receiver to outrider.yaml, run `outrider build`, and load alertmanager.yml into Alertmanager.",
-        subjects=_asked,
+        subjects=_subjects,
         look=_receivers,
     ),
     Check(

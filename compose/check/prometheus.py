@@ -37,7 +37,7 @@ _RULERS: dict[Kind | None, tuple[str, str]] = {
 """The name of the program that evaluates the rules, and how to load them."""
 
 
-def _asked(facts: Facts) -> Sequence[PrometheusFacts]:
+def _subjects(facts: Facts) -> Sequence[PrometheusFacts]:
     return facts.prometheus
 
 
@@ -79,11 +79,11 @@ def _intervals(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
 
 def _interval(seconds: float, place: str, facts: Facts) -> Iterator[Seen]:
     expected = facts.longest_scrape_interval_seconds
-    said = format_duration(seconds)
+    duration = format_duration(seconds)
     has_verdicts = facts.settings is not None and facts.settings.needs_verdicts
     if seconds >= PROMETHEUS_EXPIRY_SECONDS / SCRAPES_OF_AN_EVENT and not has_verdicts:
         seen = (
-            f"the scrape interval is {said}, which is too long. Nomad stops exporting a counter"
+            f"the scrape interval is {duration}, which is too long. Nomad stops exporting a counter"
             f" {PROMETHEUS_EXPIRY_SECONDS:g} s after its last increase"
         )
         yield Seen(
@@ -97,16 +97,16 @@ def _interval(seconds: float, place: str, facts: Facts) -> Iterator[Seen]:
         yield Seen(
             Weight.ERROR,
             place,
-            f"the scrape interval is {said}, but the rules were built for {format_duration(expected)}. The rules need"
+            f"the scrape interval is {duration}, but the rules were built for {format_duration(expected)}. The rules need"
             f" at least {WINDOW_SCRAPES:g} scrapes within {window}",
         )
     elif 0 < seconds < expected and facts.settings is not None:
         yield Seen(
             Weight.WARNING,
             place,
-            f"the scrape interval is {said}, but outrider.yaml says {format_duration(expected)}",
+            f"the scrape interval is {duration}, but outrider.yaml says {format_duration(expected)}",
             why="The rules assume the longer interval from outrider.yaml, so alerts fire later than necessary.",
-            remedy=f"Set `scrape_interval: {said}` in outrider.yaml. Then run `outrider build` and reload Prometheus.",
+            remedy=f"Set `scrape_interval: {duration}` in outrider.yaml. Then run `outrider build` and reload Prometheus.",
         )
 
 
@@ -205,7 +205,7 @@ PROMETHEUS_CHECKS = (
         what="Each configured Prometheus must answer.",
         why="Without Prometheus, no alert fires.",
         remedy="Start Prometheus, or correct its address in outrider.yaml or in `--prometheus`.",
-        subjects=_asked,
+        subjects=_subjects,
         look=_answers,
     ),
     Check(

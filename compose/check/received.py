@@ -84,10 +84,10 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     for pool, names in relabelled.items():
         renamed = [f"{name} to {after}" for name, after in names.items() if after]
         dropped = [name for name, after in names.items() if not after]
-        said = [f"drop {some(dropped)}"] * bool(dropped) + [f"rename {some(renamed)}"] * bool(renamed)
+        actions = [f"drop {some(dropped)}"] * bool(dropped) + [f"rename {some(renamed)}"] * bool(renamed)
         yield _seen(
             f"{prometheus.url}, metric_relabel_configs of job {pool}",
-            f"your relabelling steps {' and '.join(said)}. The alert rules need these metrics",
+            f"your relabelling steps {' and '.join(actions)}. The alert rules need these metrics",
             names,
             facts,
             "Change `metric_relabel_configs` so that these metrics are kept unchanged. Look at the `drop`, `keep` and `replace` actions.",

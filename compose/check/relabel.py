@@ -23,11 +23,11 @@ def name_after(name: str, configs: Iterable[Mapping[str, Any]]) -> str:
         if (action == "drop" and found) or (action == "keep" and not found):
             return ""
         if action == "replace" and found and config.get("target_label") == "__name__":
-            name = _filled(str(config.get("replacement", "$1")), found)
+            name = _expand_groups(str(config.get("replacement", "$1")), found)
     return name
 
 
-def _filled(replacement: str, found: re.Match[str]) -> str:
+def _expand_groups(replacement: str, found: re.Match[str]) -> str:
     """Return *replacement* with the groups of *found*, as Go writes them: $1 or ${name}."""
 
     def group(reference: re.Match[str]) -> str:

@@ -19,8 +19,8 @@ def lines(findings: Sequence[Finding], checked: int, agents: int) -> Iterator[st
         yield f"{finding.weight.value.upper():<8} {finding.place}: {finding.seen}"
         yield f"{'':<8} why: {finding.why}"
         yield f"{'':<8} do:  {finding.remedy}"
-    said = _totals(findings) if findings else "no problems found" if checked else "nothing could be checked"
-    yield f"checked {counted(checked, 'thing')} on {counted(agents, 'agent')}: {said}"
+    summary = _totals(findings) if findings else "no problems found" if checked else "nothing could be checked"
+    yield f"checked {counted(checked, 'thing')} on {counted(agents, 'agent')}: {summary}"
 
 
 def first_change(findings: Sequence[Finding]) -> list[str]:

@@ -167,11 +167,11 @@ def _matches_nothing(roles: Sequence[str], silent: str, prometheus: PrometheusFa
     unmatched_settings = " or ".join(f"{setting} ({selector})" for setting, selector in settings.items())
     of_agents = _agents(prometheus, facts) if roles[0] in _ROLES else []
     jobs = sorted({target.labels.get("job", target.pool) for target in of_agents or prometheus.targets})
-    said = [f"The scrape jobs are: {some(jobs, _JOBS_SHOWN)}." if jobs else "Prometheus has no targets."]
+    hints = [f"The scrape jobs are: {some(jobs, _JOBS_SHOWN)}." if jobs else "Prometheus has no targets."]
     for matcher in _matchers(settings[first]):
         if matcher[0] != "job" and of_agents and not any(_holds(matcher, target) for target in of_agents):
             values = sorted({target.labels.get(matcher[0], "") for target in of_agents} - {""})
-            said.append(
+            hints.append(
                 f"On the agents' targets, the `{matcher[0]}` label is {some([f'`{value}`' for value in values])}."
                 if values
                 else f"The agents' targets have no `{matcher[0]}` label."
@@ -179,7 +179,7 @@ def _matches_nothing(roles: Sequence[str], silent: str, prometheus: PrometheusFa
     return Seen(
         Weight.ERROR if roles[0] in _ROLES else Weight.WARNING,
         prometheus.url,
-        f"{silent}. No target matches {unmatched_settings} in outrider.yaml. {' '.join(said)}",
+        f"{silent}. No target matches {unmatched_settings} in outrider.yaml. {' '.join(hints)}",
         remedy=_remedy(roles[0], of_agents, facts),
     )
 
@@ -237,14 +237,14 @@ def _labels(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
         cluster, _, region = agent.group.rpartition("/")
         for name, value in ((CLUSTER, cluster), (REGION, region)):
             label = facts.dialect.label(name)
-            said = target.labels.get(label, "")
+            actual = target.labels.get(label, "")
             # A target that Prometheus found is known by its labels alone.
             wanted = value or facts.dialect.literals.get(name, "")
-            if label and said != wanted:
-                wrong.setdefault((target.pool, name, wanted, said), []).append(agent.name)
-    for (pool, name, value, said), agents in wrong.items():
+            if label and actual != wanted:
+                wrong.setdefault((target.pool, name, wanted, actual), []).append(agent.name)
+    for (pool, name, value, actual), agents in wrong.items():
         label = facts.dialect.label(name)
-        has = f'have {label}="{said}"' if said else f"have no `{label}` label"
+        has = f'have {label}="{actual}"' if actual else f"have no `{label}` label"
         yield Seen(
             Weight.ERROR,
             f"{prometheus.url}, job {pool}",
@@ -274,14 +274,14 @@ def _targets(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             found.append(target)
             yield from _target(target, agent, prometheus, facts, silent)
     yield from _not_asked(prometheus, facts, found)
-    said = silent
+    reported = silent
     for agent in lacking:
-        said |= agent.roles
-    yield from _numbers(prometheus, facts, said)
+        reported |= agent.roles
+    yield from _numbers(prometheus, facts, reported)
 
 
-def _numbers(prometheus: PrometheusFacts, facts: Facts, said: Role) -> Iterator[Seen]:
-    """Yield that fewer servers or clients are scraped than the cluster has, of roles of which none was *said* to lack."""
+def _numbers(prometheus: PrometheusFacts, facts: Facts, reported: Role) -> Iterator[Seen]:
+    """Yield that fewer servers or clients are scraped than the cluster has, except for the roles already *reported*."""
     targets = _agents(prometheus, facts)
     roles = [roles_of(target, facts.dialect) for target in targets]
     if not any(roles):
@@ -293,7 +293,7 @@ def _numbers(prometheus: PrometheusFacts, facts: Facts, said: Role) -> Iterator[
     nodes = [(node, "Address") for region in facts.regions for node in region.nodes if node.get("Status") == "ready"]
     for role, live, what in ((Role.SERVER, members, "live server"), (Role.CLIENT, nodes, "ready client")):
         scraped = sum(role in each for each in roles)
-        if scraped < len(live) and not role & said:
+        if scraped < len(live) and not role & reported:
             names = _unscraped(live, targets, facts.dialect)
             named = f"; not scraped: {some(names)}" if len(names) == len(live) - scraped else ""
             seen = f"Prometheus scrapes {scraped} of {counted(len(live), what)}{named}"
@@ -315,7 +315,7 @@ def _unscraped(
 
 
 def _target(
-    target: ScrapeTarget, agent: AgentFacts, prometheus: PrometheusFacts, facts: Facts, said: Role
+    target: ScrapeTarget, agent: AgentFacts, prometheus: PrometheusFacts, facts: Facts, reported: Role
 ) -> Iterator[Seen]:
     place = f"{prometheus.url}, target {target.shown}"
     if target.health == "down":
@@ -325,13 +325,13 @@ def _target(
             f"{agent.place} can be reached from this machine, but Prometheus cannot scrape it: {target.error}",
             remedy="Check the target's address, the firewall and the TLS settings between Prometheus and the agent.",
         )
-    yield from _role(target, agent, place, facts, said)
+    yield from _role(target, agent, place, facts, reported)
 
 
-def _role(target: ScrapeTarget, agent: AgentFacts, place: str, facts: Facts, said: Role) -> Iterator[Seen]:
-    """Yield that the rules take a target for something else than the agent is, but where it was *said* of a whole role."""
+def _role(target: ScrapeTarget, agent: AgentFacts, place: str, facts: Facts, reported: Role) -> Iterator[Seen]:
+    """Yield that the rules give a target another role than its agent has, except for the roles already *reported*."""
     taken = roles_of(target, facts.dialect)
-    if not taken or not agent.roles or taken in {agent.roles, Role.AGENT} or agent.roles & ~taken & said:
+    if not taken or not agent.roles or taken in {agent.roles, Role.AGENT} or agent.roles & ~taken & reported:
         return
     word, other = ("server", "client") if taken is Role.SERVER else ("client", "server")
     if agent.roles == Role.AGENT:

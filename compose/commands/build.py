@@ -165,7 +165,7 @@ def _advice(settings: Settings, out: Path, merges: Sequence[Merged], *, applies:
                 " or mapping, and dropped the comments on that line"
             )
         yield from (f"note: {note}" for note in merged.notes)
-    for severity in generate.unheard(settings):
+    for severity in generate.unrouted_severities(settings):
         yield f"note: nobody is notified of {severity} alerts of cluster {settings.cluster}; add a receiver under `receivers`"
     if settings.rules.has_existing_receivers and not any(merged.program == ALERTMANAGER for merged in merges):
         yield (

@@ -12,7 +12,7 @@ from click.core import ParameterSource
 from alert_rules.backend import Kind
 from alert_rules.settings import ExpectedRegion, RuleSettings, Severity
 from compose.api_access import credentials_for, named, prometheus_token_files, with_access, with_serve_token
-from compose.builder.generate import alertmanager_fragment, mark_in, unheard
+from compose.builder.generate import alertmanager_fragment, mark_in, unrouted_severities
 from compose.check import report
 from compose.check.alerts import verdicts
 from compose.check.architecture import ARCHITECTURE_CHECKS, unmeasured
@@ -181,14 +181,14 @@ def gathered(
     settings: Settings | None, file: Path, api: ApiSettings, addresses: Sequence[str], prometheus: Sequence[str]
 ) -> Facts:
     """Ask everything that is named, and return what was said."""
-    said = _asked_prometheus(settings, prometheus)
-    wanted = _wanted(settings, file, api, addresses, said)
+    prometheus_facts = _asked_prometheus(settings, prometheus)
+    wanted = _wanted(settings, file, api, addresses, prometheus_facts)
     agents = ask_agents(wanted, api)
     rules = settings.rules if settings is not None else _shipped(agents)
     return Facts(
         agents=agents,
         regions=_regions(agents, api, {each.address: each.server_name for each in wanted}),
-        prometheus=said,
+        prometheus=prometheus_facts,
         expected={} if settings is None else expected_of(settings.description, file),
         needed=needed_series(rules),
         rules=rule_names(rules),
@@ -198,7 +198,7 @@ def gathered(
         alertmanagers=_asked_alertmanagers(settings, file),
         pages=pages_of(rules) if settings is not None else (),
         fingerprint=mark_in(alertmanager_fragment(settings)) if settings is not None else "",
-        has_unheard_pages=settings is not None and _leaves_pages(settings, file),
+        has_unrouted_pages=settings is not None and _leaves_pages(settings, file),
         token_files={} if settings is None else prometheus_token_files(settings.description),
         shortest_window_seconds=shortest_window_seconds(rules),
         longest_scrape_interval_seconds=rules.times.scrape_interval_seconds if settings else _LONGEST_SECONDS,
@@ -214,7 +214,7 @@ def _asked_alertmanagers(settings: Settings | None, file: Path) -> tuple[Alertma
 
 def _leaves_pages(settings: Settings, file: Path) -> bool:
     """Return whether *file* has receivers, but none for critical alerts. Without receivers, the operator's own routes decide."""
-    return _has(file, "receivers") and Severity.CRITICAL.value in unheard(settings)
+    return _has(file, "receivers") and Severity.CRITICAL.value in unrouted_severities(settings)
 
 
 def _has(file: Path, name: str) -> bool:

@@ -117,7 +117,7 @@ def diff_command(file: Path, url: str, token_file: Path) -> None:
         grafana = Grafana(url, _token(token_file))
         for uid, document in documents.items():
             found = grafana.dashboard(uid)
-            lines = _told(found, document)
+            lines = _differences(found, document)
             differing += bool(lines)
             for line in lines[:_DIFFERENCES_SHOWN]:
                 click.echo(f"{uid}: {line}")
@@ -127,7 +127,7 @@ def diff_command(file: Path, url: str, token_file: Path) -> None:
     sys.exit(1 if differing else 0)
 
 
-def _told(found: dict[str, Any] | None, document: dict[str, Any]) -> list[str]:
+def _differences(found: dict[str, Any] | None, document: dict[str, Any]) -> list[str]:
     """Return one line for each difference between the dashboard *found* in Grafana and *document*."""
     if found is None:
         return ["is missing in Grafana"]

@@ -111,7 +111,7 @@ def add_command(
         alertmanagers = _alertmanagers(settings, alertmanager)
         for line in add(alertmanagers, plan, seconds, comment, clock):
             say(line)
-        for line in _fit(settings, plan, clock):
+        for line in _target_matches(settings, plan, clock):
             say(line)
 
 
@@ -187,7 +187,7 @@ def _plan(settings: Settings, name: str | None, where: Where, clock: Clock, *, w
     return plan_region(settings, where.region, where.cluster)
 
 
-def _fit(settings: Settings, plan: Plan, clock: Clock) -> Iterator[str]:
+def _target_matches(settings: Settings, plan: Plan, clock: Clock) -> Iterator[str]:
     """Yield whether the first silence of *plan* matches a target of Prometheus; nothing if it matches every target."""
     [(_, matchers), *_] = plan.silences
     url, selector = settings.description.prometheus, selector_of(matchers)

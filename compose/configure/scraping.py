@@ -133,7 +133,7 @@ def _selectors(agents: Sequence[_Agent]) -> dict[str, str]:
     chosen = {name: selector("job", found) for name, found in jobs.items()}
     if set(jobs["servers"]).isdisjoint(jobs["clients"]):
         return chosen
-    for label, of_servers, of_clients in _told_apart(servers, clients):
+    for label, of_servers, of_clients in _distinguishing_labels(servers, clients):
         return {
             "servers": f"{chosen['servers']}, {selector(label, [of_servers])}",
             "clients": f"{chosen['clients']}, {selector(label, [of_clients])}",
@@ -141,7 +141,7 @@ def _selectors(agents: Sequence[_Agent]) -> dict[str, str]:
     return chosen
 
 
-def _told_apart(servers: Sequence[_Agent], clients: Sequence[_Agent]) -> Iterator[tuple[str, str, str]]:
+def _distinguishing_labels(servers: Sequence[_Agent], clients: Sequence[_Agent]) -> Iterator[tuple[str, str, str]]:
     """Yield each label that has one value on all servers and another one on all clients, with both."""
     for label in _ROLE_LABELS:
         of_servers, of_clients = ({agent.label(label) for agent in agents} for agents in (servers, clients))

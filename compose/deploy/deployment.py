@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from importlib.metadata import version
 
 from alert_rules.settings import Severity
-from compose.builder.generate import artefacts, unheard
+from compose.builder.generate import artefacts, unrouted_severities
 from compose.deploy import carried, choices, rollout
 from compose.deploy.cluster import Body, Cluster, Deployed
 from compose.deploy.document import Document
@@ -101,7 +101,7 @@ def _wish(settings: Settings, node: Body, deployed: Deployed) -> Wish:
 
 def _warnings(settings: Settings, *, is_on_server: bool) -> Iterator[str]:
     client = settings.deploy.client
-    if Severity.CRITICAL.value in unheard(settings):
+    if Severity.CRITICAL.value in unrouted_severities(settings):
         yield "Nobody is paged. Add --webhook, --slack or --pagerduty, or add `receivers` to the settings."
     if not any(each.watchdog for each in settings.rules.receivers):
         yield f"If {client} is lost, the monitoring stops and nobody is notified. Add --dead-mans-switch URL."

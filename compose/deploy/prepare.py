@@ -153,7 +153,7 @@ def _read(folder: Path, path: str, namespace: str) -> Mapping[str, str]:
     if answer.status == HTTPStatus.NOT_FOUND:
         return {}
     if answer.status != HTTPStatus.OK:
-        said = body.decode(errors="replace").strip()
-        raise DeployError(f"the variable {path} cannot be read: {answer.status} ({said}); the task will retry")
+        message = body.decode(errors="replace").strip()
+        raise DeployError(f"the variable {path} cannot be read: {answer.status} ({message}); the task will retry")
     items: Mapping[str, str] = json.loads(body)["Items"]
     return items

@@ -120,10 +120,8 @@ def ready(addresses: Mapping[str, str], client: str, waiting: Waiting) -> Iterat
             for name, address in addresses.items():
                 answer = _answer(session, f"http://{address}{_READY_PATHS[name]}")
                 if answer is None or answer.status_code != HTTPStatus.OK:
-                    said = "no answer" if answer is None else " ".join(answer.text.split())[:300]
-                    return (
-                        f"{name} at {address} is not ready ({said}); see `nomad alloc logs -stderr -job {JOB} {name}`"
-                    )
+                    excerpt = "no answer" if answer is None else " ".join(answer.text.split())[:300]
+                    return f"{name} at {address} is not ready ({excerpt}); see `nomad alloc logs -stderr -job {JOB} {name}`"
             answer = _answer(session, f"http://{addresses[PROMETHEUS.name]}/api/v1/targets?state=active")
             targets[:] = answer.json()["data"]["activeTargets"] if answer else []
             return unscraped(targets, addresses, client)

@@ -45,9 +45,9 @@ def cell(runs: Sequence[Run]) -> str:
     if not made:
         return "skipped" if runs else ""
     times = sorted(run.received_after for run in made if run.received_after is not None)
-    told = seconds(quantile(times, 0.5)) if times else "nothing"
+    median = seconds(quantile(times, 0.5)) if times else "nothing"
     verdict = overall(made)
-    words = told if verdict is Verdict.OK else f"**{verdict.value}** {told}"
+    words = median if verdict is Verdict.OK else f"**{verdict.value}** {median}"
     good = sum(run.verdict is Verdict.OK for run in made)
     return words if len(made) == 1 else f"{words} ({good} of {len(made)} ok)"
 

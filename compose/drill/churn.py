@@ -100,7 +100,7 @@ class Churn:
         self._plan = ChurnPlan(rng)
         self._say = say
         self._clock = clock
-        self._told = 0
+        self._notifications_seen = 0
         self._version = 0
         self._counts = {"web": 3}
         self._began = 0.0
@@ -113,7 +113,7 @@ class Churn:
         stage, clock = self._stage, self._clock
         self._began = clock.monotonic()
         # What was told while the cluster started is not of the change.
-        self._told = told = stage.observer.notifications
+        self._notifications_seen = before = stage.observer.notifications
         alive = stage.observer.watchdogs
         # The first election of the cluster is one, too.
         self._plan.elections.append(self._began)
@@ -123,18 +123,18 @@ class Churn:
             stage.wait(self._rng.uniform(*PAUSE_SECONDS))
             while clock.monotonic() < self._began + minutes * 60.0:
                 deed = self._plan.draw(clock.monotonic())
-                self._tell(deed.value)
+                self._log(deed.value)
                 self._do(deed)
                 done[deed] += 1
-                self._tell_alerts()
+                self._log_alerts()
                 stage.wait(self._rng.uniform(*PAUSE_SECONDS))
             stage.wait(_LAST_SECONDS)
         except Stopped:
             was_stopped = True
-        self._tell_alerts()
+        self._log_alerts()
         return ChurnResult(
             deeds=dict(done),
-            alerts=stage.observer.notifications - told,
+            alerts=stage.observer.notifications - before,
             watchdogs=stage.observer.watchdogs - alive,
             took_seconds=clock.monotonic() - self._began,
             was_stopped=was_stopped,
@@ -202,16 +202,18 @@ class Churn:
         cpu_mhz = 20 + self._version % 7 if deed is Deed.DEPLOY else 20
         self._stage.jobs.register(job(name, count=self._counts[name], cpu_mhz=cpu_mhz))
 
-    def _tell(self, text: str) -> None:
+    def _log(self, text: str) -> None:
         minutes, seconds = divmod(int(self._clock.monotonic() - self._began), 60)
         self._say(f"{minutes:3}:{seconds:02}  {text}")
 
-    def _tell_alerts(self) -> None:
+    def _log_alerts(self) -> None:
         observer = self._stage.observer
-        if observer.notifications > self._told:
+        if observer.notifications > self._notifications_seen:
             names = ", ".join(trace.alert for trace in observer.traces() if trace.received_at)
-            self._tell(f"!! {observer.notifications - self._told} alerts told to the receiver; so far: {names}")
-            self._told = observer.notifications
+            self._log(
+                f"!! {observer.notifications - self._notifications_seen} alerts told to the receiver; so far: {names}"
+            )
+            self._notifications_seen = observer.notifications
 
 
 def summary(result: ChurnResult, seed: int) -> list[str]:

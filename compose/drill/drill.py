@@ -207,17 +207,17 @@ class _Lane:
         """Run *job* on what there is or on a new stage; on another one when that was of no use."""
         check_can(self._drill.settings.nomad, job.fault.nomad_since, job.fault.lacks)
         try:
-            return self._fit(job).runs(job.fault, job.number, rng)
+            return self._runner_for(job).runs(job.fault, job.number, rng)
         except (LocalError, Unquiet):
             # A busy machine, or an echo of what was done before; if it comes again it is neither.
             self._close()
-            return self._fit(job).runs(job.fault, job.number, rng)
+            return self._runner_for(job).runs(job.fault, job.number, rng)
 
     def _suits(self, job: Job) -> bool:
         stage = self._stage
         return stage is not None and len(stage.servers) == job.servers and stage.setup is job.fault.setup
 
-    def _fit(self, job: Job) -> FaultRunner:
+    def _runner_for(self, job: Job) -> FaultRunner:
         """Return the runner of a stage that suits *job*: the one there is, or a new one."""
         if self._runner is None or not self._suits(job):
             self._close()
@@ -253,12 +253,12 @@ def versions_of(prometheus: str, alertmanager: str) -> Versions:
     return Versions(
         outrider=distribution_version("outrider"),
         python=platform.python_version(),
-        prometheus=_asked(f"{prometheus}/api/v1/status/buildinfo", ("data", "version")),
-        alertmanager=_asked(f"{alertmanager}/api/v2/status", ("versionInfo", "version")),
+        prometheus=_fetch_value(f"{prometheus}/api/v1/status/buildinfo", ("data", "version")),
+        alertmanager=_fetch_value(f"{alertmanager}/api/v2/status", ("versionInfo", "version")),
     )
 
 
-def _asked(url: str, path: Sequence[str]) -> str:
+def _fetch_value(url: str, path: Sequence[str]) -> str:
     with suppress(requests.RequestException, ValueError, KeyError, TypeError), requests.Session() as session:
         session.trust_env = False
         value = session.get(url, timeout=_ASK_TIMEOUT_SECONDS).json()

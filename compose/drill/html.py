@@ -78,12 +78,12 @@ _LEGEND = (
 
 def _head(board: Scoreboard) -> list[str]:
     counts = Counter(run.verdict for run in board.runs)
-    told = ", ".join(f"{counts[verdict]} {_verdict(verdict)}" for verdict in Verdict if counts[verdict])
+    totals = ", ".join(f"{counts[verdict]} {_verdict(verdict)}" for verdict in Verdict if counts[verdict])
     began = datetime.fromtimestamp(board.began, UTC).strftime("%Y-%m-%d %H:%M UTC")
     versions, intervals = board.versions, board.intervals
     return [
         "<h1>Outrider drill</h1>",
-        f"<p>{told or 'nothing was run'}</p>",
+        f"<p>{totals or 'nothing was run'}</p>",
         (
             f'<p class="dim">{began}, in {format_duration(round(board.took_seconds))}; Outrider {escape(versions.outrider)}, '
             f"Python {escape(versions.python)}, Prometheus {escape(versions.prometheus)}, "
@@ -110,12 +110,12 @@ def _verdicts(board: Scoreboard) -> list[str]:
 
 
 def _summary(run: Run) -> str:
-    told = [
+    arrivals = [
         f"{_name(line.trace.alert)} after {seconds(line.trace.received_at[0])}&nbsp;s"
         for line in run.judgement.lines
         if line.trace is not None and line.trace.received_at
     ]
-    return "<br>".join(told) or ("-" if run.verdict is Verdict.SKIPPED else "nothing")
+    return "<br>".join(arrivals) or ("-" if run.verdict is Verdict.SKIPPED else "nothing")
 
 
 def _on(nomad: str, stack: str) -> str:
@@ -189,22 +189,22 @@ def _line(line: Line, run: Run, whole: float) -> str:
 
 
 def _trace(trace: Trace, line: Line | None, run: Run, whole: float, kind: str) -> str:
-    said = [
+    captions = [
         f"pending {_s(trace.pending_at)}",
         f"firing {_s(trace.firing_at)}",
         f"received {', '.join(map(_s, trace.received_at))}" if trace.received_at else "told nobody",
     ]
     if line is not None and line.within_seconds is not None:
-        said.append(f"promised {_s(line.within_seconds)}")
+        captions.append(f"promised {_s(line.within_seconds)}")
     if trace.received_at:
-        said.append(f"over {_s(trace.resolved_at)}")
+        captions.append(f"over {_s(trace.resolved_at)}")
     region = f' <span class="dim">{escape(trace.region)}</span>' if trace.region else ""
     verdict = "" if line is None else f" {_verdict(line.verdict)}"
     return (
         f'<div class="alert {kind}">{escape(trace.alert)}{region}{verdict}'
-        f'<div class="track" role="img" aria-label="{escape(trace.alert)}: {", ".join(said)}">'
+        f'<div class="track" role="img" aria-label="{escape(trace.alert)}: {", ".join(captions)}">'
         f"{_bars(trace, line, run, whole)}</div>"
-        f'<span class="dim">{" · ".join(said)}</span></div>'
+        f'<span class="dim">{" · ".join(captions)}</span></div>'
     )
 
 

@@ -137,9 +137,9 @@ def judge(expected: Iterable[Expected], observed: Observed) -> Judgement:
         # What is about no region, as Prometheus itself, has none.
         keys = [(alert, region) for alert in one.alerts for region in (one.region, "")]
         found = [left[key] for key in keys if key in left]
-        told = sorted((trace for trace in found if trace.received_at), key=lambda trace: trace.received_at)
+        received = sorted((trace for trace in found if trace.received_at), key=lambda trace: trace.received_at)
         # Of alternatives the first that arrived counts; another one is one notification too many.
-        trace = told[0] if told else next(iter(found), None)
+        trace = received[0] if received else next(iter(found), None)
         if trace is not None:
             del left[trace.alert, trace.region]
         lines.append(_line(one, trace))

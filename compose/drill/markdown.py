@@ -19,13 +19,13 @@ def board_markdown(board: Scoreboard) -> str:
 def _head(board: Scoreboard) -> list[str]:
     versions, intervals = board.versions, board.intervals
     counts = Counter(run.verdict for run in board.runs)
-    told = ", ".join(f"{counts[verdict]} {verdict.value}" for verdict in Verdict if counts[verdict])
+    totals = ", ".join(f"{counts[verdict]} {verdict.value}" for verdict in Verdict if counts[verdict])
     return [
         "<!-- Written by `outrider drill --markdown FILE`; do not edit. -->",
         "# Scoreboard",
         "",
         (
-            f"Results: {told or 'nothing was run'}, as {board.via} on {board.processors} processors. "
+            f"Results: {totals or 'nothing was run'}, as {board.via} on {board.processors} processors. "
             "`make drill` measures them on Outrider's agent, and `make drill-nomad VERSION=1.11.3` on a real Nomad."
         ),
         "",

@@ -92,7 +92,7 @@ class Traces:
     def __init__(self) -> None:
         self._began = 0.0
         self._seen: dict[Key, _Seen] = {}
-        self._told: set[tuple[str, str]] = set()
+        self._received: set[tuple[str, str]] = set()
 
     def begin(self, at: float, *, keeps_received: bool = False) -> None:
         """Start over for a fault that begins *at*. With *keeps_received*, earlier notifications count against it."""
@@ -118,8 +118,8 @@ class Traces:
                 continue
             seen = self._of(alert.labels)
             subject = alert.fingerprint or repr(sorted(alert.labels.items()))
-            if alert.status == "firing" and (subject, alert.starts_at) not in self._told:
-                self._told.add((subject, alert.starts_at))
+            if alert.status == "firing" and (subject, alert.starts_at) not in self._received:
+                self._received.add((subject, alert.starts_at))
                 seen.open.add(subject)
                 seen.resolved_at = None
                 news.add(key_of(alert.labels))
@@ -233,10 +233,10 @@ class Observer:
 
     def _run(self) -> None:
         while not self._stopping.wait(self._poll_seconds):
-            self._look()
-        self._look()
+            self._poll()
+        self._poll()
 
-    def _look(self) -> None:
+    def _poll(self) -> None:
         alerts = active_alerts(self._url, self._session)
         now = self._clock.wall()
         records = self._records()
@@ -249,6 +249,6 @@ class Observer:
             self._traces.polled(now, alerts or ())
             for record in records:
                 self._traces.received(record)
-                told = record.notification.alerts
-                self.notifications += sum(counts(alert.labels) for alert in told)
-                self.watchdogs += any(alert.labels.get("alertname") == WATCHDOG for alert in told)
+                notified = record.notification.alerts
+                self.notifications += sum(counts(alert.labels) for alert in notified)
+                self.watchdogs += any(alert.labels.get("alertname") == WATCHDOG for alert in notified)

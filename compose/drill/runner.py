@@ -96,8 +96,8 @@ class _View:
         return tuple(promised(arrival, self._rules, self.times, self._region) for arrival in fault.arrives[servers])
 
     def has_received(self, expected: tuple[Expected, ...]) -> bool:
-        told = {trace.alert for trace in self.observer.traces() if trace.received_at}
-        return all(told.intersection(one.alerts) for one in expected if one.alerts)
+        received = {trace.alert for trace in self.observer.traces() if trace.received_at}
+        return all(received.intersection(one.alerts) for one in expected if one.alerts)
 
     def is_decided(self) -> bool:
         """Tell whether what was pending has fired or gone, and Alertmanager would have told of it."""

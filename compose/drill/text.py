@@ -35,9 +35,9 @@ def run_lines(run: Run) -> list[str]:
 def summary(board: Scoreboard) -> list[str]:
     """Return what stands below the runs: the spread of repeated ones, how many of each verdict, and how long it took."""
     counts = Counter(run.verdict for run in board.runs)
-    told = ", ".join(f"{counts[verdict]} {verdict.value}" for verdict in Verdict if counts[verdict])
+    totals = ", ".join(f"{counts[verdict]} {verdict.value}" for verdict in Verdict if counts[verdict])
     took = format_duration(round(board.took_seconds))
-    return [*spread_lines(spreads(board.runs)), "", f"{told or 'nothing was run'}, in {took}; seed {board.seed}"]
+    return [*spread_lines(spreads(board.runs)), "", f"{totals or 'nothing was run'}, in {took}; seed {board.seed}"]
 
 
 def spread_lines(found: Sequence[Spread]) -> list[str]:

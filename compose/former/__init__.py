@@ -4,6 +4,7 @@ FORMER_NAMES = {
     "alert_command": "commands.alert",
     "alertmanager_api": "alertmanager.api",
     "build_command": "commands.build",
+    "builder.generate:unheard": "builder.generate:unrouted_severities",
     "check.command": "commands.check",
     "check.prometheus:target_of": "check.targets",
     "check.whom": "check.expected_agents",

@@ -216,11 +216,11 @@ async def _relay(
     far: asyncio.StreamWriter | None = None
     is_whole = False
     try:
-        said = await _held_back(connection.link, reader)
-        if said is None:
+        buffered = await _held_back(connection.link, reader)
+        if buffered is None:
             return
         far_reader, far = await asyncio.open_connection(LOOPBACK, target_port)
-        far.write(said)
+        far.write(buffered)
         async with asyncio.TaskGroup() as both:
             both.create_task(_pump(connection, reader, far))
             both.create_task(_pump(connection, far_reader, writer))
@@ -241,7 +241,7 @@ async def _held_back(link: Link, reader: asyncio.StreamReader) -> bytes | None:
 
     Whoever is not answered tries again: kept until the link is mended, these would take every descriptor there is.
     """
-    said = b""
+    buffered = b""
     flows = asyncio.ensure_future(link.flowing.wait())
     try:
         while not link.flowing.is_set():
@@ -254,8 +254,8 @@ async def _held_back(link: Link, reader: asyncio.StreamReader) -> bytes | None:
             if more.done() and not more.cancelled():
                 if not more.result():
                     return None
-                said += more.result()
-        return said
+                buffered += more.result()
+        return buffered
     finally:
         flows.cancel()
 

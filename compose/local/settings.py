@@ -404,12 +404,14 @@ def _common(settings: LocalSettings, agent: LocalAgent, *, prometheus_metrics: b
     """Return what the files of servers and clients share."""
     ports = "\n".join(f"  {name} = {port}" for name, port in agent.ports.items() if _knows(settings, name))
     # As Nomad, an agent refuses to advertise loopback unless it is told to.
-    told = dict.fromkeys(_ADVERTISED[agent.role], LOOPBACK)
+    addresses = dict.fromkeys(_ADVERTISED[agent.role], LOOPBACK)
     if agent.name in settings.rpc_routes:
         # The others expect an agent's ports beside each other, so all three move.
         rpc = settings.rpc_routes[agent.name]
-        told |= {name: f"{LOOPBACK}:{port}" for name, port in (("rpc", rpc), ("serf", rpc + 1), ("raft", rpc + 2))}
-    advertised = "\n".join(f"  {name} = {_quote(address)}" for name, address in told.items() if _knows(settings, name))
+        addresses |= {name: f"{LOOPBACK}:{port}" for name, port in (("rpc", rpc), ("serf", rpc + 1), ("raft", rpc + 2))}
+    advertised = "\n".join(
+        f"  {name} = {_quote(address)}" for name, address in addresses.items() if _knows(settings, name)
+    )
     leave = "leave_on_interrupt = true\n" if settings.leave_on_interrupt else ""
     collection = settings.client_collection_seconds if agent.role is LocalRole.CLIENT else 1.0
     acl = (

@@ -140,17 +140,17 @@ def _server(
     leader_address: str,
     last: int,
 ) -> Server:
-    said = health.get(own, {})
+    reported = health.get(own, {})
     is_leader = bool(leader_address) and address == leader_address
-    index = said.get("LastIndex")
+    index = reported.get("LastIndex")
     return Server(
         name=name,
         address=address,
         status=status,
         is_leader=is_leader,
-        is_voter=bool(voters.get(own, {}).get("Voter", said.get("Voter", False))),
-        is_healthy=said.get("Healthy"),
-        contact_seconds=seconds_of(said.get("LastContact")),
+        is_voter=bool(voters.get(own, {}).get("Voter", reported.get("Voter", False))),
+        is_healthy=reported.get("Healthy"),
+        contact_seconds=seconds_of(reported.get("LastContact")),
         # Of a server that is gone the leader keeps nothing.
         entries_behind=max(0, last - index) if index else None,
     )
@@ -167,8 +167,8 @@ def needed_of(bodies: Bodies) -> int | None:
 def expected_of(bodies: Bodies, region: str) -> int | None:
     """Return the `bootstrap_expect` that the servers of *region* were started with, None when none says one."""
     tags = [member.get("Tags") or {} for member in (bodies.members or {}).get("Members") or ()]
-    told = [each["expect"] for each in tags if each.get("region", region) == region and "expect" in each]
-    return max((int(each) for each in told if each.isascii() and each.isdigit()), default=None)
+    expected_counts = [each["expect"] for each in tags if each.get("region", region) == region and "expect" in each]
+    return max((int(each) for each in expected_counts if each.isascii() and each.isdigit()), default=None)
 
 
 def nodes_of(bodies: Bodies) -> Nodes | None:

@@ -107,16 +107,16 @@ def _facts(settings: ApiSettings, leader: str, at: float) -> Facts:
         ]
         # Only a leader answers; without one the request hangs.
         autopilot = threads.submit(ask, "/v1/operator/autopilot/health", stale=False) if leader else None
-        bodies.members = _said("members", members, bodies)
+        bodies.members = _answer_or_note("members", members, bodies)
         if _is_denied(raft):
             # Only a management token may read the configuration. Anybody may read its addresses.
-            bodies.peers = _said("voters", threads.submit(ask, "/v1/status/peers"), bodies)
+            bodies.peers = _answer_or_note("voters", threads.submit(ask, "/v1/status/peers"), bodies)
         else:
-            bodies.raft = _said("voters", raft, bodies)
-        bodies.nodes = _said("nodes", nodes, bodies)
-        found = [_said("evaluations", each, bodies) for each in states]
+            bodies.raft = _answer_or_note("voters", raft, bodies)
+        bodies.nodes = _answer_or_note("nodes", nodes, bodies)
+        found = [_answer_or_note("evaluations", each, bodies) for each in states]
         bodies.evaluations = None if None in found else [each for part in found for each in part or ()]
-        bodies.autopilot = _said("autopilot health", autopilot, bodies) if autopilot is not None else None
+        bodies.autopilot = _answer_or_note("autopilot health", autopilot, bodies) if autopilot is not None else None
         if any(_is_denied(each) for each in (members, nodes, *states, autopilot) if each is not None):
             bodies.notes.append(
                 token_remedy(settings, "a token (in NOMAD_TOKEN) that has the policy from generated/policy.hcl")
@@ -144,7 +144,7 @@ def _is_denied(answer: "Future[Any]") -> bool:
     return isinstance(error, ApiError) and error.status == HTTPStatus.FORBIDDEN
 
 
-def _said(what: str, answer: "Future[Any]", bodies: Bodies) -> Any:
+def _answer_or_note(what: str, answer: "Future[Any]", bodies: Bodies) -> Any:
     """Return the answer, or [] if it is empty; None with a note if it was refused."""
     try:
         value = answer.result()

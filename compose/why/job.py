@@ -135,8 +135,8 @@ def _deployment(evidence: Evidence) -> str:
         return ""
     if deployment.StatusDescription == "Deployment is running":
         return " The deployment has not finished."
-    said = deployment.StatusDescription.removesuffix(".").removeprefix("Deployment ") or f"is {deployment.Status}"
-    return f" The deployment {said[0].lower()}{said[1:]}."
+    status = deployment.StatusDescription.removesuffix(".").removeprefix("Deployment ") or f"is {deployment.Status}"
+    return f" The deployment {status[0].lower()}{status[1:]}."
 
 
 def _with_cause(answer: Answer, evidence: Evidence, verdict: Verdict) -> Answer:

@@ -71,7 +71,7 @@ def _choices(
     for variable in board.variables:
         values, error = fixed_values(variable), ""
         if values is None:
-            found, error = _told(lambda each=variable: _values(prometheus, each, shown, chosen))  # type: ignore[misc]
+            found, error = _result_or_error(lambda each=variable: _values(prometheus, each, shown, chosen))  # type: ignore[misc]
             values = found or []
         picked = wanted.get(variable.name, ())
         chosen[variable.name] = replace(choose(variable, values, picked), error=error)
@@ -108,7 +108,7 @@ def _panel(
             found += [(place, result) for result in results]
         return series_of(panel, found, lambda text: in_text(text, chosen, special))
 
-    series, error = _told(asked_all)
+    series, error = _result_or_error(asked_all)
     return Shown(panel, series or [], step, chosen, error)
 
 
@@ -133,7 +133,7 @@ def _marks(
     reckoned = steps(shown, GRID_WIDTH, scrape_seconds)
     step = reckoned.interval_seconds
     expr = in_query(note.expr, chosen, specials(shown, reckoned))
-    results, error = _told(lambda: prometheus.query_range(expr, shown.start, shown.end, step))
+    results, error = _result_or_error(lambda: prometheus.query_range(expr, shown.start, shown.end, step))
     marks = []
     for result in results or []:
         title, text = (named(each, result.labels) if each else "" for each in (note.title, note.text))
@@ -158,7 +158,7 @@ def _runs(points: Sequence[tuple[float, float]], step: float, end: float) -> Ite
         yield began, min(end, last + step)
 
 
-def _told(ask_it: Callable[[], _T]) -> tuple[_T | None, str]:
+def _result_or_error(ask_it: Callable[[], _T]) -> tuple[_T | None, str]:
     """Return what *ask_it* returns, or why it failed."""
     try:
         return ask_it(), ""

@@ -73,19 +73,19 @@ def answered(preview: Preview, path: str, query: Mapping[str, Sequence[str]]) ->
         return _html(
             HTTPStatus.NOT_FOUND, page.failure("Not found", f"There is no dashboard at {path}; there are: {known}")
         )
-    start = _one(query, "from") or preview.start or board.time_from
-    end = _one(query, "to") or preview.end or board.time_to
+    start = _first_value(query, "from") or preview.start or board.time_from
+    end = _first_value(query, "to") or preview.end or board.time_to
     try:
         shown = read_range(start, end, preview.clock.wall())
     except (ValueError, OverflowError) as error:
         return _html(HTTPStatus.BAD_REQUEST, page.failure("No such time", str(error)))
     wanted = {name.removeprefix("var-"): values for name, values in query.items() if name.startswith("var-")}
     asked = ask(preview.prometheus, board, shown, wanted, preview.scrape_seconds)
-    text = page.page(asked, preview.boards, _one(query, "refresh"), preview.prometheus.shown)
+    text = page.page(asked, preview.boards, _first_value(query, "refresh"), preview.prometheus.shown)
     return _html(HTTPStatus.OK, text)
 
 
-def _one(query: Mapping[str, Sequence[str]], name: str) -> str:
+def _first_value(query: Mapping[str, Sequence[str]], name: str) -> str:
     return next(iter(query.get(name, ())), "")
 
 

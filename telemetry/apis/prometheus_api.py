@@ -150,12 +150,12 @@ class Prometheus:
             body = json.loads(text)
             if body["status"] == "success":
                 return body["data"]
-            said = f"{body['errorType']}: {body['error']}"
+            reason = f"{body['errorType']}: {body['error']}"
         except (ValueError, KeyError, TypeError, RecursionError) as error:
             raise PrometheusUnreachable(
                 f"{self.shown} answered {status} but not with Prometheus's API; check the address"
             ) from error
-        raise QueryRefused(said)
+        raise QueryRefused(reason)
 
     def _session(self) -> requests.Session:
         """Return the calling thread's session: requests' are not made to be shared."""

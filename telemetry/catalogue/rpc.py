@@ -24,7 +24,7 @@ def _latency(name: str, call: str, absent: Absent | None = None, *, key: str = "
     return metric
 
 
-def _asked(
+def _request_counter(
     name: str, absent: Absent | None = None, *, further: str = "", source: str = "nomad/rpc_rate_metrics.go"
 ) -> Metric:
     endpoint, _, verb = name.removeprefix("nomad_nomad_rpc_").rpartition("_")
@@ -118,66 +118,68 @@ RPC_RAFT_HANDOFF = _arrived(
     "nomad_nomad_rpc_raft_handoff", "Connections of other servers that were taken for Raft.", dots=3
 )
 
-RPC_ACL_LIST = _asked("nomad_nomad_rpc_acl_list")
-RPC_ACL_READ = _asked("nomad_nomad_rpc_acl_read")
-RPC_ACL_WRITE = _asked("nomad_nomad_rpc_acl_write")
-RPC_ALLOC_LIST = _asked("nomad_nomad_rpc_alloc_list")
-RPC_ALLOC_READ = _asked("nomad_nomad_rpc_alloc_read")
-RPC_ALLOC_WRITE = _asked("nomad_nomad_rpc_alloc_write", further=", and each time that a client fetched its allocations")
-RPC_CLIENT_ALLOCATIONS_READ = _asked("nomad_nomad_rpc_client_allocations_read", Absent.RELAYED)
-RPC_CLIENT_STATS_READ = _asked("nomad_nomad_rpc_client_stats_read", Absent.RELAYED)
-RPC_DEPLOYMENT_LIST = _asked("nomad_nomad_rpc_deployment_list")
-RPC_DEPLOYMENT_READ = _asked("nomad_nomad_rpc_deployment_read")
-RPC_EVAL_LIST = _asked("nomad_nomad_rpc_eval_list")
-RPC_EVAL_READ = _asked("nomad_nomad_rpc_eval_read")
-RPC_EVAL_WRITE = _asked("nomad_nomad_rpc_eval_write")
-RPC_EVENT_READ = _asked(
+RPC_ACL_LIST = _request_counter("nomad_nomad_rpc_acl_list")
+RPC_ACL_READ = _request_counter("nomad_nomad_rpc_acl_read")
+RPC_ACL_WRITE = _request_counter("nomad_nomad_rpc_acl_write")
+RPC_ALLOC_LIST = _request_counter("nomad_nomad_rpc_alloc_list")
+RPC_ALLOC_READ = _request_counter("nomad_nomad_rpc_alloc_read")
+RPC_ALLOC_WRITE = _request_counter(
+    "nomad_nomad_rpc_alloc_write", further=", and each time that a client fetched its allocations"
+)
+RPC_CLIENT_ALLOCATIONS_READ = _request_counter("nomad_nomad_rpc_client_allocations_read", Absent.RELAYED)
+RPC_CLIENT_STATS_READ = _request_counter("nomad_nomad_rpc_client_stats_read", Absent.RELAYED)
+RPC_DEPLOYMENT_LIST = _request_counter("nomad_nomad_rpc_deployment_list")
+RPC_DEPLOYMENT_READ = _request_counter("nomad_nomad_rpc_deployment_read")
+RPC_EVAL_LIST = _request_counter("nomad_nomad_rpc_eval_list")
+RPC_EVAL_READ = _request_counter("nomad_nomad_rpc_eval_read")
+RPC_EVAL_WRITE = _request_counter("nomad_nomad_rpc_eval_write")
+RPC_EVENT_READ = _request_counter(
     "nomad_nomad_rpc_event_read", further=": each part of a stream of events", source="nomad/event_endpoint.go"
 )
-RPC_FILE_SYSTEM_LIST = _asked("nomad_nomad_rpc_file_system_list", Absent.RELAYED)
-RPC_JOB_LIST = _asked("nomad_nomad_rpc_job_list")
-RPC_JOB_READ = _asked("nomad_nomad_rpc_job_read")
-RPC_JOB_WRITE = _asked("nomad_nomad_rpc_job_write")
-RPC_KEYRING_LIST = _asked("nomad_nomad_rpc_keyring_list")
-RPC_KEYRING_READ = _asked("nomad_nomad_rpc_keyring_read", Absent.CALL)
-RPC_NAMESPACE_LIST = _asked("nomad_nomad_rpc_namespace_list")
-RPC_NODE_LIST = _asked("nomad_nomad_rpc_node_list")
-RPC_NODE_READ = _asked("nomad_nomad_rpc_node_read")
-RPC_NODE_WRITE = _asked("nomad_nomad_rpc_node_write")
-RPC_NODE_POOL_LIST = _asked("nomad_nomad_rpc_node_pool_list")
-RPC_OPERATOR_READ = _asked("nomad_nomad_rpc_operator_read")
-RPC_OPERATOR_WRITE = _asked(
+RPC_FILE_SYSTEM_LIST = _request_counter("nomad_nomad_rpc_file_system_list", Absent.RELAYED)
+RPC_JOB_LIST = _request_counter("nomad_nomad_rpc_job_list")
+RPC_JOB_READ = _request_counter("nomad_nomad_rpc_job_read")
+RPC_JOB_WRITE = _request_counter("nomad_nomad_rpc_job_write")
+RPC_KEYRING_LIST = _request_counter("nomad_nomad_rpc_keyring_list")
+RPC_KEYRING_READ = _request_counter("nomad_nomad_rpc_keyring_read", Absent.CALL)
+RPC_NAMESPACE_LIST = _request_counter("nomad_nomad_rpc_namespace_list")
+RPC_NODE_LIST = _request_counter("nomad_nomad_rpc_node_list")
+RPC_NODE_READ = _request_counter("nomad_nomad_rpc_node_read")
+RPC_NODE_WRITE = _request_counter("nomad_nomad_rpc_node_write")
+RPC_NODE_POOL_LIST = _request_counter("nomad_nomad_rpc_node_pool_list")
+RPC_OPERATOR_READ = _request_counter("nomad_nomad_rpc_operator_read")
+RPC_OPERATOR_WRITE = _request_counter(
     "nomad_nomad_rpc_operator_write",
     further=": autopilot, peers, leadership, snapshots",
     source="nomad/operator_endpoint.go",
 )
-RPC_PLAN_WRITE = _asked("nomad_nomad_rpc_plan_write")
-RPC_REGION_LIST = _asked("nomad_nomad_rpc_region_list", Absent.CALL)
-RPC_SCALING_LIST = _asked("nomad_nomad_rpc_scaling_list")
-RPC_SCALING_READ = _asked("nomad_nomad_rpc_scaling_read")
-RPC_SEARCH_LIST = _asked("nomad_nomad_rpc_search_list")
-RPC_SERVICE_REGISTRATION_LIST = _asked("nomad_nomad_rpc_service_registration_list")
-RPC_STATUS_LIST = _asked("nomad_nomad_rpc_status_list")
-RPC_STATUS_READ = _asked("nomad_nomad_rpc_status_read")
-RPC_SYSTEM_WRITE = _asked(
+RPC_PLAN_WRITE = _request_counter("nomad_nomad_rpc_plan_write")
+RPC_REGION_LIST = _request_counter("nomad_nomad_rpc_region_list", Absent.CALL)
+RPC_SCALING_LIST = _request_counter("nomad_nomad_rpc_scaling_list")
+RPC_SCALING_READ = _request_counter("nomad_nomad_rpc_scaling_read")
+RPC_SEARCH_LIST = _request_counter("nomad_nomad_rpc_search_list")
+RPC_SERVICE_REGISTRATION_LIST = _request_counter("nomad_nomad_rpc_service_registration_list")
+RPC_STATUS_LIST = _request_counter("nomad_nomad_rpc_status_list")
+RPC_STATUS_READ = _request_counter("nomad_nomad_rpc_status_read")
+RPC_SYSTEM_WRITE = _request_counter(
     "nomad_nomad_rpc_system_write",
     further=": collections of garbage that an operator asked for",
     source="nomad/system_endpoint.go",
 )
-RPC_VARIABLES_LIST = _asked("nomad_nomad_rpc_variables_list")
-RPC_DEPLOYMENT_WRITE = _asked("nomad_nomad_rpc_deployment_write")
-RPC_HOST_VOLUME_LIST = _asked("nomad_nomad_rpc_host_volume_list")
-RPC_HOST_VOLUME_WRITE = _asked("nomad_nomad_rpc_host_volume_write")
-RPC_KEYRING_WRITE = _asked("nomad_nomad_rpc_keyring_write")
-RPC_NAMESPACE_WRITE = _asked("nomad_nomad_rpc_namespace_write")
-RPC_NODE_POOL_WRITE = _asked("nomad_nomad_rpc_node_pool_write")
-RPC_SERVICE_REGISTRATION_READ = _asked("nomad_nomad_rpc_service_registration_read")
-RPC_SERVICE_REGISTRATION_WRITE = _asked("nomad_nomad_rpc_service_registration_write")
-RPC_VARIABLES_READ = _asked("nomad_nomad_rpc_variables_read")
-RPC_VARIABLES_WRITE = _asked("nomad_nomad_rpc_variables_write")
-RPC_HOST_VOLUME_READ = _asked("nomad_nomad_rpc_host_volume_read")
-RPC_JOB_SUBMISSION_READ = _asked("nomad_nomad_rpc_job_submission_read")
-RPC_NAMESPACE_READ = _asked("nomad_nomad_rpc_namespace_read")
-RPC_NODE_POOL_READ = _asked("nomad_nomad_rpc_node_pool_read")
-RPC_PERIODIC_WRITE = _asked("nomad_nomad_rpc_periodic_write")
-RPC_CLIENT_HOST_VOLUME_WRITE = _asked("nomad_nomad_rpc_client_host_volume_write", Absent.CALL)
+RPC_VARIABLES_LIST = _request_counter("nomad_nomad_rpc_variables_list")
+RPC_DEPLOYMENT_WRITE = _request_counter("nomad_nomad_rpc_deployment_write")
+RPC_HOST_VOLUME_LIST = _request_counter("nomad_nomad_rpc_host_volume_list")
+RPC_HOST_VOLUME_WRITE = _request_counter("nomad_nomad_rpc_host_volume_write")
+RPC_KEYRING_WRITE = _request_counter("nomad_nomad_rpc_keyring_write")
+RPC_NAMESPACE_WRITE = _request_counter("nomad_nomad_rpc_namespace_write")
+RPC_NODE_POOL_WRITE = _request_counter("nomad_nomad_rpc_node_pool_write")
+RPC_SERVICE_REGISTRATION_READ = _request_counter("nomad_nomad_rpc_service_registration_read")
+RPC_SERVICE_REGISTRATION_WRITE = _request_counter("nomad_nomad_rpc_service_registration_write")
+RPC_VARIABLES_READ = _request_counter("nomad_nomad_rpc_variables_read")
+RPC_VARIABLES_WRITE = _request_counter("nomad_nomad_rpc_variables_write")
+RPC_HOST_VOLUME_READ = _request_counter("nomad_nomad_rpc_host_volume_read")
+RPC_JOB_SUBMISSION_READ = _request_counter("nomad_nomad_rpc_job_submission_read")
+RPC_NAMESPACE_READ = _request_counter("nomad_nomad_rpc_namespace_read")
+RPC_NODE_POOL_READ = _request_counter("nomad_nomad_rpc_node_pool_read")
+RPC_PERIODIC_WRITE = _request_counter("nomad_nomad_rpc_periodic_write")
+RPC_CLIENT_HOST_VOLUME_WRITE = _request_counter("nomad_nomad_rpc_client_host_volume_write", Absent.CALL)

@@ -31,7 +31,7 @@ class Journal:
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
-        self._told: dict[tuple[str, Source | None], str] = {}
+        self._logged: dict[tuple[str, Source | None], str] = {}
         self._denied: set[Source] = set()
         self._leaders: set[str] = set()
 
@@ -47,7 +47,7 @@ class Journal:
         """Tell of *error*, unless it was told of this server and source already."""
         if isinstance(error, ApiUnreachable):
             # The server as a whole does not answer, whatever it was asked.
-            self._tell(server, None, "unreachable", f"server does not answer server={server} error={str(error)!r}")
+            self._log_once(server, None, "unreachable", f"server does not answer server={server} error={str(error)!r}")
         elif is_denied(error):
             with self._lock:
                 if source in self._denied:
@@ -60,7 +60,7 @@ class Journal:
                 source.policy,
             )
         elif is_final(error):
-            self._tell(
+            self._log_once(
                 server,
                 source,
                 "not offered",
@@ -69,7 +69,7 @@ class Journal:
             )
         else:
             kind = f"{type(error).__name__} {getattr(error, 'status', '')}"
-            self._tell(
+            self._log_once(
                 server,
                 source,
                 kind,
@@ -79,8 +79,8 @@ class Journal:
     def succeeded(self, server: str, source: Source) -> None:
         """Tell that what was told before is over."""
         with self._lock:
-            unreachable = self._told.pop((server, None), None)
-            failed = self._told.pop((server, source), None)
+            unreachable = self._logged.pop((server, None), None)
+            failed = self._logged.pop((server, source), None)
             denied = source in self._denied
             self._denied.discard(source)
         if unreachable:
@@ -90,9 +90,9 @@ class Journal:
         if denied:
             log.info("the token may read this source again source=%s", source.value)
 
-    def _tell(self, server: str, source: Source | None, kind: str, message: str) -> None:
+    def _log_once(self, server: str, source: Source | None, kind: str, message: str) -> None:
         with self._lock:
-            if self._told.get((server, source)) == kind:
+            if self._logged.get((server, source)) == kind:
                 return
-            self._told[server, source] = kind
+            self._logged[server, source] = kind
         log.warning("%s", message)

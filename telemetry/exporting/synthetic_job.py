@@ -95,9 +95,9 @@ def outcome(allocation: Allocation | None) -> tuple[Step, str]:
     # Nomad also calls an allocation complete that it has stopped, for example during a drain.
     if allocation.ClientStatus == "complete" and allocation.has_started:
         return Step.NONE, ""
-    said = "; ".join(event.DisplayMessage or event.Type for event in events[-3:]) or "no task events"
+    last_events = "; ".join(event.DisplayMessage or event.Type for event in events[-3:]) or "no task events"
     step = Step.EXIT if allocation.has_started else Step.START
-    return step, f"the allocation is {allocation.ClientStatus} on client {allocation.NodeID}: {said}"
+    return step, f"the allocation is {allocation.ClientStatus} on client {allocation.NodeID}: {last_events}"
 
 
 class SyntheticJobRunner:

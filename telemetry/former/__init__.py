@@ -27,6 +27,7 @@ FORMER_NAMES = {
     "finding": "shared.finding",
     "former_names:attributes_of": "former.rebuilt",
     "inmem": "metrics.inmem",
+    "metrics.exposition:filled": "metrics.exposition:format_row",
     "nomad_api": "apis.nomad_api",
     "nomad_version": "shared.nomad_version",
     "process": "metrics.process",

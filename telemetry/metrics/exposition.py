@@ -61,15 +61,15 @@ def encode(families: Iterable[Family]) -> bytes:
 
 def row(prefixes: Iterable[str], values: Iterable[float]) -> Row:
     """Return a line for each of *prefixes* with its value."""
-    return filled(pattern(prefixes), values)
+    return format_row(pattern(prefixes), values)
 
 
 def pattern(prefixes: Iterable[str]) -> str:
-    """Return what `filled` makes a line for each of *prefixes* from."""
+    """Return what `format_row` makes a line for each of *prefixes* from."""
     return "".join([f"{start.replace('%', '%%')}%s" for start in prefixes])
 
 
-def filled(lines: str, values: Iterable[float]) -> Row:
+def format_row(lines: str, values: Iterable[float]) -> Row:
     """Return the *lines* that `pattern` gave with their values."""
     known = COMMON.get
     texts: list[str] = []

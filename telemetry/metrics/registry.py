@@ -271,7 +271,7 @@ class Registry:
 
     def families(self) -> list[Family]:
         """Return every family that is not empty, sorted by name; series nobody updated for 60 s are dropped first."""
-        return self._families_with(self._asked())
+        return self._families_with(self._run_samplers())
 
     def _families_with(self, sampled: list[Sampled]) -> list[Family]:
         self.purge()
@@ -290,7 +290,7 @@ class Registry:
 
     def scrape(self) -> Callable[[], bytes]:
         """Ask the samplers, which look at parts that belong to this thread; return what makes the body in any thread."""
-        sampled = self._asked()
+        sampled = self._run_samplers()
         return lambda: exposition.encode(self._families_with(sampled))
 
     def in_memory(self) -> dict[str, Any]:
@@ -391,29 +391,29 @@ class Registry:
         return rows
 
     def _sampled_rows(self, sampled: list[Sampled]) -> tuple[dict[str, list[Row]], dict[str, str]]:
-        said: dict[str, dict[str, float]] = {}
+        by_name: dict[str, dict[str, float]] = {}
         headers: dict[str, str] = {}
         for metric, value, labels in sampled:
             name = metric.name
-            if name not in said:
+            if name not in by_name:
                 if not (header := self._sampled_header(metric)):
                     continue
                 headers[name] = header
-                said[name] = {}
+                by_name[name] = {}
             # Said twice, a series would make the whole scrape invalid; so the last word counts.
-            said[name][self._sampled_prefix(metric, labels)] = value
-        return {name: [exposition.row(values, values.values())] for name, values in said.items()}, headers
+            by_name[name][self._sampled_prefix(metric, labels)] = value
+        return {name: [exposition.row(values, values.values())] for name, values in by_name.items()}, headers
 
-    def _asked(self) -> list[Sampled]:
+    def _run_samplers(self) -> list[Sampled]:
         """Return what all samplers say now."""
-        said: list[Sampled] = []
+        samples: list[Sampled] = []
         for name, sampler in self._samplers:
             try:
-                said += sampler()
+                samples += sampler()
             except Exception:  # the root of foreign code: one broken part must not blind the whole scrape
                 log.exception("sampler failed", extra={"sampler": name})
                 self.add(outrider.TASK_FAILURES_TOTAL, labels=(f"sampler {name}",))
-        return said
+        return samples
 
     def _sampled_header(self, metric: Metric) -> str:
         header = self._sampled_headers.get(metric.name)

@@ -118,7 +118,7 @@ class _Windowed(ABC, Generic[T]):
         """Return a line for each value: those of the last time while nothing changed, as is so with most series."""
         if values != self._shown:
             self._shown = values
-            self._row = exposition.filled(self._pattern, values)
+            self._row = exposition.format_row(self._pattern, values)
         return self._row
 
     def _take(self, fresh: list[float]) -> None:

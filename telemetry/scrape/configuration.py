@@ -94,7 +94,7 @@ def prometheus_config(description: ClusterDescription, rule_files: list[str]) ->
             **({"path_prefix": path} if path else {}),
             "static_configs": [{"targets": targets}],
         }
-        for (scheme, path), targets in _reached(description.alertmanagers).items()
+        for (scheme, path), targets in _by_scheme_and_path(description.alertmanagers).items()
     ]
     external = {"external_labels": dict(description.external_labels)} if description.external_labels else {}
     return {
@@ -242,7 +242,7 @@ def _neighbours(job: str, addresses: list[str], description: ClusterDescription)
         relabelling = _constants(labels) + lookup.relabelling(job)
         return config | ({"relabel_configs": relabelling} if relabelling else {})
     groups = []
-    for (scheme, path), targets in _reached(addresses).items():
+    for (scheme, path), targets in _by_scheme_and_path(addresses).items():
         # Scheme and path are labels of a target too, so that one job can have some of each.
         own = labels | ({} if scheme == "http" else {"__scheme__": scheme})
         own |= {"__metrics_path__": f"{path}/metrics"} if path else {}
@@ -250,7 +250,7 @@ def _neighbours(job: str, addresses: list[str], description: ClusterDescription)
     return {"job_name": job, "static_configs": groups}
 
 
-def _reached(addresses: Sequence[str]) -> dict[tuple[str, str], list[str]]:
+def _by_scheme_and_path(addresses: Sequence[str]) -> dict[tuple[str, str], list[str]]:
     """Return host:port of each watcher by the scheme and path that it stands behind."""
     found: dict[tuple[str, str], list[str]] = {}
     for place in map(watcher, addresses):

@@ -90,7 +90,7 @@ class Discovery:
             servers, clients = (Place(cluster, region.name, role) for role in FOLLOWED)
             self._ask_region(region, servers, clients, states)
         self._states = states
-        self._tell_counted_twice()
+        self._log_counted_twice()
         return all(not state.problem for state in states.values())
 
     def is_known(self, place: Place) -> bool:
@@ -167,7 +167,7 @@ class Discovery:
         servers, clients = (self._beside_listed(replace(place, role=role)) for role in FOLLOWED)
         return frozenset(server.address for server in servers) & {client.address for client in clients}
 
-    def _tell_counted_twice(self) -> None:
+    def _log_counted_twice(self) -> None:
         """Log each agent that is a target as a server and again as a client: the rules then count it twice."""
         targets = [
             (group["labels"]["instance"], group["targets"][0]) for place in self._states for group in self.groups(place)
@@ -199,7 +199,7 @@ class Discovery:
                             break
                     else:
                         states[place] = self._answered(states[place], found, left, knows_leader=knows_leader)
-                        _tell(place, self._states[place].problem, "")
+                        _log_change(place, self._states[place].problem, "")
                         del missing[place]
             if not missing:
                 return
@@ -207,7 +207,7 @@ class Discovery:
             states[place] = replace(
                 states[place], problem=problems[place], rounds_failed=states[place].rounds_failed + 1
             )
-            _tell(place, self._states[place].problem, problems[place])
+            _log_change(place, self._states[place].problem, problems[place])
 
     def _answered(self, state: State, found: Iterable[Target], left: frozenset[str], *, knows_leader: bool) -> State:
         known = state.known.after(found, left=left, knows_leader=knows_leader, absent_answers=self._absent_answers)
@@ -260,7 +260,7 @@ def _texts(place: Place) -> dict[str, str]:
     return {"cluster": place.cluster, "region": place.region, "role": place.role.value}
 
 
-def _tell(place: Place, before: str, now: str) -> None:
+def _log_change(place: Place, before: str, now: str) -> None:
     """Log a change once, where it happens."""
     where = " ".join(f"{name}={text}" for name, text in _texts(place).items())
     if now and not before:

@@ -100,9 +100,9 @@ def clients_in(nodes: Iterable[Node]) -> list[Target]:
     """
     # One that never said where it is cannot be scraped, and is no reason to lose the others.
     there = (node for node in nodes if not node.has_left and not node.address.startswith(":"))
-    by_address = {node.address: node for node in sorted(there, key=_standing)}
+    by_address = {node.address: node for node in sorted(there, key=_liveness_rank)}
     by_name: dict[str, list[Node]] = {}
-    for node in sorted(by_address.values(), key=_standing):
+    for node in sorted(by_address.values(), key=_liveness_rank):
         by_name.setdefault(node.name, []).append(node)
     targets = []
     for name, known in sorted(by_name.items()):
@@ -162,6 +162,6 @@ def beside_listed(targets: Iterable[Target], region: Region, role: AgentRole) ->
     return sorted(left_over, key=lambda target: target.name)
 
 
-def _standing(node: Node) -> tuple[bool, int, str]:
+def _liveness_rank(node: Node) -> tuple[bool, int, str]:
     """Order nodes by how surely they are the one that is there now, the surest last."""
     return node.status == _IS_BACK, node.create_index, node.id

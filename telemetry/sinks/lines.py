@@ -98,11 +98,11 @@ def dogstatsd_line(series: Series, tags: Iterable[str] = ()) -> Line:
     The host is no part of a name here; dogstatsd itself or the label `host` says it.
     """
     name = series.key.translate(_CLEAN_NAME)
-    said = [tag.replace("\n", "") for tag in tags]
+    clean_tags = [tag.replace("\n", "") for tag in tags]
     for label, value in series.attached:
         clean = value.translate(_CLEAN_TAG)
-        said.append(f"{label.translate(_CLEAN_TAG)}:{clean}" if clean else label.translate(_CLEAN_TAG))
-    behind = f"|#{','.join(said)}" if said else ""
+        clean_tags.append(f"{label.translate(_CLEAN_TAG)}:{clean}" if clean else label.translate(_CLEAN_TAG))
+    behind = f"|#{','.join(clean_tags)}" if clean_tags else ""
     kind = series.metric.kind
     return Line(f"{name}:", f"|{_TYPES[kind]}{behind}\n", whole=kind is Kind.COUNTER)
 

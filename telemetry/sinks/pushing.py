@@ -65,7 +65,7 @@ class PushingRegistry(Registry):
 
     def push_sampled(self) -> None:
         """Ask every sampler and push what it says, of a counter by how much it grew; to be called at each collection."""
-        for metric, value, labels in [*self.stats(), *self._asked()]:
+        for metric, value, labels in [*self.stats(), *self._run_samplers()]:
             if metric.name.startswith(_PROCESS):
                 continue
             if metric.kind is not Kind.COUNTER:

@@ -106,7 +106,7 @@ class World:
     def look(self, seconds=0.5):
         """Let time pass and have one look."""
         self.clock.advance(seconds)
-        self.membership._tell()
+        self.membership._update_gossip_tag()
         if self.leads:
             asyncio.run(self.membership._lead())
         return self.asked

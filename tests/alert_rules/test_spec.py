@@ -7,7 +7,7 @@ from alert_rules.output.alerts_page import defaults_yaml, document
 from alert_rules.rule_set import rule_set
 from alert_rules.rule_types import RuleError
 from alert_rules.settings import Choice, ExpectedRegion, RuleSettings, Severity, Times, Windows
-from alert_rules.spec import AlertSpec, filled
+from alert_rules.spec import AlertSpec, substitute
 from compose.settings.file import parse_settings
 from telemetry.catalogue.metric import Unit
 
@@ -99,7 +99,7 @@ def test_windows_are_settings():
 def test_a_word_that_nobody_knows_is_refused():
     """A misspelt number would reach Prometheus as it stands."""
     with pytest.raises(RuleError, match=r"X: \$limt is no number of it; there are limit"):
-        filled("a > $limt", {"limit": "1"}, "X")
+        substitute("a > $limt", {"limit": "1"}, "X")
 
 
 def test_an_alert_without_causes_is_left_as_it_is():

@@ -67,7 +67,7 @@ def test_the_former_functions_of_raft_read_todays_files(tmp_path):
     """The vote, the cluster's id, and the arithmetic of quorums."""
     from agent.consensus.wal import cluster_of
     from agent.consensus.wal_format import VOTE_BODY_AT, decode_vote, encode_vote
-    from agent.consensus.quorum import has_quorum
+    from agent.shared.quorum import has_quorum
 
     cluster = "11111111-2222-4333-8444-555555555555"
     log = FileLog(tmp_path, ManualClock())

@@ -39,7 +39,7 @@ class TemplateFiles:
 
     async def write(self, on_missing: Callable[[str], None]) -> list[Template]:
         """Wait until every template has its data, and write them; return those whose text has changed."""
-        said = ""
+        last_missing = ""
         due = await asyncio.to_thread(self._due)
         while True:
             self._sources.changed.clear()
@@ -49,8 +49,8 @@ class TemplateFiles:
                 raise TemplateError(result.error)
             if result.missing is None:
                 return await asyncio.to_thread(self._store, dict(zip(due, result.texts, strict=True)))
-            if result.missing not in {"", said}:
-                on_missing(said := result.missing)
+            if result.missing not in {"", last_missing}:
+                on_missing(last_missing := result.missing)
             await self._sources.changed.wait()
 
     async def environment(self) -> dict[str, str]:

@@ -58,7 +58,7 @@ def shown(value: Any) -> str:
 def _printf(form: str, *values: Any) -> str:
     left = list(values)
 
-    def filled(found: re.Match[str]) -> str:
+    def format_verb(found: re.Match[str]) -> str:
         flags, verb = found.groups()
         if verb == "%" or not left:
             return "%" if verb == "%" else f"%!{verb}(MISSING)"
@@ -67,7 +67,7 @@ def _printf(form: str, *values: Any) -> str:
             return f"%{flags}s" % (_json(shown(value)) if verb == "q" else shown(value))
         return str(f"%{flags}{verb}" % value)
 
-    return _VERB.sub(filled, form)
+    return _VERB.sub(format_verb, form)
 
 
 def _print(*values: Any) -> str:

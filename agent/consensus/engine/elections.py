@@ -33,7 +33,7 @@ class Elections:
         self.state = RaftState.FOLLOWER
         self.leader: str | None = None  # its node; on the leader, its own id
         self.deadline = -math.inf
-        self._heard_leader_at = -math.inf
+        self._leader_contact_at = -math.inf
         self._votes: set[str] = set()
         self._in_pre_vote = True
         self._rounds = 0
@@ -152,7 +152,7 @@ class Elections:
 
     def hear(self, leader: str) -> None:
         """Follow *leader* for another timeout."""
-        self._heard_leader_at = self._context.now()
+        self._leader_contact_at = self._context.now()
         self.reset_deadline()
         self.follow(leader, "found leader")
 
@@ -160,14 +160,14 @@ class Elections:
         """Return whether this server leads, or has heard a leader lately."""
         # Less than the shortest timeout: a server that stands after exactly that heard the same last heartbeat.
         recent = 0.8 * self._context.timing.election_min_seconds
-        return self.state is RaftState.LEADER or self._context.now() - self._heard_leader_at < recent
+        return self.state is RaftState.LEADER or self._context.now() - self._leader_contact_at < recent
 
     def hurry(self, node: str) -> None:
         """Stand soon if *node* is the leader. If it still lives, the others hear it and refuse their pre-votes."""
         if self.state is RaftState.FOLLOWER and self.leader == node:
             context = self._context
             self.deadline = min(self.deadline, context.now() + context.rng.uniform(*context.timing.hurry_seconds))
-            self._heard_leader_at = -math.inf
+            self._leader_contact_at = -math.inf
 
     def follow(self, leader: str | None, reason: str) -> None:
         """Be a follower of *leader*, or of nobody."""

@@ -65,7 +65,7 @@ class Engine:
         self.disk = FullDisk(context, self.storage)
         self._tasks: deque[Callable[[], None]] = deque()
         self._replies: list[tuple[str, codec.AppendReply]] = []
-        self._last_heard_at: float | None = None
+        self._last_contact_at: float | None = None
         self._configure()
         if not self.votes_alone:
             self.elections.reset_deadline()
@@ -258,7 +258,7 @@ class Engine:
         if self.disk.trouble:
             if isinstance(message, codec.AppendEntries | codec.InstallSnapshot) and self.disk.overhear(message.term):
                 self.elections.hear(node)
-                self._last_heard_at = began
+                self._last_contact_at = began
             return
         try:
             if call := call_of(message):
@@ -289,7 +289,7 @@ class Engine:
     def _follow(self, node: str, call: codec.AppendEntries | codec.InstallSnapshot) -> codec.AppendReply | None:
         if not self.elections.accept_leader(node, call.term):
             return self.following.reply(call, self.log.last_index + 1)  # tells an old leader of the newer term
-        self._last_heard_at = self.context.now()
+        self._last_contact_at = self.context.now()
         if isinstance(call, codec.AppendEntries):
             return self.following.append(node, call)
         return self.following.snapshot(node, call)
@@ -315,7 +315,7 @@ class Engine:
         if old is RaftState.LEADER:
             self.writes.fail(UnknownOutcome(_LOST))
             self.reads.fail(NotLeader())
-            self._last_heard_at = min(self.context.now(), self.progress.majority_heard_at(self.membership.voters))
+            self._last_contact_at = min(self.context.now(), self.progress.majority_heard_at(self.membership.voters))
         self._observer.state_changed(old, new, self.log.term, reason)
         if new is RaftState.FOLLOWER:
             recorder.add(raft.STATE_FOLLOWER)
@@ -374,7 +374,11 @@ class Engine:
             applied_index=storage.applied_index,
             last_term=log.last_term,
             snapshot_index=storage.snapshots.index,
-            last_contact_seconds=0.0 if leads else None if self._last_heard_at is None else now - self._last_heard_at,
+            last_contact_seconds=0.0
+            if leads
+            else None
+            if self._last_contact_at is None
+            else now - self._last_contact_at,
             peers=tuple(peers),
             tick_lateness_seconds=tick_lateness_seconds,
             has_quorum=now <= progress.lease_end(voters) if leads else leader is not None,

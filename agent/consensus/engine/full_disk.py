@@ -54,8 +54,8 @@ class FullDisk:
         self.retry_at = now + _RETRY_SECONDS
         if _fits(log.resume):
             self.trouble = ""
-            said = "raft: the disk has space again, and this server has rejoined folder=%s last_index=%d"
-            self._context.logger.warning(said, log.folder, log.last_index)
+            message = "raft: the disk has space again, and this server has rejoined folder=%s last_index=%d"
+            self._context.logger.warning(message, log.folder, log.last_index)
 
     def overhear(self, term: int) -> bool:
         """Return whether a leader of *term* is the newest. The term cannot be written, so it is kept here."""

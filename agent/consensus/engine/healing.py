@@ -64,8 +64,8 @@ class Healing:
         if self._held:
             self._log.heal()
             self._held = False
-            said = "raft: healed: the lost entries are restored, and this server votes again last_index=%d"
-            self._logger.warning(said, self._log.last_index)
+            template = "raft: healed: the lost entries are restored, and this server votes again last_index=%d"
+            self._logger.warning(template, self._log.last_index)
 
     def accept_loss(self) -> None:
         """End the recovery because an operator gives the lost entries up."""
@@ -80,8 +80,8 @@ class Healing:
 
     def _warn(self, what: str) -> None:
         if (damage := self._log.damage) is not None:
-            said = "raft: %s file=%s offset=%d lost_index=%d last_index=%d"
-            self._logger.warning(said, what, damage.file, damage.offset, damage.lost_index, self._log.last_index)
+            template = "raft: %s file=%s offset=%d lost_index=%d last_index=%d"
+            self._logger.warning(template, what, damage.file, damage.offset, damage.lost_index, self._log.last_index)
 
     def require_snapshot(self, *, there: bool) -> None:
         """Raise ConfigError when nothing was left of the log, and no snapshot is *there* to begin with."""

@@ -90,10 +90,12 @@ class Membership:
         committed = [node for node, index in self._removed.items() if index <= commit_index]
         for node in committed:
             self._parting[node] = (self._removed.pop(node), now + _PARTING_SECONDS)
-        told = [node for node, (index, end) in self._parting.items() if match_index.get(node, 0) >= index or now >= end]
-        for node in told:
+        notified = [
+            node for node, (index, end) in self._parting.items() if match_index.get(node, 0) >= index or now >= end
+        ]
+        for node in notified:
             del self._parting[node]
-        return bool(committed or told)
+        return bool(committed or notified)
 
     def forget_removed(self) -> bool:
         """Stop telling removed servers, when the leadership ends; return whether `configure` is needed."""

@@ -151,13 +151,13 @@ class Storage:
             return
         # What can fail on a full disk comes first, and leaves everything as it was.
         self._identify(snapshot.cluster_id)
-        self._fit_log(snapshot)
+        self._align_log(snapshot)
         self._load(snapshot)
         self._context.totals["snapshots_installed"] += 1
         self.snapshot_at = self._context.now()
         self._context.logger.info("raft: installed a snapshot index=%d term=%d", snapshot.index, snapshot.term)
 
-    def _fit_log(self, snapshot: Snapshot) -> None:
+    def _align_log(self, snapshot: Snapshot) -> None:
         """Empty the log, unless it holds the snapshot's last entry: those after it were acknowledged and must stay."""
         log = self.log
         if not (log.first_index <= snapshot.index <= log.last_index and log.term_at(snapshot.index) == snapshot.term):
@@ -184,7 +184,7 @@ class Storage:
         try:
             if snapshot is not None:
                 self._load(snapshot)
-                self._fit_log(snapshot)
+                self._align_log(snapshot)
                 self._identify(snapshot.cluster_id)
             for index, configuration in configurations_in(self.log.entries):
                 if index > self.configurations.newest_index:
