@@ -21,7 +21,7 @@ from compose.settings.topology import load_consuls, load_regions
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiSettings, from_options
 from telemetry.apis.tokens import read_token, shown_path
-from telemetry.cli.credentials import CREDENTIALS, taken_credentials
+from telemetry.cli.credentials import taken_credentials, with_credentials
 from telemetry.cli.dashes import DashedCommand
 from telemetry.exporting.exporter import Exporter
 from telemetry.exporting.settings import CHECKS_PER_SECOND, ConsulSettings, ExporterSettings
@@ -107,13 +107,6 @@ class _Choice:
             f" {self.region or 'any'!r}. The file has these regions: {names}. An exporter watches exactly one region."
             " Choose the region with -cluster and -region"
         )
-
-
-def with_credentials(command: Callable[..., None]) -> Callable[..., None]:
-    """Add the options for the token and for TLS to *command*."""
-    for option in reversed(CREDENTIALS):
-        command = option(command)
-    return command
 
 
 @click.command("exporter", cls=DashedCommand)

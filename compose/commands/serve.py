@@ -15,7 +15,7 @@ from typing import Any
 
 import click
 
-from compose.commands.exporter import GC_OBJECTS, given_api, host_and_port, with_credentials
+from compose.commands.exporter import GC_OBJECTS, given_api, host_and_port
 from compose.commands.shared import settings_file
 from compose.serve.plan import Options, Plan, read_plan
 from compose.serve.server import Server
@@ -23,7 +23,7 @@ from compose.serve.service import Service
 from compose.serve.state import default_folder
 from compose.settings.serve import DEFAULT_ADDRESS
 from compose.settings.yaml_reader import SettingsError
-from telemetry.cli.credentials import taken_credentials
+from telemetry.cli.credentials import taken_credentials, with_credentials
 from telemetry.cli.dashes import DashedCommand
 from telemetry.exporting.settings import CHECKS_PER_SECOND
 from telemetry.shared.address import join_host_port

@@ -14,7 +14,7 @@ from compose.why.gather import CannotExplain, Reader
 from compose.why.history import HistorySource
 from compose.why.job import explain
 from telemetry.apis.nomad_api import from_options
-from telemetry.cli.credentials import CREDENTIALS, taken_credentials
+from telemetry.cli.credentials import taken_credentials, with_credentials
 from telemetry.cli.dashes import DashedCommand
 from telemetry.shared.address import watcher
 from telemetry.shared.clock import SystemClock
@@ -37,12 +37,6 @@ def _url(_context: click.Context, option: click.Parameter, text: str | None) -> 
         raise click.BadParameter(
             f"{shown!r} cannot be used; write a URL without a password, such as http://10.0.0.5:4650", param=option
         ) from None
-
-
-def _with_credentials(command: Any) -> Any:
-    for option in reversed(CREDENTIALS):
-        command = option(command)
-    return command
 
 
 @click.command("why", cls=DashedCommand)
@@ -89,7 +83,7 @@ def _with_credentials(command: Any) -> Any:
     " outrider.yaml, if it exists]",
 )
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
-@_with_credentials
+@with_credentials
 def why_command(*, job: str | None, file: Path | None, cluster: str, as_json: bool, **options: Any) -> None:
     """Explain why JOB is in trouble. Without JOB, explain the cluster.
 

@@ -1,5 +1,6 @@
 """The options with which a command authenticates to Nomad: the token and TLS."""
 
+from collections.abc import Callable
 from typing import Any
 
 import click
@@ -21,6 +22,13 @@ CREDENTIALS = (
 )
 """The options for the token and for TLS."""
 _CREDENTIAL_NAMES = ("token", "ca_cert", "ca_path", "client_cert", "client_key", "tls_server_name")
+
+
+def with_credentials(command: Callable[..., None]) -> Callable[..., None]:
+    """Add the options for the token and for TLS to *command*."""
+    for option in reversed(CREDENTIALS):
+        command = option(command)
+    return command
 
 
 def taken_credentials(options: dict[str, Any]) -> dict[str, Any]:
