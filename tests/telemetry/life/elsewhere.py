@@ -204,7 +204,7 @@ PROVEN: dict[Metric, Proven] = {
     raft.THREAD_MAIN_SATURATION: _SATURATION,
     raft.THREAD_FSM_SATURATION: _SATURATION,
     runtime.GC_PAUSE_NS: Proven(
-        "tests/telemetry/test_process.py::test_a_pause_is_measured_without_touching_the_registry",
+        "tests/telemetry/metrics/test_process.py::test_a_pause_is_measured_without_touching_the_registry",
         "against the clock that the test moves",
     ),
     tls.CERT_EXPIRATION_SECONDS: _ENDS,

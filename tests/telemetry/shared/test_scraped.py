@@ -6,7 +6,7 @@ import pytest
 
 from telemetry.shared.scraped import NotAnExposition, read_exposition
 
-GOLDEN = Path(__file__).parent.parent / "golden" / "nomad-2.0.5"
+GOLDEN = Path(__file__).parents[2] / "golden" / "nomad-2.0.5"
 
 
 @pytest.mark.parametrize("role", ["leader", "follower", "client"])

@@ -9,9 +9,9 @@ from agent.config.schema import AgentConfig
 from agent.consensus.replicator import Standing
 from agent.process.self_info import config_body, server_stats
 from telemetry.stanza import TelemetryConfig
-from tests.agent.test_observe import LEADER, LEARNER, peer, status
+from tests.agent.metrics.test_observe import LEADER, LEARNER, peer, status
 
-RECORDED = Path(__file__).parent.parent / "golden" / "nomad-2.0.5" / "api" / "agent-self.json"
+RECORDED = Path(__file__).parents[2] / "golden" / "nomad-2.0.5" / "api" / "agent-self.json"
 
 
 def test_the_telemetry_block_is_said_as_a_nomad_says_it():

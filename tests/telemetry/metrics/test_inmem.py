@@ -11,7 +11,7 @@ from telemetry.metrics.registry import Registry
 from telemetry.shared.clock import ManualClock
 from telemetry.shared.windows import Frame
 
-GOLDEN = Path(__file__).parent.parent / "golden" / "nomad-2.0.5"
+GOLDEN = Path(__file__).parents[2] / "golden" / "nomad-2.0.5"
 RECORDED = json.loads((GOLDEN / "leader.json").read_text())
 
 

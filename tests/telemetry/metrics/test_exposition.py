@@ -16,7 +16,7 @@ from telemetry.metrics.registry import Registry
 from telemetry.shared.clock import ManualClock
 from tests.tools import find_or_explain
 
-GOLDEN = Path(__file__).parent.parent / "golden" / "nomad-2.0.5"
+GOLDEN = Path(__file__).parents[2] / "golden" / "nomad-2.0.5"
 
 
 @pytest.mark.parametrize(
