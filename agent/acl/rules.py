@@ -15,7 +15,6 @@ from agent.acl.rights import ANYTHING
 from agent.model.acl import Role, ServerSecret
 from agent.model.alloc import Allocation
 from agent.model.base import DEFAULT_NAMESPACE
-from agent.model.blocks import volumes_of
 from agent.model.canonical import canonicalize
 from agent.model.job import Job
 from agent.model.node import Node
@@ -88,7 +87,7 @@ def _submits(who: Principal, job: Job, capability: str) -> bool:
     return who.rights.may_in(job.namespace or DEFAULT_NAMESPACE, capability) and all(
         who.rights.may("host_volume", "mount-readonly" if volume.read_only else "mount-readwrite", volume.source)
         for group in job.task_groups
-        for volume in volumes_of(group).values()
+        for volume in group.volumes.values()
     )
 
 

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 
 from agent.client.task_runner import Begin, Kill, Phase, TaskLife, TaskRules
 from agent.model.alloc import Allocation, ClientStatus, TaskState, TaskStateInfo
-from agent.model.blocks import Lifecycle, read
+from agent.model.blocks import Lifecycle
 from agent.model.job import SECOND_NS, JobType, RestartPolicy, Task, TaskGroup
 
 RUNS_FOR_EVER = frozenset({JobType.SERVICE, JobType.SYSTEM})
@@ -48,7 +48,7 @@ def next_events(group: TaskGroup, lives: Mapping[str, TaskLife], *, stopping: bo
 
     They begin in the order prestart, main, poststart, and end in the order leader, others, sidecars. Then poststop runs.
     """
-    cycles = {task.name: read(Lifecycle, task.lifecycle) for task in group.tasks}
+    cycles = {task.name: task.lifecycle or Lifecycle() for task in group.tasks}
     states = {name: life.info for name, life in lives.items()}
     alive = [name for name in cycles if cycles[name].hook != "poststop" and lives[name].phase is not Phase.DEAD]
     kill = next(
@@ -76,7 +76,7 @@ def rules_of(alloc: Allocation, task: Task, kill_timeout_max_seconds: float) -> 
     """Return the rules for the life of *task*; its own restart policy comes before its group's."""
     group = alloc.job.group(alloc.task_group) if alloc.job else None
     policy = task.restart_policy or (group.restart_policy if group else None) or RestartPolicy()
-    cycle = read(Lifecycle, task.lifecycle)
+    cycle = task.lifecycle or Lifecycle()
     runs_for_ever = alloc.job is not None and alloc.job.type in RUNS_FOR_EVER
     return TaskRules(
         policy=policy,

@@ -10,7 +10,7 @@ from typing import Any
 
 from agent.client.metadata import combined_metadata
 from agent.model.alloc import Allocation
-from agent.model.blocks import Parameterized, ports_seen_by, read
+from agent.model.groups import ports_seen_by
 from agent.model.job import Task
 from agent.model.node import Node
 from telemetry.shared.address import join_host_port
@@ -86,7 +86,7 @@ def task_env(
             inside = join_host_port(bridge_address, port.to or port.value)
             values |= {"ALLOC_IP": bridge_address, "ALLOC_ADDR": inside, "ALLOC_INTERFACE": "eth0"}
         env |= {f"NOMAD_{name}_{label}": str(value) for label in _names(port.label) for name, value in values.items()}
-    optional = read(Parameterized, job.parameterized_job).meta_optional if job and job.dispatched else None
+    optional = job.parameterized_job.meta_optional if job and job.dispatched and job.parameterized_job else None
     meta = dict.fromkeys(optional or (), "") | combined_metadata(job, alloc.task_group, task)
     env |= _meta_env(Words(env | _meta_env(meta), node, region).fill_all(meta))
     known = Words({**env, **(from_templates or {})}, node, region)

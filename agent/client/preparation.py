@@ -24,6 +24,7 @@ from agent.client.template.files import TemplateFiles
 from agent.client.template.sources import CALL_SECONDS, Sources
 from agent.model import blocks
 from agent.model.alloc import Allocation
+from agent.model.groups import identities_of, network_of, ports_seen_by
 from agent.model.job import LogConfig, Resources, Task, TaskGroup
 from agent.rpc.acl import SIGN_IDENTITY, SignRequest
 from agent.rpc.caller import WithToken, node_token
@@ -39,7 +40,7 @@ class Preparation:
 
     def __init__(self, context: RunnerContext, alloc: Allocation, group: TaskGroup) -> None:
         self.directory = AllocDir.of(context.settings.alloc_dir, alloc.id)
-        self.network = blocks.network_of(group)
+        self.network = network_of(group)
         self._context = context
         self._alloc = alloc
         self._group = group
@@ -94,18 +95,16 @@ class Preparation:
         """Write the payload and the artifacts; also raises ArtifactError."""
         job = self._alloc.job
         if task.dispatch_payload and job is not None and job.payload:
-            name = blocks.read(blocks.DispatchPayload, task.dispatch_payload).file
-            await asyncio.to_thread(
-                self._files(task).write, f"local/{name}", io.BytesIO(base64.b64decode(str(job.payload)))
-            )
-        for artifact in blocks.read_all(blocks.Artifact, task.artifacts):
+            name = task.dispatch_payload.file
+            await asyncio.to_thread(self._files(task).write, f"local/{name}", io.BytesIO(base64.b64decode(job.payload)))
+        for artifact in task.artifacts:
             await self._fetch(task, artifact)
         self._lost_secrets.discard(task.name)
 
     async def refetch_secrets(self, task: Task) -> None:
         """Fetch the artifacts that a reboot removed from the task's tmpfs; also raises ArtifactError."""
         if task.name in self._lost_secrets:
-            for artifact in blocks.read_all(blocks.Artifact, task.artifacts):
+            for artifact in task.artifacts:
                 if self._files(task).is_secret(artifact.relative_dest):
                     await self._fetch(task, artifact)
             self._lost_secrets.discard(task.name)
@@ -121,17 +120,16 @@ class Preparation:
         sources = Sources(
             as_task, context.settings.region, alloc.namespace, consul, context.watches, job, limits, vault
         )
-        templates = blocks.read_all(blocks.Template, task.templates)
-        return TemplateFiles(templates, self._files(task), self.words(task), sources, context.renderers)
+        return TemplateFiles(task.templates, self._files(task), self.words(task), sources, context.renderers)
 
     def identities(self, task: Task) -> TaskIdentities:
         """Return what gives *task* its workload identities."""
         env = self._identity_env.setdefault(task.name, {})
-        return TaskIdentities(blocks.identities_of(task), partial(self._sign, task), self._files(task), env)
+        return TaskIdentities(identities_of(task), partial(self._sign, task), self._files(task), env)
 
     def vault(self, task: Task) -> TaskVault:
         """Return what gives *task* its token for Vault."""
-        context, block = self._context, blocks.read(blocks.Vault, task.vault)
+        context, block = self._context, task.vault or blocks.Vault()
         if context.vault is None:
             raise ValueError("the task has a vault block, but Vault is not enabled on this client")
         session = Session(context.vault, block.namespace or context.vault.settings.namespace, context.clock)
@@ -161,8 +159,8 @@ class Preparation:
     async def spec(self, task: Task, run: int) -> TaskSpec:
         """Return the driver's specification of one run."""
         words = self.words(task, await self.templates(task).environment() if task.templates else None)
-        resources, volumes, mounts = task.resources or Resources(), blocks.volumes_of(self._group), self._covers(task)
-        for mount in blocks.read_all(blocks.VolumeMount, task.volume_mounts):
+        resources, volumes, mounts = task.resources or Resources(), self._group.volumes, self._covers(task)
+        for mount in task.volume_mounts:
             if not self.driver(task).isolated:
                 raise ValueError(f'task driver "{task.driver}" does not support host volumes; use exec or docker')
             path, read_only = await self._context.volumes.find(volumes[mount.volume].source, self._alloc.namespace)
@@ -179,7 +177,7 @@ class Preparation:
             env=words.env, user=task.user or self.driver(task).default_user, task_dir=self.directory.task(task.name),
             status_file=self._context.store.status_file(self._alloc.id, task.name, run), stdout=stdout, stderr=stderr,
             cpu_mhz=resources.cpu, cpu_share=resources.cpu / max(1, self._context.node().node_resources.cpu.cpu_shares),
-            memory_mb=resources.memory_mb, ports=blocks.ports_seen_by(task.name, self._group, self._alloc.ports),
+            memory_mb=resources.memory_mb, ports=ports_seen_by(task.name, self._group, self._alloc.ports),
             mounts=mounts,
             log_limits=None if is_quiet else task.log_config or LogConfig(),
             network=str(bridge.namespace_of(self._alloc.id)) if self.network.is_isolated else "",

@@ -44,7 +44,8 @@ from agent.client.template.watcher import TemplateWatcher
 from agent.config.units import format_duration
 from agent.errors import RequestRefused
 from agent.model.alloc import Allocation, AllocDeploymentStatus, ClientStatus, TaskState, TaskStateInfo
-from agent.model.blocks import Check, Update, identities_of, read
+from agent.model.blocks import Check, Update
+from agent.model.groups import identities_of
 from agent.model.health import verdict
 from agent.model.job import SECOND_NS, LogConfig, Task, TaskGroup
 from agent.scheduler.ports import held_by
@@ -344,10 +345,8 @@ class AllocRunner:
     async def _judge(self, deployment_id: str) -> None:
         """Decide the health, by the update block in a deployment, and otherwise by the migrate block for drains."""
         wall, group = self._context.clock.wall, self._group
-        rules, began = (
-            read(Update, group.update if deployment_id else group.migrate or group.update),
-            int(wall() * SECOND_NS),
-        )
+        rules = (group.update if deployment_id else group.migrate or group.update) or Update()
+        began = int(wall() * SECOND_NS)
         while self._alloc.healthy is None and self._alloc.deployment_id == deployment_id:
             healthy = verdict(group, rules, self.states, began, self._checks.passing_since, int(wall() * SECOND_NS))
             if healthy is False or (healthy and not self._killed):

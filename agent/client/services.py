@@ -14,6 +14,7 @@ from agent.client.environment import Words
 from agent.consul.registrar import CheckState
 from agent.model import blocks
 from agent.model.alloc import Allocation, PortMapping
+from agent.model.groups import ports_seen_by, services_of
 from agent.model.job import SECOND_NS, TaskGroup
 from agent.model.records import ServiceRegistration
 from agent.shared.tasks import Tasks
@@ -46,9 +47,9 @@ class Offer:
 def offers(alloc: Allocation, group: TaskGroup, datacenter: str, words_of: Callable[[str], Words]) -> list[Offer]:
     """Return the services of *alloc*."""
     found = []
-    for task, written in blocks.services_of(group):
+    for task, written in services_of(group):
         service = blocks.read(blocks.Service, words_of(task).fill_all(msgspec.to_builtins(written)))
-        ports = blocks.ports_seen_by(task, group, alloc.ports)
+        ports = ports_seen_by(task, group, alloc.ports)
         address, port = _place(ports, service.port_label)
         registration = ServiceRegistration(
             id=f"_nomad-task-{alloc.id}-{task or f'group-{group.name}'}-{service.name}-{service.port_label}",

@@ -11,7 +11,6 @@ from agent.endpoints.scheduler import require_registration
 from agent.errors import NotFound, RequestRefused
 from agent.model import bounds
 from agent.model.base import JobID
-from agent.model.blocks import Parameterized, read
 from agent.model.command import RegisterJob
 from agent.model.evaluation import Evaluation, Trigger
 from agent.model.job import Job
@@ -78,9 +77,8 @@ class ChildrenEndpoint:
 
 
 def _problem(parent: Job, request: changes.JobDispatchRequest) -> str:
-    if parent.parameterized_job is None or parent.dispatched:
+    if (rules := parent.parameterized_job) is None or parent.dispatched:
         return f'Specified job "{parent.id}" is not a parameterized job'
-    rules = read(Parameterized, parent.parameterized_job)
     if rules.payload == ("forbidden" if request.payload else "required"):
         return f"A payload is {rules.payload} by the parameterized job"
     if len(request.payload) > PAYLOAD_BYTES_MAX:

@@ -13,12 +13,14 @@ from agent.endpoints.turns import Turns
 from agent.errors import NotFound, RequestRefused
 from agent.model import block_problems, blocks, bounds, limits
 from agent.model.alloc import Allocation, AllocStub, ClientStatus
-from agent.model.canonical import PRIORITY_MAX, PRIORITY_MIN, canonicalize, refusal, several
+from agent.model.canonical import canonicalize
 from agent.model.command import DeregisterJob, RegisterJob
 from agent.model.evaluation import Evaluation, Trigger
+from agent.model.groups import registered_services, services_of
 from agent.model.ids import derived_id
 from agent.model.job import Job
 from agent.model.records import JobSource
+from agent.model.validation import PRIORITY_MAX, PRIORITY_MIN, refusal, several
 from agent.rpc import methods as m
 from agent.rpc import records as r
 from agent.scheduler.versions import is_constraint
@@ -295,11 +297,7 @@ def checked(job: Job, state: State, count_max: int = JOB_COUNT_DEFAULT, vault: V
 
 def _with_consul(job: Job, state: State) -> Job:
     """Keep groups with Consul services on clients that have Consul. In a cluster without any, they run unregistered."""
-    lacking = {
-        group.name
-        for group in job.task_groups
-        if len(blocks.registered_services(group)) < len(blocks.services_of(group))
-    }
+    lacking = {group.name for group in job.task_groups if len(registered_services(group)) < len(services_of(group))}
     if not lacking or not any(blocks.CONSUL_ATTRIBUTE in node.attributes for node in state.nodes()):
         return job
     groups = [

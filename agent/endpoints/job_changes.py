@@ -174,10 +174,9 @@ def _out_of_bounds(group: TaskGroup, count: int) -> str:
     """Return why the `scaling` block of a group forbids *count*, or ""."""
     if count < 0:
         return "scaling action count can't be negative"
-    policy = group.scaling if isinstance(group.scaling, dict) else {}
-    lowest, highest = policy.get("Min"), policy.get("Max")
-    if isinstance(lowest, int) and count < lowest:
+    lowest, highest = (group.scaling.min, group.scaling.max) if group.scaling else (None, None)
+    if lowest is not None and count < lowest:
         return f"group count was less than scaling policy minimum: {count} < {lowest}"
-    if isinstance(highest, int) and count > highest:
+    if highest is not None and count > highest:
         return f"group count was greater than scaling policy maximum: {count} > {highest}"
     return ""

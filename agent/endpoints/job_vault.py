@@ -5,7 +5,9 @@ from msgspec.structs import replace
 from agent.config.schema import VaultSettings
 from agent.errors import RequestRefused
 from agent.model import blocks
+from agent.model.groups import signed_identities
 from agent.model.job import SECOND_NS, Job, Task, TaskGroup
+from agent.model.stored import stored
 
 
 def with_vault(job: Job, settings: VaultSettings) -> Job:
@@ -29,7 +31,7 @@ def _group(group: TaskGroup, settings: VaultSettings) -> TaskGroup:
 
 
 def _task(task: Task, settings: VaultSettings) -> Task:
-    if task.vault is None or any(each.name == blocks.VAULT_IDENTITY for each in blocks.signed_identities(task)):
+    if task.vault is None or any(each.name == blocks.VAULT_IDENTITY for each in signed_identities(task)):
         return task
     if (usual := settings.default_identity) is None:
         raise RequestRefused(
@@ -40,4 +42,4 @@ def _task(task: Task, settings: VaultSettings) -> Task:
         "Name": blocks.VAULT_IDENTITY, "Audience": list(usual.aud), "TTL": round(usual.ttl_seconds * SECOND_NS),
         "Env": usual.env, "File": usual.file, "Filepath": usual.filepath,
     }  # fmt: skip
-    return replace(task, identities=[*(task.identities or ()), identity])
+    return replace(task, identities=[*(stored(task)["identities"] or ()), identity])

@@ -12,7 +12,8 @@ from agent.acl import identity
 from agent.endpoints.context import Context, Handlers
 from agent.errors import NotFound, RequestRefused
 from agent.model.alloc import Allocation
-from agent.model.blocks import VAULT_IDENTITY, Vault, read, signed_identities
+from agent.model.blocks import VAULT_IDENTITY, Vault
+from agent.model.groups import signed_identities
 from agent.model.job import SECOND_NS, Task
 from agent.model.records import RootKey
 from agent.rpc import acl
@@ -92,7 +93,7 @@ class KeyringEndpoint:
         key, issuer = await self.active(), context.config.server.oidc_issuer
         claims = identity.claims_of(alloc, request.task, wanted, context.region, int(context.clock.wall()))
         if wanted.name == VAULT_IDENTITY:
-            block = read(Vault, next(task.vault for task in _tasks(alloc) if task.name == request.task))
+            block = next(task.vault for task in _tasks(alloc) if task.name == request.task) or Vault()
             usual, node = context.config.vault.default_identity, context.state.node(alloc.node_id)
             claims |= identity.vault_claims(alloc, request.task, block, node, usual.extra_claims if usual else {})
         return acl.SignResponse(

@@ -5,7 +5,7 @@ from functools import partial
 
 from agent.endpoints.context import Context, Handlers
 from agent.errors import RequestRefused
-from agent.model.blocks import network_of
+from agent.model.groups import network_of
 from agent.model.job import Job
 from agent.model.records import BUILT_IN, Capabilities, Named, Namespace, NodePool
 from agent.rpc import records as r

@@ -40,12 +40,12 @@ class _Policies:
 def _all(state: State) -> Iterator[ScalingPolicy]:
     for job in state.jobs_by_key.values():
         for group in job.task_groups:
-            if isinstance(block := group.scaling, dict) and block:
+            if block := group.scaling:
                 yield ScalingPolicy(
                     id=derived_id(f"{job.create_index}\0{job.namespace}\0{job.id}\0{group.name}"),
-                    namespace=job.namespace, type=str(block.get("Type") or "horizontal"),
+                    namespace=job.namespace, type=block.type or "horizontal",
                     target={"Namespace": job.namespace, "Job": job.id, "Group": group.name},
-                    enabled=block.get("Enabled") is not False and not job.stop,
-                    min=block.get("Min"), max=block.get("Max"), policy=block.get("Policy") or {},
+                    enabled=block.enabled and not job.stop,
+                    min=block.min, max=block.max, policy=block.policy or {},
                     create_index=job.create_index, modify_index=job.job_modify_index,
                 )  # fmt: skip

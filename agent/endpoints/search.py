@@ -9,7 +9,7 @@ from agent.endpoints.context import Context, Handlers, allocs_asked, asked_of, e
 from agent.endpoints.names import named
 from agent.endpoints.variables import listed
 from agent.errors import RequestRefused
-from agent.model.blocks import services_of
+from agent.model.groups import services_of
 from agent.model.records import Deployment, HostVolume, Named, Namespace, NodePool, Variable
 from agent.rpc import methods as m
 from agent.rpc import records as r

@@ -10,7 +10,7 @@ from msgspec.structs import replace
 from agent.endpoints.context import Context, Handlers, asked_of
 from agent.errors import NotFound, RequestRefused
 from agent.leader.node_evals import evals_for_node
-from agent.model.blocks import read_all, volumes_of
+from agent.model.blocks import read_all
 from agent.model.command import UpdateEvals
 from agent.model.job import Constraint
 from agent.model.node import Node
@@ -96,5 +96,5 @@ def _users(state: State, volume: HostVolume) -> list[str]:
         alloc.id
         for alloc in state.allocs_by_node(volume.node_id)
         if not alloc.client_terminal and alloc.job and (group := alloc.job.group(alloc.task_group))
-        if any(each.source == volume.name for each in volumes_of(group).values())
+        if any(each.source == volume.name for each in group.volumes.values())
     ]

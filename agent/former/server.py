@@ -11,7 +11,7 @@ from agent.acl.principal import SERVER
 from agent.config.schema import ServerConfig
 from agent.endpoints import search as searching
 from agent.endpoints.names import NamesEndpoint, named
-from agent.model import blocks, canonical, limits
+from agent.model import blocks, limits, validation
 from agent.model.base import NodeID
 from agent.model.command import Command
 from agent.model.job import Job, Task, TaskGroup
@@ -89,7 +89,7 @@ async def search(self: NamesEndpoint, request: m.SearchRequest) -> m.SearchRespo
 
 def problem_of(job: Job) -> str:
     """Return why a canonical *job* is refused, or ""."""
-    return canonical.refusal(job) or limits.refusal(job)
+    return validation.refusal(job) or limits.refusal(job)
 
 
 def unsupported(task: Task) -> list[str]:
@@ -106,12 +106,27 @@ def unscheduled_operand(job: Job) -> str:
 
 def max_parallel(group: TaskGroup) -> int:
     """Return how many allocations of a group may be replaced at a time; 0 means all."""
-    return 0 if group.update is None else max(0, blocks.read(blocks.Update, group.update).max_parallel)
+    return 0 if group.update is None else max(0, group.update.max_parallel)
 
 
 def min_healthy_ns(group: TaskGroup) -> int:
     """Return how long a new allocation is watched before the next one is replaced."""
-    return max(0, blocks.read(blocks.Update, group.update).min_healthy_time) or MIN_HEALTHY_NS
+    return max(0, (group.update or blocks.Update()).min_healthy_time) or MIN_HEALTHY_NS
+
+
+def volumes_of(group: TaskGroup) -> dict[str, blocks.Volume]:
+    """Return the volumes of *group*, by the names that its tasks use."""
+    return group.volumes
+
+
+def block_item(self: blocks.Block, key: str) -> object:
+    """Return one member of a block, by its name in JSON."""
+    return msgspec.to_builtins(self)[key]
+
+
+def block_get(self: blocks.Block, key: str, default: object = None) -> object:
+    """Return one member of a block, by its name in JSON, or *default*."""
+    return msgspec.to_builtins(self).get(key, default)
 
 
 def covers(self: Placer, node: Node) -> bool:

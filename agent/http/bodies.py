@@ -9,10 +9,12 @@ from typing import Any
 import msgspec
 
 from agent.model.alloc import Allocation, AllocStub
-from agent.model.blocks import Network, network_of
+from agent.model.blocks import Network
 from agent.model.evaluation import Evaluation
+from agent.model.groups import network_of
 from agent.model.job import Job
 from agent.model.node import Node
+from agent.model.stored import stored
 from agent.rpc import methods as m
 from agent.shared.times import rfc3339_nanoseconds
 
@@ -158,6 +160,7 @@ def allocated_resources(alloc: Allocation) -> dict[str, Any]:
     tasks, shared, ports = msgspec.to_builtins((alloc.task_resources, alloc.shared_resources or {}, list(alloc.ports)))
     group = alloc.job.group(alloc.task_group) if alloc.job else None
     network = network_of(group) if group else Network()
+    lifecycles = {task.name: stored(task)["lifecycle"] for task in group.tasks} if group else dict.fromkeys(tasks)
     static = {port.label for port in network.reserved_ports or ()}
     networks = [
         {
@@ -170,7 +173,7 @@ def allocated_resources(alloc: Allocation) -> dict[str, Any]:
     ]
     return {
         "Shared": {"DiskMB": shared.get("DiskMB", 0), "Networks": networks or None, "Ports": ports or None},
-        "TaskLifecycles": {task.name: task.lifecycle for task in group.tasks} if group else dict.fromkeys(tasks),
+        "TaskLifecycles": lifecycles,
         "Tasks": {
             name: {
                 "Cpu": {"CpuShares": task["CPU"], "ReservedCores": None},

@@ -38,8 +38,7 @@ from agent.http.reply import (
 )
 from agent.model import bounds
 from agent.model.base import JobID, Model
-from agent.model.canonical import canonicalize
-from agent.model.inherited import with_shared_blocks
+from agent.model.canonical import canonicalize, with_shared_blocks
 from agent.model.job import Job
 from agent.model.records import JobSource
 from agent.rpc import methods as m

@@ -68,7 +68,7 @@ def _unreported_health(state: State, job: Job, allocs: list[Allocation], now_ns:
     for alloc in allocs:
         node, group = state.node(alloc.node_id), groups.get(alloc.task_group)
         if alloc.healthy is None and alloc.task_states and group and node and not node.is_current:
-            update = blocks.read(blocks.Update, group.update)
+            update = group.update or blocks.Update()
             healthy = verdict(group, update, alloc.task_states, max(alloc.create_time, job.submit_time), 0, now_ns)
             if healthy is not None:
                 found[alloc.id] = healthy

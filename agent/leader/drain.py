@@ -105,8 +105,7 @@ def _serves(state: State, alloc: Allocation) -> bool:
 
 def _max_parallel(group: TaskGroup) -> int:
     """Return how many allocations of a group may move at a time: `max_parallel` of its `migrate` block, or 1."""
-    value = group.migrate.get("MaxParallel") if isinstance(group.migrate, dict) else None
-    return value if isinstance(value, int) and value > 0 else 1
+    return max(1, group.migrate.max_parallel) if group.migrate else 1
 
 
 def _is_system(alloc: Allocation) -> bool:

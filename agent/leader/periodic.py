@@ -11,7 +11,6 @@ from agent.leader.surroundings import Surroundings
 from agent.model import bounds
 from agent.model.base import JobID, JobKey
 from agent.model.block_problems import crons
-from agent.model.blocks import Periodic, read
 from agent.model.command import RegisterJob
 from agent.model.evaluation import Evaluation, Trigger
 from agent.model.job import Job
@@ -26,8 +25,7 @@ def next_launch(job: Job | None, after: float) -> float:
     """Return when *job* is due after a moment, in Unix seconds; infinite for never."""
     if job is None or job.periodic is None or job.stop or (job.parameterized_job is not None and not job.dispatched):
         return math.inf
-    periodic = read(Periodic, job.periodic)
-    return min(cron.next(after) for cron in crons(periodic)) if periodic.enabled else math.inf
+    return min(cron.next(after) for cron in crons(job.periodic)) if job.periodic.enabled else math.inf
 
 
 class Launcher:
@@ -92,7 +90,7 @@ class Launcher:
         if job is not None and summary is not None and self._due.get(key) == due:
             overlaps = summary.children.pending + summary.children.running > 0
             try:
-                if not (overlaps and read(Periodic, job.periodic).prohibit_overlap):
+                if not (overlaps and job.periodic and job.periodic.prohibit_overlap):
                     await self.launch(job, due)
             except OutriderError as error:
                 self._around.logger.warning("periodic job not started: job=%s reason=%s", job.id, error)

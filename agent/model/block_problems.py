@@ -6,10 +6,9 @@ import signal
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from functools import cache
-from typing import Any
 
 from agent.model import blocks
-from agent.model.blocks import read, read_all
+from agent.model.groups import identities_of, network_of, ports_seen_by, registered_services, services_of
 from agent.model.job import SECOND_NS, Constraint, Job, JobType, Task, TaskGroup
 from agent.shared.patterns import Matcher, PatternError
 from telemetry.shared.cron import Cron, CronError
@@ -38,12 +37,11 @@ def of_job(job: Job) -> Iterator[str]:
             yield f'{name} can only be used with "batch" or "sysbatch" scheduler'
     if job.periodic is not None:
         try:
-            crons(read(blocks.Periodic, job.periodic))
+            crons(job.periodic)
         except CronError as error:
             yield f"Invalid cron spec: {error}"
     if job.parameterized_job is not None:
-        payload = read(blocks.Parameterized, job.parameterized_job).payload
-        yield from _one_of("parameterized.payload", payload, "optional", "required", "forbidden")
+        yield from _one_of("parameterized.payload", job.parameterized_job.payload, "optional", "required", "forbidden")
     yield from _preferences(job.affinities, job.spreads)
     found = conditions_of(job)
     for operator in sorted({each.operand or "=" for each in found}):
@@ -57,7 +55,7 @@ def of_job(job: Job) -> Iterator[str]:
 def conditions_of(job: Job) -> list[Constraint]:
     """Return the constraints and affinities of *job*, its groups and its tasks."""
     parts: list[Job | TaskGroup | Task] = [job, *job.task_groups, *(t for each in job.task_groups for t in each.tasks)]
-    return [each for part in parts for each in (*(part.constraints or ()), *read_all(blocks.Affinity, part.affinities))]
+    return [each for part in parts for each in (*(part.constraints or ()), *part.affinities)]
 
 
 def of_patterns(conditions: Iterable[Constraint]) -> Iterator[str]:
@@ -78,24 +76,22 @@ def _is_reference(target: str) -> bool:
 def of_group(group: TaskGroup) -> Iterator[str]:
     """Yield the problems of the group's own blocks, and of all its ports and services."""
     if group.update:
-        yield from _update(read(blocks.Update, group.update))
+        yield from _update(group.update)
     if group.migrate:
-        yield from _one_of(
-            "migrate.health_check", read(blocks.Update, group.migrate).health_check or "checks", "checks", "task_states"
-        )
+        yield from _one_of("migrate.health_check", group.migrate.health_check or "checks", "checks", "task_states")
     if (policy := group.reschedule_policy) is not None and (policy.unlimited or policy.attempts > 0):
         yield from _one_of("reschedule.delay_function", policy.delay_function, "constant", "exponential", "fibonacci")
     if group.scaling:
         yield from _scaling(group.scaling, group.count)
     yield from _preferences(group.affinities, group.spreads)
-    ports = blocks.network_of(group).ports
+    ports = network_of(group).ports
     yield from _ports(ports)
-    for provider in sorted({service.provider for _, service in blocks.services_of(group)}):
+    for provider in sorted({service.provider for _, service in services_of(group)}):
         yield from _one_of("service.provider", provider, blocks.NOMAD_PROVIDER, "consul")
-    labels = cache(lambda task: {port.label for port in blocks.ports_seen_by(task, group, ports)})
-    for task, service in blocks.registered_services(group):
+    labels = cache(lambda task: {port.label for port in ports_seen_by(task, group, ports)})
+    for task, service in registered_services(group):
         yield from (f'Service "{service.name}": {text}' for text in _service(service, labels(task), group))
-    for name, volume in blocks.volumes_of(group).items():
+    for name, volume in group.volumes.items():
         if not volume.source:
             yield f'Volume "{name}" has no source'
     if group.tasks and all(task.lifecycle for task in group.tasks):
@@ -105,34 +101,32 @@ def of_group(group: TaskGroup) -> Iterator[str]:
 def of_task(task: Task, group: TaskGroup) -> Iterator[str]:
     """Yield the problems of the task's blocks."""
     if task.lifecycle:
-        hook = read(blocks.Lifecycle, task.lifecycle).hook
-        yield from _one_of("lifecycle.hook", hook, "prestart", "poststart", "poststop")
+        yield from _one_of("lifecycle.hook", task.lifecycle.hook, "prestart", "poststart", "poststop")
     if task.name == "alloc":
         yield 'A task cannot be named "alloc", which is the name of the shared directory'
     if task.kill_signal and f"SIG{task.kill_signal.upper().removeprefix('SIG')}" not in signal.Signals.__members__:
         yield f'kill_signal is "{task.kill_signal}"; name a signal such as "SIGTERM"'
     if task.restart_policy is not None:
         yield from _one_of("restart.mode", task.restart_policy.mode, "fail", "delay")
-    yield from _preferences(task.affinities, None)
-    for template in read_all(blocks.Template, task.templates):
+    yield from _preferences(task.affinities, [])
+    for template in task.templates:
         yield from (f'Template "{template.dest_path}": {text}' for text in _template(template))
-    for identity in blocks.identities_of(task):
+    for identity in identities_of(task):
         yield from (f'Identity "{identity.name}": {text}' for text in _identity(identity))
-    if task.vault is not None:
-        vault = read(blocks.Vault, task.vault)
+    if (vault := task.vault) is not None:
         yield from _one_of("vault.change_mode", vault.change_mode, "restart", "signal", "noop")
         yield from _signal(vault)
         if not re.fullmatch(r"[!-~]{0,512}", vault.namespace):
             yield "vault.namespace may have 512 ASCII characters, without spaces"
-    for artifact in read_all(blocks.Artifact, task.artifacts):
+    for artifact in task.artifacts:
         if not artifact.getter_source:
             yield "An artifact has no source"
         yield from _one_of("artifact.mode", artifact.getter_mode, "any", "file", "dir")
         yield from _inside("artifact.destination", artifact.relative_dest)
     if task.dispatch_payload:
-        yield from _inside("dispatch_payload.file", f"local/{read(blocks.DispatchPayload, task.dispatch_payload).file}")
-    for mount in read_all(blocks.VolumeMount, task.volume_mounts):
-        if mount.volume not in (group.volumes or ()):
+        yield from _inside("dispatch_payload.file", f"local/{task.dispatch_payload.file}")
+    for mount in task.volume_mounts:
+        if mount.volume not in group.volumes:
             yield f'volume_mount names the volume "{mount.volume}", which its group does not have'
 
 
@@ -149,9 +143,9 @@ def _update(update: blocks.Update) -> Iterator[str]:
         yield "update.healthy_deadline must be less than progress_deadline"
 
 
-def _scaling(policy: Any, count: int) -> Iterator[str]:
-    lowest, highest = (policy.get("Min", count), policy.get("Max")) if isinstance(policy, dict) else (0, None)
-    if not (isinstance(lowest, int) and isinstance(highest, int) and 0 <= lowest <= highest):
+def _scaling(policy: blocks.Scaling, count: int) -> Iterator[str]:
+    lowest, highest = count if policy.min is None else policy.min, policy.max
+    if highest is None or not 0 <= lowest <= highest:
         yield f"scaling has min = {lowest} and max = {highest}; it needs a max, and a min from 0 to max"
     elif not lowest <= count <= highest:
         yield f"count is {count}; the scaling block allows {lowest} to {highest}"
@@ -224,11 +218,11 @@ def _signal(block: blocks.Template | blocks.Identity | blocks.Vault) -> Iterator
         yield f'change_signal is "{block.change_signal}"; name a signal such as "SIGHUP"'
 
 
-def _preferences(affinities: Any, spreads: Any) -> Iterator[str]:
-    for affinity in read_all(blocks.Affinity, affinities):
+def _preferences(affinities: list[blocks.Affinity], spreads: list[blocks.Spread]) -> Iterator[str]:
+    for affinity in affinities:
         if not 0 < abs(affinity.weight) <= 100:
             yield f"affinity.weight is {affinity.weight}; it goes from -100 to 100, without 0"
-    for spread in read_all(blocks.Spread, spreads):
+    for spread in spreads:
         if not spread.attribute or not 0 < spread.weight <= 100:
             yield "A spread needs an attribute, and a weight from 1 to 100"
         if (total := sum(target.percent for target in spread.spread_target or ())) > 100:

@@ -1,22 +1,33 @@
-"""The blocks of a job with their defaults: update, networks, services, templates and the others. Durations are nanoseconds.
+"""The types of a job's blocks: update, networks, services, templates and the others. Durations are nanoseconds.
 
-A job keeps them as plain data, because release 0.1.0 stored whatever was posted. Registration checks and completes
-them; `read` and `read_all` give them types. Source: Nomad, job specification.
+Source: Nomad, job specification.
 """
 
-from collections import Counter
-from collections.abc import Iterable
-from typing import Any, TypeVar
+from typing import Any, TypeAlias, TypeVar
 
 import msgspec
-from msgspec.structs import replace
 
-from agent.model.alloc import PortMapping
 from agent.model.base import Model
-from agent.model.job import SECOND_NS, Constraint, Task, TaskGroup
 
-B = TypeVar("B", bound=Model)
-P = TypeVar("P", "Port", PortMapping)
+B = TypeVar("B")
+
+SECOND_NS = 1_000_000_000
+
+Unread: TypeAlias = object
+"""Data that this agent stores and returns, and never looks into."""
+
+
+class Block(Model, frozen=True):
+    """A block whose plain data a job keeps; see `agent.model.stored`."""
+
+
+class Constraint(Model, frozen=True):
+    """A condition on a node: left target, operand, right target."""
+
+    l_target: str = msgspec.field(name="LTarget", default="")
+    r_target: str = msgspec.field(name="RTarget", default="")
+    operand: str = "="
+
 
 NOMAD_PROVIDER = "nomad"
 CONSUL_ATTRIBUTE = "consul.enabled"
@@ -30,18 +41,33 @@ BRIDGE = "bridge"
 DEFAULT_NETWORK = DEFAULT_IDENTITY = "default"
 
 
-class Update(Model, frozen=True):
-    """How a group gets a new version. A `migrate` block has four of these fields."""
+class Migrate(Block, frozen=True):
+    """How a group leaves a node that drains."""
 
     max_parallel: int = 1
     health_check: str = "checks"
     min_healthy_time: int = 10 * SECOND_NS
     healthy_deadline: int = 300 * SECOND_NS
+
+
+class Update(Migrate, frozen=True):
+    """How a group gets a new version."""
+
     progress_deadline: int = 600 * SECOND_NS
     stagger: int = 30 * SECOND_NS
     canary: int = 0
     auto_promote: bool = False
     auto_revert: bool = False
+
+
+class Scaling(Block, frozen=True):
+    """The counts to which a group may be scaled. Only an autoscaler reads `policy`."""
+
+    min: int | None = None
+    max: int | None = None
+    enabled: bool = True
+    type: str = ""
+    policy: Unread = None
 
 
 class Port(Model, frozen=True):
@@ -62,7 +88,7 @@ class Dns(Model, frozen=True):
     options: list[str] | None = None
 
 
-class Network(Model, frozen=True):
+class Network(Block, frozen=True):
     """The network of a group."""
 
     mode: str = ""
@@ -121,7 +147,7 @@ class Check(Model, frozen=True):
     failures_before_critical: int = 0
 
 
-class Service(Model, frozen=True):
+class Service(Block, frozen=True):
     """A name under which others find a port of an allocation."""
 
     name: str = ""
@@ -136,7 +162,7 @@ class Service(Model, frozen=True):
     check_restart: CheckRestart | None = None
     on_update: str = "require_healthy"
     task_name: str = ""
-    connect: Any = None
+    connect: Unread = None
     meta: dict[str, str] | None = None
     canary_meta: dict[str, str] | None = None
     tagged_addresses: dict[str, str] | None = None
@@ -153,7 +179,7 @@ class ChangeScript(Model, frozen=True):
     fail_on_error: bool = False
 
 
-class Template(Model, frozen=True):
+class Template(Block, frozen=True):
     """A file that the client writes for a task, and writes again when its data changes."""
 
     source_path: str = ""
@@ -171,10 +197,10 @@ class Template(Model, frozen=True):
     right_delim: str = "}}"
     envvars: bool = False
     err_missing_key: bool = False
-    wait: Any = None
+    wait: Unread = None
 
 
-class Artifact(Model, frozen=True):
+class Artifact(Block, frozen=True):
     """Something to download before a task starts."""
 
     getter_source: str = ""
@@ -186,7 +212,7 @@ class Artifact(Model, frozen=True):
     chown: bool = False
 
 
-class Identity(Model, frozen=True):
+class Identity(Block, frozen=True):
     """A JWT that says which task has it, and where the task finds it."""
 
     name: str = DEFAULT_IDENTITY
@@ -199,7 +225,7 @@ class Identity(Model, frozen=True):
     change_signal: str = ""
 
 
-class Vault(Model, frozen=True):
+class Vault(Block, frozen=True):
     """How a task gets its token for Vault, and what happens to the task when it gets a new one."""
 
     role: str = ""
@@ -212,20 +238,20 @@ class Vault(Model, frozen=True):
     allow_token_expiration: bool = False
 
 
-class Lifecycle(Model, frozen=True):
+class Lifecycle(Block, frozen=True):
     """When a task runs: "prestart", "poststart", "poststop", or empty for a main task."""
 
     hook: str = ""
     sidecar: bool = False
 
 
-class DispatchPayload(Model, frozen=True):
+class DispatchPayload(Block, frozen=True):
     """The file below local/ that gets the payload of a dispatched job."""
 
     file: str = ""
 
 
-class Volume(Model, frozen=True):
+class Volume(Block, frozen=True):
     """A volume that a group needs on its node."""
 
     name: str = ""
@@ -237,7 +263,7 @@ class Volume(Model, frozen=True):
     access_mode: str = ""
 
 
-class VolumeMount(Model, frozen=True):
+class VolumeMount(Block, frozen=True):
     """Where a task sees a volume of its group."""
 
     volume: str = ""
@@ -246,7 +272,7 @@ class VolumeMount(Model, frozen=True):
     propagation_mode: str = "private"
 
 
-class Periodic(Model, frozen=True):
+class Periodic(Block, frozen=True):
     """When a job starts."""
 
     enabled: bool = True
@@ -257,7 +283,7 @@ class Periodic(Model, frozen=True):
     prohibit_overlap: bool = False
 
 
-class Parameterized(Model, frozen=True):
+class Parameterized(Block, frozen=True):
     """What a dispatch may and must bring."""
 
     payload: str = "optional"
@@ -265,7 +291,7 @@ class Parameterized(Model, frozen=True):
     meta_optional: list[str] | None = None
 
 
-class Affinity(Constraint, frozen=True):
+class Affinity(Constraint, Block, frozen=True):
     """A preference for nodes that meet a condition; against them with a negative weight."""
 
     weight: int = 50
@@ -278,7 +304,7 @@ class SpreadTarget(Model, frozen=True):
     percent: int = 0
 
 
-class Spread(Model, frozen=True):
+class Spread(Block, frozen=True):
     """Distributes a group over the values of an attribute; evenly without targets."""
 
     attribute: str = ""
@@ -287,128 +313,23 @@ class Spread(Model, frozen=True):
 
 
 def read(kind: type[B], value: Any) -> B:
-    """Return a stored block; its defaults if it is missing, or was stored unchecked and is malformed."""
+    """Return the block in the plain data *value*; its defaults if the data is empty or does not fit."""
     try:
-        return msgspec.convert(value, kind) if value else kind()
+        # Registration stores an identity as it was posted, with its empty members.
+        return msgspec.convert(given(value) if kind is Identity else value, kind) if value else kind()
     except msgspec.ValidationError:
         return kind()
 
 
 def read_all(kind: type[B], values: Any) -> list[B]:
-    """Return a stored list of blocks."""
+    """Return the blocks in the plain data *values*; none if the data is not a list."""
     return [read(kind, value) for value in values] if isinstance(values, list) else []
 
 
-def completed(kind: type[Model], value: Any, where: str) -> Any:
-    """Return a posted block with its defaults; raises ValueError that names *where* it is malformed."""
-    if value is None:
-        return None
-    try:
-        return msgspec.to_builtins(msgspec.convert(_given(value), kind)) | {
-            key: each for key, each in value.items() if key not in kind.__struct_encode_fields__
-        }
-    except msgspec.ValidationError as error:
-        raise ValueError(f"{where} is malformed: {error}") from None
-
-
-def completed_all(kind: type[Model], values: Any, where: str) -> list[Any] | None:
-    """Return a posted list of blocks with their defaults; raises as `completed`."""
-    if not values:
-        return None
-    if not isinstance(values, list) or None in values:
-        raise ValueError(f"{where} is malformed: expected a list of objects")
-    return [completed(kind, value, where) for value in values]
-
-
-def _given(value: Any) -> Any:
+def given(value: Any) -> Any:
     """Return *value* without the empty members that Go's encoder writes for what a file leaves out."""
     if isinstance(value, list):
-        return [_given(each) for each in value]
+        return [given(each) for each in value]
     if isinstance(value, dict):
-        return {key: _given(each) for key, each in value.items() if each is not None and each != ""}
+        return {key: given(each) for key, each in value.items() if each is not None and each != ""}
     return value
-
-
-def rolling(group: TaskGroup) -> Update | None:
-    """Return the update block of *group*; None if all its allocations are replaced at once."""
-    update = read(Update, group.update) if group.update else None
-    return update if update is not None and update.max_parallel > 0 else None
-
-
-def network_of(group: TaskGroup) -> Network:
-    """Return the network of *group*, with the ports that its tasks ask for in their `resources`.
-
-    A label that several tasks use becomes TASK_LABEL, so that each port has its own.
-    """
-    owned = [(task.name, each) for task in group.tasks for each in _networks_of(task)]
-    own = read_all(Network, group.networks)
-    if len(owned) > 1:
-        counts = Counter(port.label for _, each in owned for port in each.ports)
-        shared = {label for label in counts if counts[label] > 1} - {port.label for each in own for port in each.ports}
-        owned = [(name, _qualified(each, name, shared)) for name, each in owned]
-    first, *others = [*own, *(each for _, each in owned)] or [Network()]
-    if not others:
-        return first
-    return replace(
-        first,
-        reserved_ports=[port for each in (first, *others) for port in each.reserved_ports or ()],
-        dynamic_ports=[port for each in (first, *others) for port in each.dynamic_ports or ()],
-    )
-
-
-def _networks_of(task: Task) -> list[Network]:
-    return read_all(Network, task.resources.networks) if task.resources else []
-
-
-def _qualified(network: Network, task: str, labels: set[str]) -> Network:
-    def renamed(ports: list[Port] | None) -> list[Port]:
-        return [replace(each, label=f"{task}_{each.label}") if each.label in labels else each for each in ports or ()]
-
-    return replace(
-        network, reserved_ports=renamed(network.reserved_ports), dynamic_ports=renamed(network.dynamic_ports)
-    )
-
-
-def ports_seen_by(name: str, group: TaskGroup | None, ports: Iterable[P]) -> list[P]:
-    """Return *ports*, and again under the labels that the task *name* may use for ports in `resources`.
-
-    As in Nomad, those are LABEL for its own ports, and TASK_LABEL for the ports of other tasks.
-    """
-    known = {port.label: port for port in ports}
-    seen = dict(known)
-    for task in group.tasks if group else ():
-        for label in (port.label for network in _networks_of(task) for port in network.ports):
-            alias = label if task.name == name else f"{task.name}_{label}"
-            if port := known.get(label) or known.get(f"{task.name}_{label}"):
-                seen.setdefault(alias, replace(port, label=alias))
-    return list(seen.values())
-
-
-def services_of(group: TaskGroup) -> list[tuple[str, Service]]:
-    """Return all services of *group*, each with the name of its task; "" for the group's own."""
-    owners = [("", group.services), *((task.name, task.services) for task in group.tasks)]
-    return [(owner, service) for owner, services in owners for service in read_all(Service, services)]
-
-
-def registered_services(group: TaskGroup) -> list[tuple[str, Service]]:
-    """As `services_of`, but without Consul's if the cluster had no client with Consul when the job was registered."""
-    has_consul = NEEDS_CONSUL in (group.constraints or ())
-    return [each for each in services_of(group) if has_consul or each[1].provider == NOMAD_PROVIDER]
-
-
-def volumes_of(group: TaskGroup) -> dict[str, Volume]:
-    """Return the volumes of *group*, by the names that its tasks use."""
-    return {name: read(Volume, each) for name, each in group.volumes.items()} if isinstance(group.volumes, dict) else {}
-
-
-def identities_of(task: Task) -> list[Identity]:
-    """Return the identities that *task* gets in its environment or in a file."""
-    return [each for each in signed_identities(task) if each.env or each.file]
-
-
-def signed_identities(task: Task) -> list[Identity]:
-    """Return those identities, and the one with which the client logs *task* in to Vault."""
-    if not task.identity and not task.identities:
-        return []
-    found = [read(Identity, _given(task.identity)), *read_all(Identity, _given(task.identities))]
-    return [each for each in found if each.env or each.file or (task.vault is not None and each.name == VAULT_IDENTITY)]

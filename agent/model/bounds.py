@@ -5,7 +5,7 @@ work; `job_max_count = 0` lifts them.
 """
 
 import zlib
-from collections.abc import Callable, Iterator, Sized
+from collections.abc import Callable, Iterable, Iterator, Sized
 from contextlib import contextmanager
 from typing import Any
 
@@ -13,7 +13,7 @@ import msgspec
 
 from agent.config.schema import JOB_COUNT_DEFAULT
 from agent.errors import RequestRefused
-from agent.model import blocks
+from agent.model.groups import network_of, services_of
 from agent.model.job import Job, JobType, TaskGroup
 
 GROUPS_MAX, TASKS_MAX, BLOCKS_MAX = 2_000, 5_000, 20_000
@@ -74,6 +74,8 @@ def measure(value: Any) -> int:
     for _ in range(DEPTH_MAX):
         inner: list[Any] = []
         for item in level:
+            if item is None:
+                continue
             kind = type(item)
             if kind is str:
                 characters += len(item)
@@ -84,7 +86,7 @@ def measure(value: Any) -> int:
                 inner += item.values()
             elif kind is list:
                 inner += item
-            elif item is None or kind is int or not isinstance(item, msgspec.Struct):
+            elif kind is int or kind is bool or not isinstance(item, msgspec.Struct):
                 continue
             else:
                 inner += msgspec.structs.astuple(item)
@@ -147,8 +149,7 @@ def _amounts(job: Job, count_max: int, nodes: Nodes) -> Iterator[tuple[str, int,
     """Yield what is limited, how much of it *job* has, and the limit."""
     # A child's id is its parent's, the prefix of a dispatch, and a suffix.
     yield "characters in the job's id or name", max(len(job.id), len(job.name)), NAME_MAX * (3 if job.parent_id else 1)
-    if job.periodic is not None:
-        periodic = blocks.read(blocks.Periodic, job.periodic)
+    if (periodic := job.periodic) is not None:
         yield "cron expressions", len(periodic.specs or ()), CRONS_MAX
         yield "characters in a cron expression", max(map(len, periodic.specs or [periodic.spec])), CRON_CHARACTERS_MAX
     shared = _rules(job.datacenters, job.constraints, job.affinities, job.spreads)
@@ -158,10 +159,10 @@ def _amounts(job: Job, count_max: int, nodes: Nodes) -> Iterator[tuple[str, int,
         names = (group.name, *(task.name for task in group.tasks))
         yield f"characters in the name or a task's name {of_group}", max(map(len, names)), NAME_MAX
         yield f"tasks {of_group}", len(group.tasks), GROUP_TASKS_MAX
-        yield f"spreads {of_group}", len(_listed(job.spreads)) + len(_listed(group.spreads)), SPREADS_MAX
+        yield f"spreads {of_group}", len(job.spreads) + len(group.spreads), SPREADS_MAX
         own = shared + _rules(
-            group.constraints, group.affinities, group.spreads, blocks.network_of(group).ports,
-            list(blocks.volumes_of(group).values()), *(task.constraints for task in group.tasks),
+            group.constraints, group.affinities, group.spreads, network_of(group).ports,
+            group.volumes.values(), *(task.constraints for task in group.tasks),
             *(task.affinities for task in group.tasks),
         )  # fmt: skip
         yield f"placement rules (constraints, affinities, spreads, ports, volumes) {of_group}", own, GROUP_RULES_MAX
@@ -169,7 +170,7 @@ def _amounts(job: Job, count_max: int, nodes: Nodes) -> Iterator[tuple[str, int,
         yield f"memory_max {of_group}", max(memory, default=0), RESOURCE_MAX
         yield f"bytes in each allocation {of_group}", _alloc_bytes(job, group), ALLOC_BYTES_MAX
         rules += own
-        canaries += max(0, blocks.read(blocks.Update, group.update).canary)
+        canaries += max(0, group.update.canary) if group.update else 0
     yield "placement rules of all groups, each with those of the job", rules, RULES_MAX
     yield "canaries were more than job_max_count", canaries * (job.type == JobType.SERVICE), count_max
     yield "bytes in all allocations", allocs_bytes(job, nodes), kept_bytes_max(count_max)
@@ -191,19 +192,14 @@ def allocs_bytes(job: Job, nodes: Nodes) -> int:
 
 def _alloc_bytes(job: Job, group: TaskGroup) -> int:
     """Return about how large an allocation is: it repeats names, resources, ports and services."""
-    services = [(each.name, each.address, each.tags, each.canary_tags) for _, each in blocks.services_of(group)]
+    services = [(each.name, each.address, each.tags, each.canary_tags) for _, each in services_of(group)]
     tasks = [(task.name, task.resources) for task in group.tasks]
-    repeated = (job.id, job.name, group.name, group.name, tasks, blocks.network_of(group).ports, services)
+    repeated = (job.id, job.name, group.name, group.name, tasks, network_of(group).ports, services)
     return ALLOC_BYTES + _bytes(repeated) + (_SERVICE_BYTES + len(job.id)) * len(services)
 
 
-def _rules(*lists: Any) -> int:
-    return sum(1 + _bytes(rule) // RULE_BYTES for rules in lists for rule in _listed(rules))
-
-
-def _listed(value: Any) -> list[Any]:
-    """Return a stored list; release 0.1.0 stored whatever was posted."""
-    return value if isinstance(value, list) else []
+def _rules(*lists: Iterable[object] | None) -> int:
+    return sum(1 + _bytes(rule) // RULE_BYTES for rules in lists for rule in rules or ())
 
 
 def _bytes(value: Any) -> int:

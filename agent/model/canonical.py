@@ -1,15 +1,21 @@
-"""Fills in Nomad's defaults for a job, and validates it.
+"""Fills in Nomad's defaults for a job: those of its type, those that its parts inherit, and those of each block's class.
 
-Source: Nomad, Job.Canonicalize and Job.Validate; bodies of `GET /v1/job/:id` and of a refused `POST /v1/jobs`.
+`with_shared_blocks` comes first, where a job is posted, because only the posted JSON shows which values were given.
+`canonicalize` then completes the job on the leader.
+
+Source: Nomad, Job.Canonicalize; api/tasks.go, Canonicalize and Merge; bodies of `GET /v1/job/:id`.
 """
 
 import re
-from typing import Any
+from collections.abc import Callable, Mapping
+from functools import partial
+from typing import Any, TypeVar
 
 import msgspec
+from msgspec.structs import replace
 
-from agent.model import block_problems, blocks
-from agent.model.blocks import completed, completed_all
+from agent.model import blocks
+from agent.model.base import Model
 from agent.model.bounds import NAME_MAX, require_small
 from agent.model.job import (
     SECOND_NS,
@@ -23,14 +29,16 @@ from agent.model.job import (
     Task,
     TaskGroup,
 )
+from agent.model.stored import stored
+
+Body = Mapping[str, Any]
+B = TypeVar("B", bound=Model)
+P = TypeVar("P", RestartPolicy, ReschedulePolicy)
 
 PRIORITY_DEFAULT = 50
-PRIORITY_MIN, PRIORITY_MAX = 1, 100
-CPU_MHZ_MIN, MEMORY_MB_MIN = 1, 10
 _DAY_NS = 86_400 * SECOND_NS
 _NAME_PART = re.compile(r"\$\{(JOB|TASKGROUP|TASK|BASE)\}")
 
-_SCHEDULED_TYPES = frozenset({JobType.SERVICE, JobType.BATCH, JobType.SYSTEM, JobType.SYSBATCH})
 _RUN_TO_END = frozenset({JobType.BATCH, JobType.SYSBATCH})
 _ROLLING = frozenset({JobType.SERVICE, JobType.SYSTEM})
 
@@ -45,6 +53,116 @@ _RESCHEDULE: dict[str, ReschedulePolicy] = {
 }
 """No policy for system jobs: their allocations cannot move to another node."""
 
+_UPDATE, _MIGRATE = msgspec.to_builtins((blocks.Update(), blocks.Migrate()), order="sorted")
+_ZEROED_UPDATE = {key: type(value)() for key, value in _UPDATE.items()}
+
+_KEPT_IN_JOB = ("MaxParallel", "Stagger")
+"""What of the update block the job itself keeps; Nomad does it for old clients."""
+
+_SHARED_KEYS_MAX = 32
+"""Each group gets a copy of a shared block. The largest has nine keys."""
+
+
+def restart_policy(job_type: str) -> RestartPolicy:
+    """Return how often a client restarts a task of a job that says nothing of it."""
+    return _BATCH_RESTART if job_type in _RUN_TO_END else _SERVICE_RESTART
+
+
+def reschedule_policy(job_type: str) -> ReschedulePolicy | None:
+    """Return how often a failed allocation of such a job is replaced; None where there is no elsewhere."""
+    return _RESCHEDULE.get(job_type)
+
+
+def job_update(job_type: str) -> dict[str, Any]:
+    """Return the job's own update block: zeros, except for what Nomad keeps of it for old clients."""
+    return _ZEROED_UPDATE | {key: _UPDATE[key] for key in _KEPT_IN_JOB if job_type in _ROLLING}
+
+
+def group_update(job_type: str) -> dict[str, Any] | None:
+    """Return how a group of such a job is updated when nothing is said of it."""
+    return dict(_UPDATE) if job_type in _ROLLING else None
+
+
+def group_migrate(job_type: str) -> dict[str, Any] | None:
+    """Return how a group of such a job leaves a node that drains when nothing is said of it."""
+    return dict(_MIGRATE) if job_type == JobType.SERVICE else None
+
+
+def with_shared_blocks(job: Job, posted: Body) -> Job:
+    """Return *job*, which was read from *posted*, with the blocks that its groups and tasks inherit.
+
+    `update`, `reschedule` and `migrate` may be in the job. A group's own values override them, and the defaults of the
+    job's type fill the rest. A task inherits `restart` from its group. Raises msgspec.ValidationError.
+    """
+    groups = zip(job.task_groups, posted.get("TaskGroups") or (), strict=True)
+    job_type = job.type or JobType.SERVICE
+    given = _shared(posted, "Update")
+    kept = {key: given[key] for key in _KEPT_IN_JOB if key in given}
+    return replace(
+        job,
+        update={**job_update(job_type), **kept} if given else stored(job)["update"],
+        task_groups=[_inheriting(group, body, job_type, posted) for group, body in groups],
+    )
+
+
+def _inheriting(group: TaskGroup, body: Body, job_type: str, posted: Body) -> TaskGroup:
+    restart = _policy(RestartPolicy, restart_policy(job_type), _block(body, "RestartPolicy"))
+    tasks = zip(group.tasks, body.get("Tasks") or (), strict=True)
+    scaling = _block(body, "Scaling")
+    count = scaling["Min"] if "Count" not in body and isinstance(scaling.get("Min"), int) else group.count
+    return replace(
+        group,
+        count=count,
+        scaling={"Enabled": True, "Min": count, **scaling} if scaling else stored(group)["scaling"],
+        update=_merged(group_update(job_type), _shared(posted, "Update"), _block(body, "Update")),
+        migrate=_merged(group_migrate(job_type), _shared(posted, "Migrate"), _block(body, "Migrate")),
+        reschedule_policy=_policy(
+            ReschedulePolicy,
+            reschedule_policy(job_type),
+            _shared(posted, "Reschedule"),
+            _block(body, "ReschedulePolicy"),
+        ),
+        restart_policy=restart,
+        tasks=[
+            replace(task, restart_policy=_policy(RestartPolicy, restart, _block(task_body, "RestartPolicy")))
+            for task, task_body in tasks
+        ],
+    )
+
+
+def _policy(kind: type[P], default: P | None, *given: Body) -> P | None:
+    """Return *default* with what was *given* of it, later blocks stronger."""
+    if not any(given):
+        return default
+    return msgspec.convert(_merged(msgspec.to_builtins(default), *given), kind)
+
+
+def _shared(posted: Body, name: str) -> Body:
+    """Return a block of the job. Zeros are values: `max_parallel = 0` and `attempts = 0` turn something off."""
+    found = _block(posted, name)
+    if len(found) > _SHARED_KEYS_MAX:
+        raise msgspec.ValidationError(f"Expected at most {_SHARED_KEYS_MAX} keys, got {len(found)} - at `$.{name}`")
+    # Nomad shows a missing block as zeros and empty texts, and ignores zeros in a block that the type does not have.
+    is_missing = "" in found.values() or (name != "Reschedule" and posted.get("Type") in ("batch", "sysbatch"))
+    return {} if is_missing and not any(found.values()) else found
+
+
+def _block(body: Body, name: str) -> Body:
+    """Return a block; nothing for one that is not there."""
+    value = body.get(name)
+    if value is None:
+        return {}
+    if not isinstance(value, dict):
+        raise msgspec.ValidationError(f"Expected `object`, got something else - at `$.{name}`")
+    return {key: member for key, member in value.items() if member is not None}
+
+
+def _merged(default: Body | None, *given: Body) -> dict[str, Any] | None:
+    """Return the blocks in one, later ones stronger; None when there is none at all."""
+    if default is None and not any(given):
+        return None
+    return {name: value for block in (default or {}, *given) for name, value in block.items()}
+
 
 def canonicalize(job: Job) -> Job:
     """Return *job* with Nomad's defaults where it says nothing; canonicalizing twice changes nothing more.
@@ -52,8 +170,8 @@ def canonicalize(job: Job) -> Job:
     Raises ValueError for a malformed block, and for a job that is too large.
     """
     require_small(job)
-    job_type = job.type or JobType.SERVICE
-    return msgspec.structs.replace(
+    job_type, data = job.type or JobType.SERVICE, stored(job)
+    return replace(
         job,
         name=job.name or job.id,
         namespace=job.namespace or "default",
@@ -62,125 +180,120 @@ def canonicalize(job: Job) -> Job:
         priority=job.priority or PRIORITY_DEFAULT,
         datacenters=job.datacenters or ["*"],
         node_pool=job.node_pool or "default",
-        update=job.update if job.update is not None else job_update(job_type),
+        update=job_update(job_type) if data["update"] is None else data["update"],
         task_groups=[_group(group, job_type, job.name or job.id) for group in job.task_groups],
-        periodic=completed(blocks.Periodic, job.periodic, "periodic"),
-        parameterized_job=completed(blocks.Parameterized, job.parameterized_job, "parameterized"),
-        affinities=completed_all(blocks.Affinity, job.affinities, "affinity"),
-        spreads=completed_all(blocks.Spread, job.spreads, "spread"),
+        periodic=completed(blocks.Periodic, data["periodic"], "periodic"),
+        parameterized_job=completed(blocks.Parameterized, data["parameterized_job"], "parameterized"),
+        affinities=completed_all(blocks.Affinity, data["affinities"], "affinity"),
+        spreads=completed_all(blocks.Spread, data["spreads"], "spread"),
     )
 
 
-def validate(job: Job) -> list[str]:
-    """Return the problems of a canonical *job*, in Nomad's words and order; none if it is valid."""
-    problems = []
-    if not job.id:
-        problems.append("Missing job ID")
-    elif " " in job.id:
-        problems.append("Job ID contains a space")
-    elif "\0" in job.id:
-        problems.append("Job ID contains a null character")
-    if job.type not in _SCHEDULED_TYPES:
-        problems.append(f"Invalid job type: {_quoted(job.type)}")
-    if not PRIORITY_MIN <= job.priority <= PRIORITY_MAX:
-        problems.append(f"Job priority must be between [{PRIORITY_MIN}, {PRIORITY_MAX}]")
-    if not all(job.datacenters or []):
-        problems.append("datacenter must be non-empty string")
-    if not job.task_groups:
-        problems.append("Missing job task groups")
-    problems += block_problems.of_job(job)
-    problems += _repeated("Job task group", "group", [group.name for group in job.task_groups])
-    for group in job.task_groups:
-        if job.type == JobType.SYSTEM and group.count > 1:
-            problems.append(
-                f"Job task group {group.name} has count {group.count}. Count cannot exceed 1 with system scheduler"
-            )
-        inner = _group_problems(group)
-        if inner:
-            problems.append(f"Task group {group.name} validation failed: {several(inner)}")
-    return problems
-
-
-def refusal(job: Job) -> str:
-    """Return the body that refuses *job*, empty when nothing is wrong with it."""
-    problems = validate(job)
-    return several(problems) if problems else ""
-
-
-def several(problems: list[str]) -> str:
-    """Return *problems* as Nomad lists them: their number, then one a line."""
-    head = "1 error occurred:" if len(problems) == 1 else f"{len(problems)} errors occurred:"
-    return head + "".join(f"\n\t* {problem}" for problem in problems) + "\n\n"
-
-
 def _group(group: TaskGroup, job_type: str, job_name: str) -> TaskGroup:
-    if group.volumes and not isinstance(group.volumes, dict):
-        raise ValueError("volume is malformed: expected an object")
+    data = stored(group)
+    if not isinstance(volumes := data["volumes"] or {}, dict):
+        raise ValueError("volume is malformed: expected an object")  # noqa: TRY004 - callers refuse on ValueError
     names = {"JOB": job_name, "TASKGROUP": group.name}
-    for name in ("update", "migrate"):
-        completed(blocks.Update, getattr(group, name), name)
     restart = group.restart_policy or restart_policy(job_type)
-    return msgspec.structs.replace(
+    return replace(
         group,
         ephemeral_disk=group.ephemeral_disk or EphemeralDisk(),
         restart_policy=restart,
         reschedule_policy=group.reschedule_policy or reschedule_policy(job_type),
-        update=group.update if group.update is not None else group_update(job_type),
-        migrate=group.migrate if group.migrate is not None else group_migrate(job_type),
+        update=_as_posted(blocks.Update, data["update"], "update") or group_update(job_type),
+        migrate=_as_posted(blocks.Migrate, data["migrate"], "migrate") or group_migrate(job_type),
+        scaling=_as_posted(blocks.Scaling, data["scaling"], "scaling"),
         tasks=[_task(task, restart, names | {"TASK": task.name}) for task in group.tasks],
-        networks=completed_all(blocks.Network, group.networks, "network"),
-        services=_services(group.services, names),
-        volumes={name: completed(blocks.Volume, each, "volume") for name, each in (group.volumes or {}).items()}
-        or None,
-        affinities=completed_all(blocks.Affinity, group.affinities, "affinity"),
-        spreads=completed_all(blocks.Spread, group.spreads, "spread"),
+        networks=completed_all(blocks.Network, data["networks"], "network"),
+        services=completed_all(blocks.Service, data["services"], "service", partial(_service, names)),
+        volumes={name: completed(blocks.Volume, each, "volume") for name, each in volumes.items()} or None,
+        affinities=completed_all(blocks.Affinity, data["affinities"], "affinity"),
+        spreads=completed_all(blocks.Spread, data["spreads"], "spread"),
     )
 
 
 def _task(task: Task, restart: RestartPolicy, names: dict[str, str]) -> Task:
-    resources = task.resources or Resources()
-    if resources.networks:
-        networks = completed_all(blocks.Network, resources.networks, "resources.network")
-        resources = msgspec.structs.replace(resources, networks=networks)
-    completed(blocks.Identity, task.identity, "identity")
-    completed_all(blocks.Identity, task.identities, "identity")
-    artifacts = completed_all(blocks.Artifact, task.artifacts, "artifact")
-    for each in artifacts or ():
-        file = each["GetterSource"].partition("?")[0].rpartition("/")[2] if each["GetterMode"] == "file" else ""
-        each["RelativeDest"] = each["RelativeDest"] or f"local/{file}"
-    templates = completed_all(blocks.Template, task.templates, "template")
-    for each in templates or ():
-        if each["ChangeMode"] == "signal":
-            each["ChangeSignal"] = each["ChangeSignal"] or "SIGHUP"
-    return msgspec.structs.replace(
+    data, resources = stored(task), task.resources or Resources()
+    if networks := completed_all(blocks.Network, stored(resources)["networks"], "resources.network"):
+        resources = replace(resources, networks=networks)
+    completed_all(blocks.Identity, data["identities"], "identity")
+    return replace(
         task,
         resources=resources,
         restart_policy=task.restart_policy or restart,
         log_config=task.log_config or LogConfig(),
-        artifacts=artifacts,
-        services=_services(task.services, names),
-        templates=templates,
-        vault=completed(blocks.Vault, task.vault, "vault"),
-        lifecycle=completed(blocks.Lifecycle, task.lifecycle, "lifecycle"),
-        dispatch_payload=completed(blocks.DispatchPayload, task.dispatch_payload, "dispatch_payload"),
-        volume_mounts=completed_all(blocks.VolumeMount, task.volume_mounts, "volume_mount"),
-        affinities=completed_all(blocks.Affinity, task.affinities, "affinity"),
+        identity=_as_posted(blocks.Identity, data["identity"], "identity"),
+        artifacts=completed_all(blocks.Artifact, data["artifacts"], "artifact", _artifact),
+        services=completed_all(blocks.Service, data["services"], "service", partial(_service, names)),
+        templates=completed_all(blocks.Template, data["templates"], "template", _template),
+        vault=completed(blocks.Vault, data["vault"], "vault"),
+        lifecycle=completed(blocks.Lifecycle, data["lifecycle"], "lifecycle"),
+        dispatch_payload=completed(blocks.DispatchPayload, data["dispatch_payload"], "dispatch_payload"),
+        volume_mounts=completed_all(blocks.VolumeMount, data["volume_mounts"], "volume_mount"),
+        affinities=completed_all(blocks.Affinity, data["affinities"], "affinity"),
     )
 
 
-def _services(posted: Any, names: dict[str, str]) -> list[Any] | None:
-    """Return services with their names filled in; checks inherit what their service says."""
-    services = completed_all(blocks.Service, posted, "service")
-    for service in services or ():
-        name = _service_name(service["Name"] or "${BASE}", names)
-        service["Name"], service["TaskName"] = name, service["TaskName"] or names.get("TASK", "")
-        for key in ("TaskName", "OnUpdate"):
-            _require_short(key, len(service[key]))
-        for check in service["Checks"] or ():
-            check["Name"] = check["Name"] or f'service: "{name}" check'
-            for key in ("OnUpdate", "CheckRestart", "TaskName"):
-                check[key] = check[key] or service[key]
-    return services
+def completed(kind: type[B], value: Any, where: str, fill: Callable[[B], B] = lambda block: block) -> Any:
+    """Return the plain data of a posted block, with its defaults and its unknown keys.
+
+    *fill* adds the defaults that depend on other values. Raises ValueError that names *where* the block is malformed.
+    """
+    if value is None:
+        return None
+    block = msgspec.to_builtins(fill(_checked(kind, value, where)))
+    return block | {key: value[key] for key in value if key not in block} if isinstance(value, dict) else block
+
+
+def completed_all(kind: type[B], values: Any, where: str, fill: Callable[[B], B] = lambda block: block) -> Any:
+    """Return the plain data of a posted list of blocks, each as `completed` returns it."""
+    if not values:
+        return None
+    if not isinstance(values, list) or None in values:
+        raise ValueError(f"{where} is malformed: expected a list of objects")
+    return [completed(kind, value, where, fill) for value in values]
+
+
+def _as_posted(kind: type[B], value: Any, where: str) -> Any:
+    """Return *value* if it fits; raises as `completed`. More keys would give an unchanged job a new version."""
+    if value is not None:
+        _checked(kind, value, where)
+    return value
+
+
+def _checked(kind: type[B], value: Any, where: str) -> B:
+    try:
+        return msgspec.convert(blocks.given(value), kind)
+    except msgspec.ValidationError as error:
+        raise ValueError(f"{where} is malformed: {error}") from None
+
+
+def _artifact(artifact: blocks.Artifact) -> blocks.Artifact:
+    file = artifact.getter_source.partition("?")[0].rpartition("/")[2] if artifact.getter_mode == "file" else ""
+    return replace(artifact, relative_dest=artifact.relative_dest or f"local/{file}")
+
+
+def _template(template: blocks.Template) -> blocks.Template:
+    is_lacking = template.change_mode == "signal" and not template.change_signal
+    return replace(template, change_signal="SIGHUP") if is_lacking else template
+
+
+def _service(names: dict[str, str], service: blocks.Service) -> blocks.Service:
+    """Return *service* with its names filled in; its checks inherit what it says."""
+    name, task = _service_name(service.name or "${BASE}", names), service.task_name or names.get("TASK", "")
+    _require_short("TaskName", len(task))
+    _require_short("OnUpdate", len(service.on_update))
+    checks = service.checks and [
+        replace(
+            check,
+            name=check.name or f'service: "{name}" check',
+            on_update=check.on_update or service.on_update,
+            check_restart=check.check_restart or service.check_restart,
+            task_name=check.task_name or task,
+        )
+        for check in service.checks
+    ]
+    return replace(service, name=name, task_name=task, checks=checks)
 
 
 def _service_name(written: str, names: dict[str, str]) -> str:
@@ -196,101 +309,3 @@ def _require_short(key: str, characters: int) -> None:
     """Refuse a long text of a service, because each of its checks gets a copy."""
     if characters > NAME_MAX:
         raise ValueError(f"the {key} of a service has {characters} characters, and the limit is {NAME_MAX}")
-
-
-def restart_policy(job_type: str) -> RestartPolicy:
-    """Return how often a client restarts a task of a job that says nothing of it."""
-    return _BATCH_RESTART if job_type in _RUN_TO_END else _SERVICE_RESTART
-
-
-def reschedule_policy(job_type: str) -> ReschedulePolicy | None:
-    """Return how often a failed allocation of such a job is replaced; None where there is no elsewhere."""
-    return _RESCHEDULE.get(job_type)
-
-
-def job_update(job_type: str) -> dict[str, Any]:
-    """Return the job's own update block: what Nomad keeps of it for old clients."""
-    rolling = job_type in _ROLLING
-    return {
-        "AutoPromote": False, "AutoRevert": False, "Canary": 0, "HealthCheck": "", "HealthyDeadline": 0,
-        "MaxParallel": 1 if rolling else 0, "MinHealthyTime": 0, "ProgressDeadline": 0,
-        "Stagger": 30 * SECOND_NS if rolling else 0,
-    }  # fmt: skip
-
-
-def group_update(job_type: str) -> dict[str, Any] | None:
-    """Return how a group of such a job is updated when nothing is said of it."""
-    if job_type not in _ROLLING:
-        return None
-    return {
-        "AutoPromote": False, "AutoRevert": False, "Canary": 0, "HealthCheck": "checks",
-        "HealthyDeadline": 300 * SECOND_NS, "MaxParallel": 1, "MinHealthyTime": 10 * SECOND_NS,
-        "ProgressDeadline": 600 * SECOND_NS, "Stagger": 30 * SECOND_NS,
-    }  # fmt: skip
-
-
-def group_migrate(job_type: str) -> dict[str, Any] | None:
-    """Return how a group of such a job leaves a node that drains when nothing is said of it."""
-    if job_type != JobType.SERVICE:
-        return None
-    return {
-        "HealthCheck": "checks", "HealthyDeadline": 300 * SECOND_NS, "MaxParallel": 1,
-        "MinHealthyTime": 10 * SECOND_NS,
-    }  # fmt: skip
-
-
-def _group_problems(group: TaskGroup) -> list[str]:
-    problems = []
-    if not group.name:
-        problems.append("Missing task group name")
-    if group.count < 0:
-        problems.append("Task group count can't be negative")
-    if not group.tasks:
-        problems.append("Missing tasks for task group")
-    problems += _repeated("Task", "task", [task.name for task in group.tasks])
-    if sum(task.leader for task in group.tasks) > 1:
-        problems.append("Only one task may be marked as leader")
-    problems += block_problems.of_group(group)
-    for task in group.tasks:
-        inner = [*_task_problems(task), *block_problems.of_task(task, group)]
-        if inner:
-            problems.append(f"Task {task.name} validation failed: {several(inner)}")
-    return problems
-
-
-def _task_problems(task: Task) -> list[str]:
-    problems = []
-    if not task.name:
-        problems.append("Missing task name")
-    if "/" in task.name or "\\" in task.name:
-        problems.append("Task name cannot include slashes")
-    if not task.driver:
-        problems.append("Missing task driver")
-    if task.kill_timeout < 0:
-        problems.append("KillTimeout must be a positive value")
-    if task.shutdown_delay < 0:
-        problems.append("ShutdownDelay must be a positive value")
-    resources = task.resources or Resources()
-    if resources.cpu < CPU_MHZ_MIN and not resources.cores:
-        problems.append(f"minimum CPU value is {CPU_MHZ_MIN}; got {resources.cpu}")
-    if resources.memory_mb < MEMORY_MB_MIN:
-        problems.append(f"minimum MemoryMB value is {MEMORY_MB_MIN}; got {resources.memory_mb}")
-    return problems
-
-
-def _repeated(subject: str, kind: str, names: list[str]) -> list[str]:
-    """Return a problem for each name that is missing or was there before, counted from 1."""
-    first: dict[str, int] = {}
-    problems = []
-    for place, name in enumerate(names, start=1):
-        if not name:
-            problems.append(f"{subject} {place} missing name")
-        elif name in first:
-            problems.append(f"{subject} {place} redefines '{name}' from {kind} {first[name]}")
-        else:
-            first[name] = place
-    return problems
-
-
-def _quoted(text: str) -> str:
-    return '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'

@@ -3,14 +3,14 @@
 from collections.abc import Mapping
 
 from agent.model.alloc import TaskState, TaskStateInfo
-from agent.model.blocks import Lifecycle, Update, read
+from agent.model.blocks import Lifecycle, Migrate
 from agent.model.job import TaskGroup
 from agent.shared.times import unix_nanoseconds
 
 
 def verdict(
     group: TaskGroup,
-    update: Update,
+    update: Migrate,
     states: Mapping[str, TaskStateInfo],
     began: int,
     passing_since: int | None,
@@ -27,7 +27,7 @@ def verdict(
         return False
     since = [began, passing_since if update.health_check == "checks" else 0]
     for task in group.tasks:
-        state, lifecycle = states.get(task.name, TaskStateInfo()), read(Lifecycle, task.lifecycle)
+        state, lifecycle = states.get(task.name, TaskStateInfo()), task.lifecycle or Lifecycle()
         has_finished = lifecycle.hook and not lifecycle.sidecar and state.state == TaskState.DEAD
         if lifecycle.hook != "poststop" and not has_finished:
             since.append(unix_nanoseconds(state.started_at or "") if state.state == TaskState.RUNNING else None)

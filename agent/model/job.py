@@ -8,9 +8,12 @@ from typing import Any
 
 import msgspec
 
+from agent.model import blocks
 from agent.model.base import DEFAULT_NAMESPACE, JobID, JobKey, Model
-
-SECOND_NS = 1_000_000_000
+from agent.model.blocks import SECOND_NS as SECOND_NS  # noqa: PLC0414 - part of this module's names
+from agent.model.blocks import Constraint as Constraint  # noqa: PLC0414
+from agent.model.blocks import Unread
+from agent.model.stored import ByName, Many, One, typed_blocks
 
 
 class JobType(StrEnum):
@@ -31,18 +34,19 @@ class JobStatus(StrEnum):
     DEAD = "dead"
 
 
-class Resources(Model, frozen=True):
+@typed_blocks
+class Resources(Model, frozen=True, dict=True, gc=True):
     """What a task asks for: MHz, MB."""
 
     cpu: int = 100
     cores: int = 0
-    devices: Any = None
+    devices: Unread = None
     disk_mb: int = 0
     iops: int = 0
     memory_mb: int = 300
     memory_max_mb: int = 0
-    numa: Any = None
-    networks: Any = None
+    numa: Unread = None
+    networks: Many[blocks.Network] = None
     secrets_mb: int = 0
 
 
@@ -74,14 +78,6 @@ class ReschedulePolicy(Model, frozen=True):
     unlimited: bool = True
 
 
-class Constraint(Model, frozen=True):
-    """A condition on a node: left target, operand, right target."""
-
-    l_target: str = msgspec.field(name="LTarget", default="")
-    r_target: str = msgspec.field(name="RTarget", default="")
-    operand: str = "="
-
-
 class EphemeralDisk(Model, frozen=True):
     """The allocation's own disk, in MB."""
 
@@ -98,8 +94,9 @@ class LogConfig(Model, frozen=True):
     max_files: int = 10
 
 
-class Task(Model, frozen=True):
-    """One process of a group. `agent.model.blocks` reads the fields typed Any."""
+@typed_blocks
+class Task(Model, frozen=True, dict=True, gc=True):
+    """One process of a group."""
 
     name: str = ""
     driver: str = ""
@@ -116,26 +113,27 @@ class Task(Model, frozen=True):
     kill_timeout: int = 5 * SECOND_NS
     log_config: LogConfig | None = None
     shutdown_delay: int = 0
-    actions: Any = None
-    affinities: Any = None
-    artifacts: Any = None
-    csi_plugin_config: Any = msgspec.field(name="CSIPluginConfig", default=None)
-    consul: Any = None
-    dispatch_payload: Any = None
-    identities: Any = None
-    identity: Any = None
-    lifecycle: Any = None
-    scaling_policies: Any = None
-    schedule: Any = None
-    secrets: Any = None
-    services: Any = None
-    templates: Any = None
-    vault: Any = None
-    volume_mounts: Any = None
+    actions: Unread = None
+    affinities: Many[blocks.Affinity] = None
+    artifacts: Many[blocks.Artifact] = None
+    csi_plugin_config: Unread = msgspec.field(name="CSIPluginConfig", default=None)
+    consul: Unread = None
+    dispatch_payload: One[blocks.DispatchPayload] = None
+    identities: Many[blocks.Identity] = None
+    identity: One[blocks.Identity] = None
+    lifecycle: One[blocks.Lifecycle] = None
+    scaling_policies: Unread = None
+    schedule: Unread = None
+    secrets: Unread = None
+    services: Many[blocks.Service] = None
+    templates: Many[blocks.Template] = None
+    vault: One[blocks.Vault] = None
+    volume_mounts: Many[blocks.VolumeMount] = None
 
 
-class TaskGroup(Model, frozen=True):
-    """Tasks that are placed together, `count` times. `agent.model.blocks` reads the fields typed Any."""
+@typed_blocks
+class TaskGroup(Model, frozen=True, dict=True, gc=True):
+    """Tasks that are placed together, `count` times."""
 
     name: str = ""
     count: int = 1
@@ -145,25 +143,26 @@ class TaskGroup(Model, frozen=True):
     restart_policy: RestartPolicy | None = None
     reschedule_policy: ReschedulePolicy | None = None
     meta: dict[str, str] | None = None
-    affinities: Any = None
-    consul: Any = None
-    disconnect: Any = None
-    max_client_disconnect: Any = None
-    max_run_duration: Any = None
-    migrate: Any = None
-    networks: Any = None
+    affinities: Many[blocks.Affinity] = None
+    consul: Unread = None
+    disconnect: Unread = None
+    max_client_disconnect: Unread = None
+    max_run_duration: Unread = None
+    migrate: One[blocks.Migrate] = None
+    networks: Many[blocks.Network] = None
     prevent_reschedule_on_lost: bool = False
-    scaling: Any = None
-    services: Any = None
+    scaling: One[blocks.Scaling] = None
+    services: Many[blocks.Service] = None
     shutdown_delay: int | None = None
-    spreads: Any = None
+    spreads: Many[blocks.Spread] = None
     stop_after_client_disconnect: int | None = None
-    update: Any = None
-    volumes: Any = None
+    update: One[blocks.Update] = None
+    volumes: ByName[blocks.Volume] = None
 
 
-class Job(Model, frozen=True):
-    """What an operator wants to run. `agent.model.blocks` reads the fields typed Any."""
+@typed_blocks
+class Job(Model, frozen=True, dict=True, gc=True):
+    """What an operator wants to run."""
 
     id: JobID = JobID("")
     name: str = ""
@@ -188,19 +187,19 @@ class Job(Model, frozen=True):
     job_modify_index: int = 0
     parent_id: str = ""
     dispatched: bool = False
-    affinities: Any = None
+    affinities: Many[blocks.Affinity] = None
     consul_namespace: str = ""
     dispatch_idempotency_token: str = ""
-    multiregion: Any = None
+    multiregion: Unread = None
     nomad_token_id: str = ""
-    parameterized_job: Any = None
-    payload: Any = None
-    periodic: Any = None
-    spreads: Any = None
-    ui: Any = None
-    update: Any = None
+    parameterized_job: One[blocks.Parameterized] = None
+    payload: One[str] = None
+    periodic: One[blocks.Periodic] = None
+    spreads: Many[blocks.Spread] = None
+    ui: Unread = None
+    update: One[blocks.Update] = None
     vault_namespace: str = ""
-    version_tag: Any = None
+    version_tag: Unread = None
 
     @property
     def key(self) -> JobKey:

@@ -7,7 +7,7 @@ from collections import Counter
 from collections.abc import Hashable, Iterable, Iterator
 
 from agent.model import block_problems, blocks
-from agent.model.blocks import read, read_all
+from agent.model.groups import services_of
 from agent.model.job import (
     RESCHEDULE_DELAY_MIN,
     SECOND_NS,
@@ -43,12 +43,10 @@ def warnings(job: Job) -> list[str]:
 def _of_job(job: Job) -> Iterator[str]:
     if job.type == JobType.SYSTEM and (job.affinities or job.spreads):
         yield "affinity and spread have no effect in a system job"
-    if job.periodic is not None and (periodic := read(blocks.Periodic, job.periodic)).spec and periodic.specs:
+    if job.periodic is not None and job.periodic.spec and job.periodic.specs:
         yield "periodic has cron and crons, and only crons is used"
-    if job.parameterized_job is not None:
-        rules = read(blocks.Parameterized, job.parameterized_job)
-        if not set(rules.meta_required or ()).isdisjoint(rules.meta_optional or ()):
-            yield "a key is in both meta_required and meta_optional"
+    if (rules := job.parameterized_job) and not set(rules.meta_required or ()).isdisjoint(rules.meta_optional or ()):
+        yield "a key is in both meta_required and meta_optional"
     for each in block_problems.conditions_of(job):
         is_known = each.l_target in _NODE_VALUES or each.l_target.startswith(("${attr.", "${meta."))
         if isinstance(each, blocks.Affinity):
@@ -75,7 +73,7 @@ def _of_group(job: Job, group: TaskGroup) -> Iterator[str]:
         yield from _restart(group.restart_policy)
     if (policy := group.reschedule_policy) is not None and (policy.unlimited or policy.attempts > 0):
         yield from _reschedule(policy)
-    update, migrate = read(blocks.Update, group.update), read(blocks.Update, group.migrate)
+    update, migrate = group.update or blocks.Update(), group.migrate or blocks.Migrate()
     if update.stagger <= 0:
         yield "update.stagger must be above 0"
     if update.min_healthy_time >= update.healthy_deadline or 0 < update.progress_deadline <= update.healthy_deadline:
@@ -86,7 +84,7 @@ def _of_group(job: Job, group: TaskGroup) -> Iterator[str]:
         yield "a kill_timeout is longer than update.progress_deadline"
     if (group.shutdown_delay or 0) < 0:
         yield "shutdown_delay is negative"
-    for spread in read_all(blocks.Spread, group.spreads):
+    for spread in group.spreads:
         if _repeats(target.value for target in spread.spread_target or ()):
             yield "two targets of a spread have the same value"
 
@@ -111,7 +109,7 @@ def _reschedule(policy: ReschedulePolicy) -> Iterator[str]:
 
 
 def _of_services(group: TaskGroup) -> Iterator[str]:
-    services = blocks.services_of(group)
+    services = services_of(group)
     if not services:
         return
     if len({service.provider for _, service in services}) > 1:
@@ -147,12 +145,11 @@ def _of_task(task: Task, group: TaskGroup) -> Iterator[str]:
         yield "resources.secrets must be from 0 to memory"
     if any(each.operand.startswith("distinct_") for each in task.constraints or ()):
         yield "distinct_hosts and distinct_property belong in the group or the job"
-    templates = read_all(blocks.Template, task.templates)
-    if templates and _repeats(each.dest_path for each in templates):
+    if task.templates and _repeats(each.dest_path for each in task.templates):
         yield "two templates have the same destination"
-    if any(each.envvars and each.change_mode == "signal" for each in templates):
+    if any(each.envvars and each.change_mode == "signal" for each in task.templates):
         yield 'a template has env = true and change_mode = "signal", but a signal cannot change the environment'
-    if any(each.splay < 0 for each in templates):
+    if any(each.splay < 0 for each in task.templates):
         yield "template.splay is negative"
 
 

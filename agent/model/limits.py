@@ -6,7 +6,8 @@ the job runs, and a warning says that they have no effect.
 
 from collections.abc import Iterator
 
-from agent.model import blocks, driver_configs, leniency
+from agent.model import driver_configs, leniency
+from agent.model.groups import network_of, registered_services, services_of
 from agent.model.job import (
     RESCHEDULE_ATTEMPTS_MAX,
     RESCHEDULE_DELAY_MIN,
@@ -42,16 +43,16 @@ def needs_current_agents(group: TaskGroup) -> bool:
 
 
 def _lacked_by_group(group: TaskGroup) -> Iterator[str]:
-    network = blocks.network_of(group)
+    network = network_of(group)
     if network.mode not in {"", "host"} and not network.is_isolated:
         yield f'the network mode "{network.mode}"'
-    if any(service.connect for _, service in blocks.services_of(group)):
+    if any(service.connect for _, service in services_of(group)):
         yield "Consul Connect"
-    for _, service in blocks.registered_services(group):
+    for _, service in registered_services(group):
         modes = {service.address_mode, *(check.address_mode for check in service.checks or ())} - {"", "auto", "host"}
         if modes:
             yield f'address_mode "{min(modes)}"'
-    for volume in blocks.volumes_of(group).values():
+    for volume in group.volumes.values():
         if volume.type != "host":
             yield f'a volume of type "{volume.type}"'
         elif volume.per_alloc or volume.sticky or volume.access_mode == "single-node-single-writer":
@@ -62,8 +63,8 @@ def _lacked_by_task(task: Task) -> Iterator[str]:
     resources = task.resources or Resources()
     if task.csi_plugin_config is not None:
         yield "csi_plugin_config"
-    if (cluster := blocks.read(blocks.Vault, task.vault).cluster) != "default":
-        yield f'the Vault cluster "{cluster}"'
+    if task.vault and task.vault.cluster != "default":
+        yield f'the Vault cluster "{task.vault.cluster}"'
     yield from (name for name in ("cores", "devices") if getattr(resources, name))
 
 
@@ -88,7 +89,7 @@ def listed(found: list[str]) -> str:
 
 
 def _of_group(job: Job, group: TaskGroup) -> Iterator[str]:
-    if len(blocks.registered_services(group)) < len(blocks.services_of(group)):
+    if len(registered_services(group)) < len(services_of(group)):
         yield 'Consul services are not registered and their checks do not run, because no client has a consul block; add one, or set provider = "nomad"'
     if (policy := group.reschedule_policy) is not None and (policy.unlimited or policy.attempts > 0):
         if policy.delay < RESCHEDULE_DELAY_MIN:
@@ -98,12 +99,11 @@ def _of_group(job: Job, group: TaskGroup) -> Iterator[str]:
     idle = [name for name in _IDLE_IN_GROUP if getattr(group, name)]
     if job.type == JobType.SYSBATCH and group.count > 1:
         yield f"count = {group.count} has no effect: a sysbatch job runs once on each node"
-    if job.type != JobType.SERVICE:
-        update = blocks.read(blocks.Update, group.update)
+    if job.type != JobType.SERVICE and (update := group.update):
         idle += [f"update.{name}" for name in ("canary", "auto_revert", "auto_promote") if getattr(update, name)]
     disk = group.ephemeral_disk or EphemeralDisk()
     idle += [f"ephemeral_disk.{name}" for name in ("sticky", "migrate") if getattr(disk, name)]
-    network = blocks.network_of(group)
+    network = network_of(group)
     idle += [f"network.{name}" for name in ("hostname", "dns") if getattr(network, name)]
     idle += [f"{task.name}.{name}" for task in group.tasks for name in _idle_of_task(task)]
     if idle:
@@ -114,7 +114,7 @@ def _idle_of_task(task: Task) -> Iterator[str]:
     yield from (name for name in _IDLE_IN_TASK if getattr(task, name))
     if task.resources is not None and task.resources.memory_max_mb > task.resources.memory_mb:
         yield "resources.memory_max"
-    if any(template.wait for template in blocks.read_all(blocks.Template, task.templates)):
+    if any(template.wait for template in task.templates):
         yield "template.wait"
-    if any(each.propagation_mode != "private" for each in blocks.read_all(blocks.VolumeMount, task.volume_mounts)):
+    if any(each.propagation_mode != "private" for each in task.volume_mounts):
         yield "volume_mount.propagation_mode"

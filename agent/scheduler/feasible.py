@@ -8,6 +8,7 @@ from dataclasses import dataclass
 
 from agent.model import block_problems, blocks, limits
 from agent.model.base import JobKey
+from agent.model.groups import network_of
 from agent.model.job import Constraint, Job, TaskGroup
 from agent.model.node import Node
 from agent.model.records import HostVolume, VolumeState
@@ -49,7 +50,7 @@ class GroupNeeds:
         plain = [
             item for item in (*of_job, *of_group, *of_tasks) if item.operand not in {DISTINCT_HOSTS, DISTINCT_PROPERTY}
         ]
-        network = blocks.network_of(group)
+        network = network_of(group)
         if network.is_isolated:
             plain.append(Constraint("${attr.network.bridge}", "true"))
         if limits.needs_current_agents(group):
@@ -64,7 +65,7 @@ class GroupNeeds:
             distinct_group=any(map(_asks_distinct, (*of_group, *of_tasks))),
             distinct_properties=tuple(each for each in scoped if each[1].operand == DISTINCT_PROPERTY),
             ports=tuple(network.ports),
-            volumes=tuple(blocks.volumes_of(group).values()),
+            volumes=tuple(group.volumes.values()),
         )
 
     def obstacle(self, node: Node, state: State | None = None) -> str:

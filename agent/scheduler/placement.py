@@ -79,7 +79,7 @@ class GroupAsk:
 
 def _phases(group: TaskGroup) -> list[list[str]]:
     """Return the tasks that may run together: before the main tasks, with them, and after them."""
-    cycles = {task.name: blocks.read(blocks.Lifecycle, task.lifecycle) for task in group.tasks}
+    cycles = {task.name: task.lifecycle or blocks.Lifecycle() for task in group.tasks}
     return [
         [name for name, cycle in cycles.items() if cycle.sidecar or cycle.hook in hooks]
         for hooks in (("prestart",), ("", "poststart"), ("poststop",))
@@ -264,10 +264,8 @@ class Placer:
     def _preferences_of(self, group: TaskGroup) -> Preferences | None:
         if group.name not in self._preferences:
             given = (self._job.affinities, group.affinities, *(task.affinities for task in group.tasks))
-            affinities = [each for some in given for each in blocks.read_all(blocks.Affinity, some)]
-            spreads = [
-                each for some in (self._job.spreads, group.spreads) for each in blocks.read_all(blocks.Spread, some)
-            ]
+            affinities = [each for some in given for each in some]
+            spreads = [*self._job.spreads, *group.spreads]
             found = (
                 Preferences(affinities, spreads, group.count, self.nodes, self._rng) if affinities or spreads else None
             )

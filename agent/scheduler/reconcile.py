@@ -9,8 +9,8 @@ from collections.abc import Callable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from agent.model.alloc import Allocation, ClientStatus, DesiredStatus
-from agent.model.blocks import rolling
 from agent.model.evaluation import Evaluation
+from agent.model.groups import rolling
 from agent.model.job import SECOND_NS, Job, JobType, TaskGroup
 from agent.model.node import Node, NodeStatus
 from agent.model.records import Deployment, DeploymentStatus

@@ -5,7 +5,7 @@ from collections.abc import Callable, Sequence
 import msgspec
 
 from agent.model.alloc import Allocation
-from agent.model.blocks import rolling
+from agent.model.groups import rolling
 from agent.model.job import Job, JobType
 from agent.model.records import Deployment, GroupDeployment
 from agent.scheduler import updates

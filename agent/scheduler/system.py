@@ -7,8 +7,8 @@ ended sysbatch allocation has done its work. Source: Nomad, scheduler/scheduler_
 from collections.abc import Mapping, Sequence
 
 from agent.model.alloc import Allocation, ClientStatus, DesiredStatus
-from agent.model.blocks import rolling
 from agent.model.evaluation import Evaluation, Trigger
+from agent.model.groups import rolling
 from agent.model.job import SECOND_NS, Job, JobType, TaskGroup
 from agent.model.node import Node
 from agent.scheduler import updates

@@ -12,6 +12,7 @@ import msgspec
 
 from agent.model.alloc import Allocation
 from agent.model.job import Constraint, Job, Task, TaskGroup
+from agent.model.stored import stored
 from agent.scheduler.feasible import GroupNeeds, covers
 from agent.scheduler.targets import resolve
 from agent.state.store import State
@@ -147,7 +148,8 @@ def _by_name(group: TaskGroup) -> list[Task]:
 
 def _fixed(group: TaskGroup) -> Any:
     tasks = [fixed_part(task) for task in _by_name(group)]
-    return (tasks, group.ephemeral_disk, group.networks, group.volumes, group.consul)
+    data = stored(group)
+    return (tasks, group.ephemeral_disk, data["networks"], data["volumes"], group.consul)
 
 
 def fixed_part(task: Task) -> Any:

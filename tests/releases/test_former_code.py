@@ -195,3 +195,11 @@ def test_the_panels_for_older_links_are_valid_on_their_dashboard(board):
 
     assert (True, [*SUCCESSORS[board.view]]) == (row["collapsed"], [panel["id"] for panel in row["panels"]])
     assert [] == findings
+
+
+def test_a_block_of_a_job_can_be_read_by_its_names_in_json():
+    """The releases had plain data in these fields."""
+    (group,) = job(networks=[{"DynamicPorts": [{"Label": "http"}]}]).task_groups
+
+    assert "http" == group.networks[0]["DynamicPorts"][0]["Label"]
+    assert (1, 5) == (group.update.get("MaxParallel"), group.update.get("Unknown", 5))

@@ -208,4 +208,4 @@ def test_what_the_job_says_of_updates_reaches_its_groups(agent, ask, path, metho
     assert ask("POST", path, data=json.dumps({"Job": posted})).status == 200
 
     (group,) = agent.requests()[0].job.task_groups
-    assert (3, "checks") == (group.update["MaxParallel"], group.update["HealthCheck"])
+    assert (3, "checks") == (group.update.max_parallel, group.update.health_check)

@@ -4,8 +4,10 @@ import msgspec
 import pytest
 
 from agent.model.base import JobID
-from agent.model.canonical import canonicalize, refusal
+from agent.model.canonical import canonicalize
 from agent.model.job import SECOND_NS, Job, JobType, Resources, Task, TaskGroup
+from agent.model.stored import stored
+from agent.model.validation import refusal
 
 
 def job(**fields):
@@ -24,10 +26,10 @@ def test_a_bare_service_gets_the_defaults_of_a_recorded_one():
         "AutoPromote": False, "AutoRevert": False, "Canary": 0, "HealthCheck": "checks",
         "HealthyDeadline": 300000000000, "MaxParallel": 1, "MinHealthyTime": 10000000000,
         "ProgressDeadline": 600000000000, "Stagger": 30000000000,
-    } == group.update  # fmt: skip
+    } == stored(group)["update"]  # fmt: skip
     assert {
         "HealthCheck": "checks", "HealthyDeadline": 300000000000, "MaxParallel": 1, "MinHealthyTime": 10000000000,
-    } == group.migrate  # fmt: skip
+    } == stored(group)["migrate"]  # fmt: skip
     assert (30 * SECOND_NS, "exponential", 3600 * SECOND_NS, True) == (
         group.reschedule_policy.delay, group.reschedule_policy.delay_function,
         group.reschedule_policy.max_delay, group.reschedule_policy.unlimited,

@@ -7,9 +7,8 @@ import msgspec
 import pytest
 
 from agent.jobspec.parser import parse_job
-from agent.model.blocks import rolling
-from agent.model.canonical import canonicalize
-from agent.model.inherited import with_shared_blocks
+from agent.model.canonical import canonicalize, with_shared_blocks
+from agent.model.groups import rolling
 from agent.model.job import SECOND_NS, Job
 
 RECORDED = Path(__file__).parents[2] / "golden" / "nomad-2.0.5" / "api"
@@ -65,7 +64,7 @@ def test_what_the_job_says_holds_for_its_groups():
 
     assert (3, 4 * SECOND_NS) == (rolling(own).max_parallel, rolling(own).min_healthy_time)
     assert (3, 2 * SECOND_NS) == (rolling(none).max_parallel, rolling(none).min_healthy_time)
-    assert (4, "checks") == (none.migrate["MaxParallel"], none.migrate["HealthCheck"])
+    assert (4, "checks") == (none.migrate.max_parallel, none.migrate.health_check)
     assert (7, False, 30 * SECOND_NS) == (
         none.reschedule_policy.attempts, none.reschedule_policy.unlimited, none.reschedule_policy.delay
     )  # fmt: skip

@@ -7,8 +7,7 @@ import msgspec
 import pytest
 
 from agent.jobspec.parser import parse_job
-from agent.model.canonical import canonicalize
-from agent.model.inherited import with_shared_blocks
+from agent.model.canonical import canonicalize, with_shared_blocks
 from agent.model.job import Job
 from agent.model.limits import refusal, warnings
 

@@ -45,7 +45,7 @@ def test_a_template_signals_with_sighup_by_default():
 
     job = canonicalize(Job(id="j", task_groups=[TaskGroup(name="g", tasks=[task])]))
 
-    assert "SIGHUP" == job.task_groups[0].tasks[0].templates[0]["ChangeSignal"]
+    assert "SIGHUP" == job.task_groups[0].tasks[0].templates[0].change_signal
 
 
 def test_count_and_the_minimum_of_scaling_default_to_each_other():
@@ -53,7 +53,7 @@ def test_count_and_the_minimum_of_scaling_default_to_each_other():
     by_minimum = registered("scaling {\nmin = 3\nmax = 5\n}").task_groups[0]
     by_count = registered("count = 2\nscaling { max = 5 }").task_groups[0]
 
-    assert (3, 2) == (by_minimum.count, by_count.scaling["Min"])
+    assert (3, 2) == (by_minimum.count, by_count.scaling.min)
 
 
 @pytest.mark.parametrize(

@@ -3,7 +3,7 @@
 import msgspec
 
 from agent.model import canonical
-from agent.model.inherited import with_shared_blocks
+from agent.model.canonical import with_shared_blocks
 from agent.model.job import Job
 
 
@@ -16,10 +16,10 @@ def test_zeros_turn_deployments_and_rescheduling_off():
     """The defaults would turn both on."""
     group = group_of(Update={"MaxParallel": 0}, Reschedule={"Attempts": 0, "Unlimited": False})
 
-    assert (0, False) == (group.update["MaxParallel"], group.reschedule_policy.unlimited)
+    assert (0, False) == (group.update.max_parallel, group.reschedule_policy.unlimited)
 
 
 def test_the_empty_block_of_an_inspected_job_changes_nothing():
     """A batch job gets no update block from zeros either."""
-    assert 1 == group_of(Update=canonical.job_update("batch")).update["MaxParallel"]
+    assert 1 == group_of(Update=canonical.job_update("batch")).update.max_parallel
     assert group_of(Type="batch", Update={"MaxParallel": 0}).update is None

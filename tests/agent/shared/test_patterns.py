@@ -10,9 +10,10 @@ import pytest
 from agent.hcl.ast import HclError
 from agent.hcl.evaluation import Scope, evaluate
 from agent.hcl.parser import parse_expression
-from agent.model.canonical import canonicalize, validate
+from agent.model.canonical import canonicalize
 from agent.model.job import Constraint, Job, Task, TaskGroup
 from agent.model.node import Node
+from agent.model.validation import validate
 from agent.scheduler.feasible import in_datacenters, meets
 from agent.scheduler.versions import satisfies
 from agent.shared.patterns import Matcher, PatternError

@@ -13,6 +13,8 @@ from agent.errors import RequestRefused
 from agent.http.jobs import posted_job
 from agent.jobspec.parser import parse_job
 from agent.model import blocks
+from agent.model.canonical import canonicalize
+from agent.model.groups import signed_identities
 from agent.state.store import State
 from agent.vault import secrets
 from agent.vault.api import Access, Secret, VaultApi, VaultError
@@ -100,7 +102,7 @@ async def test_a_request_follows_a_standby_and_refuses_what_is_not_vaults():
 
 def job_with(text):
     task = f'task "t" {{\n driver = "raw_exec"\n config {{ command = "x" }}\n {text}\n}}'
-    return posted_job({"Job": parse_job(f'job "j" {{\n group "g" {{\n {task}\n}}\n}}', "j.hcl", {})})
+    return canonicalize(posted_job({"Job": parse_job(f'job "j" {{\n group "g" {{\n {task}\n}}\n}}', "j.hcl", {})}))
 
 
 def test_a_job_gets_the_default_identity_and_a_constraint_once():
@@ -110,7 +112,7 @@ def test_a_job_gets_the_default_identity_and_a_constraint_once():
 
     assert (job, [blocks.NEEDS_VAULT]) == (with_vault(job, ENABLED), job.task_groups[0].constraints)
     assert [[["vault.io"]], [["own"]]] == [
-        [each.audience for each in blocks.signed_identities(one.task_groups[0].tasks[0])] for one in (job, own)
+        [each.audience for each in signed_identities(one.task_groups[0].tasks[0])] for one in (job, own)
     ]
 
 
