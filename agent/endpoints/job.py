@@ -1,6 +1,7 @@
 """Jobs: registration, stopping, and what is known of them. Source: nomad/job_endpoint.go."""
 
 from collections.abc import Iterable
+from typing import TypeVar
 
 import msgspec
 
@@ -18,14 +19,18 @@ from agent.model.command import DeregisterJob, RegisterJob
 from agent.model.evaluation import Evaluation, Trigger
 from agent.model.groups import registered_services, services_of
 from agent.model.ids import derived_id
-from agent.model.job import Job
+from agent.model.job import Job, Task, TaskGroup
 from agent.model.records import JobSource
+from agent.model.stored import stored
 from agent.model.validation import PRIORITY_MAX, PRIORITY_MIN, refusal, several
 from agent.rpc import methods as m
 from agent.rpc import records as r
 from agent.scheduler.versions import is_constraint
 from agent.state.fsm import NOT_UPGRADED
+from agent.state.jobs import spec_changed
 from agent.state.store import State, Table
+
+Part = TypeVar("Part", Job, TaskGroup, Task)
 
 CHECKED_IN_LOOP_BYTES_MAX = 32 * 1024
 """A larger job is checked in a thread: it takes milliseconds, in which no heartbeat is answered."""
@@ -89,8 +94,8 @@ class JobEndpoint:
                 source=request.source if request.source and not not_kept and context.all_store_sources() else None,
             )
         )
-        stored = context.state.job(job.namespace, job.id)
-        job_index = stored.job_modify_index if stored else result.index
+        current = context.state.job(job.namespace, job.id)
+        job_index = current.job_modify_index if current else result.index
         return self.answer(evaluation, result.index, job_index, limits.warnings(job, *not_kept))
 
     def _why_not_kept(self, request: m.JobRegisterRequest, job: Job) -> list[str]:
@@ -115,9 +120,11 @@ class JobEndpoint:
         """Return *job* with its defaults; raises as the function `checked`, and Overloaded."""
         state, count_max = self._context.state, self._context.config.server.job_max_count
         vault, size = self._context.config.vault, len(msgspec.msgpack.encode(job))
-        if size <= CHECKED_IN_LOOP_BYTES_MAX:
-            return checked(job, state, count_max, vault)
-        return await self._checks.run(size, lambda _: checked(job, state, count_max, vault))
+
+        def check(_is_wanted: object = None) -> Job:
+            return _as_stored(checked(job, state, count_max, vault), state)
+
+        return check() if size <= CHECKED_IN_LOOP_BYTES_MAX else await self._checks.run(size, check)
 
     async def deregister(self, request: m.JobDeregisterRequest) -> m.JobRegisterResponse:
         """Stop a job, or remove it. An unknown job gets an evaluation too, as in Nomad."""
@@ -236,6 +243,24 @@ class JobEndpoint:
     def new_evaluation(self, job: Job, trigger: Trigger, now_ns: int, eval_id: str = "") -> Evaluation:
         """Return a pending evaluation of *job*, with a new id unless one is given."""
         return Evaluation.of(job, trigger, eval_id or self._context.new_id(), now_ns)
+
+
+def _as_stored(job: Job, state: State) -> Job:
+    """Return the current version of *job* if they differ only in empty blocks such as `env {}`; otherwise *job*.
+
+    Servers of all releases must agree on what is a new version, so the state machine cannot decide this.
+    """
+    old = state.job(*job.key)
+    if old is None or not spec_changed(old, job) or spec_changed(_without_empty(old), _without_empty(job)):
+        return job
+    return old
+
+
+def _without_empty(part: Part) -> Part:
+    """Return a job, group or task with None for its empty maps and lists, and for those of its parts."""
+    data = stored(part)
+    inner = {name: list(map(_without_empty, data[name])) for name in ("task_groups", "tasks") if name in data}
+    return msgspec.structs.replace(part, **inner | {name: None for name, value in data.items() if value in ({}, [])})
 
 
 def _preserved(job: Job, old: Job, *, counts: bool, resources: bool) -> Job:

@@ -160,3 +160,22 @@ async def test_a_registration_can_preserve_counts_and_resources(start_server, op
 
     group = state.job("default", "web").task_groups[0]
     assert (*kept, 9) == (group.count, group.tasks[0].resources.cpu, state.eval(answer.eval_id).priority)
+
+
+@pytest.mark.parametrize("order", [(None, {}, {"A": "1"}), ({}, None, {"A": "1"})])
+async def test_an_empty_block_makes_no_new_version(start_server, order):
+    """As in Nomad. A new version would run a batch job again."""
+
+    def with_blocks(values):
+        group = job().task_groups[0]
+        tasks = [msgspec.structs.replace(group.tasks[0], env=values, constraints=None if values is None else [])]
+        group = msgspec.structs.replace(group, meta=values, tasks=tasks)
+        return msgspec.structs.replace(job(), meta=values, task_groups=[group])
+
+    versions = []
+    async with start_server() as server:
+        for values in order:
+            await call(server, m.JOB_REGISTER, m.JobRegisterRequest(job=with_blocks(values)))
+            versions.append(server.replicated.state.job("default", "web").version)
+
+    assert [0, 0, 1] == versions
