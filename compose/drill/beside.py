@@ -12,6 +12,7 @@ _Place = tuple[str, int]
 
 def beside(runs: Sequence[Run]) -> list[str]:
     """Return the table, with our own agent first and the newest Nomad next; nothing for a single kind of agents."""
+    runs = [run for run in runs if not run.stack]  # other stacks have other delays
     kinds = sorted({run.nomad for run in runs}, key=_newest_first)
     if len(kinds) <= 1:
         return []

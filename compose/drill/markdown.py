@@ -38,6 +38,7 @@ def _head(board: Scoreboard) -> list[str]:
         "",
         "Seconds count from the fault: until the alert was pending, firing, received; what was promised; and until the",
         "receiver knew that it was over, the fault having been healed at the time given.",
+        "Each run shows the promise that applied when it ran. `outrider alert list` prints the current promises.",
         "",
     ]
 

@@ -13,6 +13,7 @@ from compose.drill.judge import Judgement, Verdict, worst
 
 FORMAT = 1
 """Grows when a field changes its meaning or goes."""
+_AND = " and "
 
 
 class Versions(msgspec.Struct, frozen=True, kw_only=True):
@@ -126,9 +127,9 @@ def joined(earlier: Scoreboard, later: Scoreboard, *, adds: bool = False) -> Sco
     """Return both in one: what *later* made again, with the same agents on clusters of the same size, replaces the former.
 
     If it *adds*, the former stays and the new runs are numbered on. Raises ValueError that names what differs when the
-    two were not made alike.
+    two were not made alike. The result lists the versions of both.
     """
-    for field in ("via", "versions", "intervals"):
+    for field in ("via", "intervals"):
         if getattr(earlier, field) != getattr(later, field):
             raise ValueError(f"{field} of both differ: {getattr(earlier, field)} and {getattr(later, field)}")
     runs: dict[tuple[str, str, str, int], list[Run]] = {}
@@ -145,11 +146,19 @@ def joined(earlier: Scoreboard, later: Scoreboard, *, adds: bool = False) -> Sco
     return msgspec.structs.replace(
         later,
         began=earlier.began,
+        versions=_both(earlier.versions, later.versions),
         took_seconds=earlier.took_seconds + later.took_seconds,
         verdict=overall(whole),
         runs=whole,
         drills=earlier.drills + later.drills,
     )
+
+
+def _both(earlier: Versions, later: Versions) -> Versions:
+    """Return the versions of two drills, each named once."""
+    ones, others = msgspec.structs.asdict(earlier), msgspec.structs.asdict(later)
+    listed = {name: f"{ones[name]}{_AND}{others[name]}".split(_AND) for name in ones}
+    return Versions(**{name: _AND.join(dict.fromkeys(versions)) for name, versions in listed.items()})
 
 
 def _kind(run: Run) -> tuple[str, str, str, int]:

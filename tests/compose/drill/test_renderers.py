@@ -154,6 +154,17 @@ def test_drills_that_were_made_differently_are_not_joined():
         joined(board, other)
 
 
+def test_a_joined_scoreboard_names_each_version_once():
+    """A new release of Outrider or Alertmanager must not force a repeat of every fault."""
+    board = examples.board()
+    newer = msgspec.structs.replace(board, versions=msgspec.structs.replace(board.versions, alertmanager="9.9"))
+
+    both = joined(joined(board, newer), newer)
+
+    assert f"{board.versions.alertmanager} and 9.9" == both.versions.alertmanager
+    assert board.versions.python == both.versions.python
+
+
 def test_every_field_of_the_json_is_described():
     """The page beside the code has a row for each field of each object."""
     described = set(re.findall(r"^\| `([a-z_]+)` ", FIELDS.read_text(encoding="utf-8"), re.MULTILINE))
@@ -277,19 +288,23 @@ def test_what_was_skipped_is_no_failure():
 
 
 def test_agents_stand_side_by_side():
-    """A column for each kind of agents, ours first and the newest Nomad next, and a table of its own for each."""
+    """A column for each kind of agents, ours first and the newest Nomad next, and a table of its own for each.
+
+    The times of other stacks stay out of the columns.
+    """
 
     def made(nomad, after, verdict=Verdict.OK, number=1):
         risk = examples.line(verdict, ("NomadQuorumAtRisk",), examples.trace("NomadQuorumAtRisk", [after]))
         return msgspec.structs.replace(examples.run("a", verdict, [risk], number=number), nomad=nomad)
 
     runs = [made("1.9.7", 90.0, Verdict.LATE), made("1.11.3", 51.0), made("1.11.3", 53.0, number=2), made("", 48.0)]
+    slow = msgspec.structs.replace(made("", 150.0), stack="slow")
 
-    page = markdown.board_markdown(examples.board(runs))
+    page = markdown.board_markdown(examples.board([*runs, slow]))
 
     assert "| fault | servers | expected | promised | Outrider | Nomad 1.11.3 | Nomad 1.9.7 |" in page
     assert "| a | 3 | NomadQuorumAtRisk | 95.0 | 48.0 | 51.0 (2 of 2 ok) | **late** 90.0 |" in page
-    assert ["## Nomad 1.9.7", "## Nomad 1.11.3", "## Outrider"] == re.findall(
+    assert ["## Nomad 1.9.7", "## Nomad 1.11.3", "## Outrider", "## Outrider, stack slow"] == re.findall(
         "^## (?:Nomad|Outrider).*", page, re.MULTILINE
     )
 
