@@ -29,6 +29,7 @@ All times apply to a region of three servers with the default intervals: scrapes
 
 - *for* is how long the alert is pending before it fires.
 - *promise* is the longest time from the fault to the notification. If the alert's text states a duration, add it.
+  `outrider alert list` prints the sum.
 - *opens* is the dashboard that the notification links to.
 - *inhibited by* lists the alerts that suppress this alert's notifications while they fire in the same region.
 

@@ -32,20 +32,23 @@ def alert_group() -> None:
 @alert_group.command("list")
 @settings_file
 def list_command(file: Path) -> None:
-    """List the alerts with severity, `for` duration, detection time and receivers."""
+    """List the alerts with severity, `for` duration, detection time and receivers.
+
+    Hold is the alert's `for`. Promise is the longest time from the fault to the notification, including the hold.
+    """
     with errors_as_sentences(SettingsError):
         settings = load_settings(file)
     times = settings.rules.times
     alerts = rule_set(settings.rules).alerts
     width = max(len(rule.alert) for rule in alerts) + 2
-    click.echo(f"{'Alert':<{width}}{'Severity':<10}{'Hold':<7}{'Promise':<9}Receivers")
+    click.echo(f"{'Alert':<{width}}{'Severity':<10}{'Hold':<8}{'Promise':<10}Receivers")
     for rule in alerts:
         # Alerts about Prometheus may have no cluster. Receivers of certain clusters do not get them.
         labels = {**rule.labels, **({} if "cluster" in rule.surely_labelled else {"cluster": ""})}
         names = ", ".join(receivers_of(settings.rules, rule.alert, rule.severity.value, labels))
-        promise = format_duration(rule.promised_seconds(times))
+        promise = format_duration(rule.promised_seconds(times) + rule.stated_seconds)
         click.echo(
-            f"{rule.alert:<{width}}{rule.severity.value:<10}{format_duration(rule.hold_seconds):<7}{promise:<9}{names}"
+            f"{rule.alert:<{width}}{rule.severity.value:<10}{format_duration(rule.hold_seconds):<8}{promise:<10}{names}"
         )
 
 

@@ -13,6 +13,7 @@ from compose.cli import outrider
 from compose.commands.alert import alert_group
 from compose.commands.build import build_command, notes
 from compose.settings.file import parse_settings
+from telemetry.scrape.duration import parse_duration
 from tests.tools import find_or_explain
 
 PROMTOOLS, PROMTOOL_ABSENT = find_or_explain("promtool")
@@ -223,6 +224,14 @@ def test_the_alerts_are_listed_with_their_promises(file):
 
     [line] = [line for line in result.output.splitlines() if line.startswith("NomadQuorumLost")]
     assert ["NomadQuorumLost", "critical", "0s", "27s", "print"] == line.split()
+
+
+def test_no_listed_promise_is_shorter_than_its_hold(file):
+    """An alert cannot arrive before its `for` has passed."""
+    rows = [line.split() for line in CliRunner().invoke(alert_group, ["list", "-f", str(file)]).output.splitlines()[1:]]
+
+    assert "OutriderBlind" in {row[0] for row in rows}
+    assert [] == [row for row in rows if parse_duration(row[3]) < parse_duration(row[2])]
 
 
 def test_the_settings_of_the_alerts_are_printed_with_their_reasons(file):
