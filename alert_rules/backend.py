@@ -34,6 +34,11 @@ class Form(Enum):
 DELAY_SECONDS = {Kind.PROMETHEUS: 0.0, Kind.VICTORIAMETRICS: 30.0, Kind.MIMIR: 60.0, Kind.GRAFANA: 60.0}
 """The defaults of vmalert's `-rule.evalDelay`, Mimir's `-ruler.evaluation-delay-duration` and Grafana's `rule_query_offset`."""
 
+RESEND_ADVICE = (
+    "Start vmalert with `-rule.resendDelay=1m`. Without that flag, a restart of vmalert can make Alertmanager report open"
+    " pages as resolved."
+)
+
 GAP_SECONDS = 120.0
 """How long remote write may stall without effect on any alert: longer than a restart of the receiving side."""
 

@@ -18,7 +18,7 @@ from alert_rules.recording.rules import own
 from alert_rules.recording.series import SERVER_UP
 from alert_rules.recording.slow import SLOW_SECONDS
 from alert_rules.rewriting import has_range_below, inlined, widened, without
-from alert_rules.rule_types import AlertRule, RecordingRule
+from alert_rules.rule_types import AlertRule, Part, RecordingRule
 from alert_rules.settings import Choice, RuleSettings, Severity
 from alert_rules.spec import AlertSpec, Carried
 from telemetry.catalogue import verdicts
@@ -49,11 +49,22 @@ _WHY_CARRIED = (
 _VERDICT = re.compile(r"outrider_verdict_\w+")
 
 
+def left_out(settings: RuleSettings) -> dict[str, str]:
+    """Return the alerts that the form and the back end of *settings* do not have, each with its replacement."""
+    kind = settings.backend.kind
+    found = dict(LEFT_OUT) if settings.needs_verdicts else {}
+    if kind is not Kind.PROMETHEUS:
+        found["OutriderRulesFailing"] = (
+            f"It reads the metrics of Prometheus. Use the alerts that come with {kind.title}."
+        )
+    return found
+
+
 def specs_for(settings: RuleSettings) -> tuple[AlertSpec, ...]:
     """Return the alerts that the form of *settings* has, as that form defines them."""
     if not settings.needs_verdicts:
         return SPECS
-    return tuple(_adapted(spec, settings) for spec in SPECS if spec.alert not in LEFT_OUT)
+    return tuple(_adapted(spec, settings) for spec in SPECS if spec.alert not in left_out(settings))
 
 
 def _adapted(spec: AlertSpec, settings: RuleSettings) -> AlertSpec:
@@ -105,7 +116,8 @@ def recording_for(rules: Sequence[RecordingRule], settings: RuleSettings) -> lis
 def slowed(rule: AlertRule, settings: RuleSettings) -> AlertRule:
     """Return *rule* so that neither slow scrapes nor a gap in remote write leave it without samples."""
     window = budget.window_seconds(settings.times)
-    rule = replace(rule, expr=widened(rule.expr, window))
+    parts = tuple(replace(part, expr=widened(part.expr, window)) for part in rule.parts)
+    rule = replace(rule, expr=widened(rule.expr, window), parts=parts)
     return _kept(rule, settings.times.gap_seconds) if has_range_below(rule.expr, window) else rule
 
 
@@ -129,10 +141,13 @@ def portable(spec: AlertSpec, rule: AlertRule, recording: Sequence[RecordingRule
     if spec.counts_events:
         rule = _unless_explained(rule, spec.silenced_by, settings.windows.events_seconds)
     # Inputs of different age can disagree for as long as the oldest lags.
-    lag = _lag_seconds(rule.expr, recording, settings.times.evaluation_interval_seconds)
+    interval = settings.times.evaluation_interval_seconds
+    lag = _lag_seconds(rule.expr, recording, interval)
+    # Other rulers store a recorded series one evaluation later. So a part keeps its name only if the alert waits anyway.
+    parts = tuple(part for part in rule.parts if _lag_seconds(part.expr, recording, interval) + interval <= lag)
     is_fixed = spec.hold_is_stated or settings.choices.get(spec.alert, Choice()).hold_seconds is not None
     hold = rule.hold_seconds if is_fixed else max(rule.hold_seconds, spec.hold_seconds + lag)
-    return replace(rule, onset=rule.onset.plus(seconds=lag), hold_seconds=hold)
+    return replace(rule, onset=rule.onset.plus(seconds=lag), hold_seconds=hold, parts=parts)
 
 
 def job_inhibitions() -> dict[str, tuple[str, ...]]:
@@ -155,8 +170,16 @@ def _unless_explained(rule: AlertRule, causes: Sequence[str], seconds: float) ->
     """
     forms = (spec.verdict for spec in SPECS if spec.alert in causes and spec.verdict)
     names = dict.fromkeys(found[0] for form in forms if (found := _VERDICT.search(form.expr)))
-    clauses = [f"unless on (cluster, region) max_over_time({name}[{format_duration(seconds)}]) == 1" for name in names]
-    return _kept(replace(rule, expr="\n".join([f"({rule.expr})", *clauses])), seconds)
+    if names:
+        explained = Part(
+            f"explained:{rule.alert}",
+            " or ".join(f"max_over_time({name}[{format_duration(seconds)}]) == 1" for name in names),
+            f"1 while {rule.alert} must not begin, because another alert's fault caused its events; otherwise 0.",
+            is_condition=True,
+        )
+        expr = f"({rule.expr}) unless on (cluster, region) {explained.text}"
+        rule = replace(rule, expr=expr, parts=(*rule.parts, explained))
+    return _kept(rule, seconds)
 
 
 def _lag_seconds(expr: str, recording: Sequence[RecordingRule], interval_seconds: float) -> float:

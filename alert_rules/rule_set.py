@@ -75,7 +75,8 @@ def rule_set(settings: RuleSettings) -> RuleSet:
             alerts[spec.alert] = portable(spec, rule, recording, settings)
         else:
             rule = on_time[spec.alert] = _stateful(spec, rule, alerts, settings)
-            alerts[spec.alert] = replace(rule, onset=rule.onset.plus(evaluations=_crossings(rule, recording)))
+            late = _crossings(rule, recording) if spec.waits_for_other_groups else 0
+            alerts[spec.alert] = replace(rule, onset=rule.onset.plus(evaluations=late))
     alerts[DEAD_MANS_SWITCH.alert] = DEAD_MANS_SWITCH.rule(settings, 0.0)
     return RuleSet(recording=tuple(recording), alerts=tuple(alerts.values()))
 

@@ -38,11 +38,13 @@ class Part:
 
     A restarted Prometheus keeps the last sample of a series for five minutes. So a part must exist in every evaluation,
     or vanish only together with its inputs: record a value or 0 and 1, and keep the threshold in the alert.
+    With *is_condition*, *expr* selects regions. The file then records 1 for those regions, and 0 for the others.
     """
 
     name: str
     expr: str
     why: str
+    is_condition: bool = False
 
     @property
     def series(self) -> str:
@@ -54,9 +56,18 @@ class Part:
         """The part as it stands in the whole expression."""
         return f"({' '.join(self.expr.split())})"
 
+    @property
+    def reference(self) -> str:
+        """What replaces `text` in the rule file."""
+        return f"{self.series} == 1" if self.is_condition else self.series
+
     def document(self, dialect: Dialect = OURS) -> dict[str, Any]:
         """Return the rule that records the part."""
-        return {"record": self.series, "expr": printed(dialect.expression(self.expr))}
+        condition = f"group by (cluster, region) ({self.expr}) or 0 * outrider:servers_expected"
+        return {
+            "record": self.series,
+            "expr": printed(dialect.expression(condition if self.is_condition else self.expr)),
+        }
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -130,8 +141,8 @@ class AlertRule:
         parts: list[Part] = []
         expr = self.expr
         for part in reversed([part for part in self.parts if part.text in self.expr]):
-            parts = [part, *(replace(later, expr=later.expr.replace(part.text, part.series)) for later in parts)]
-            expr = expr.replace(part.text, part.series)
+            parts = [part, *(replace(later, expr=later.expr.replace(part.text, part.reference)) for later in parts)]
+            expr = expr.replace(part.text, part.reference)
         return parts, expr
 
     def promised_seconds(self, times: Times) -> float:

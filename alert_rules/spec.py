@@ -124,6 +124,8 @@ class AlertSpec:
 
     The rule stands in *group*. *why* is the comment above it: the reason for the form of its expression.
     `$name` in the expression stands for the one of *parts* that is called `name` or `name:ALERT`.
+    The promise includes one evaluation for each step to another group's series. Set *waits_for_other_groups* to False
+    if the fault does not change those series, for example if they only say which server is the leader.
     *hold_seconds* is the least it is held; the rules lengthen it to what the causes that silence it promise.
     *hold_is_stated* says that the summary or description states the hold ("for longer than an hour"), so that it is no
     delay of detection. *counts_events* says that the expression remembers events for `windows.events`: for as long,
@@ -158,6 +160,7 @@ class AlertSpec:
     summary: str
     description: str
     onset: Onset | Callable[[Context], Onset]
+    waits_for_other_groups: bool = True
     hold_seconds: float = 0.0
     hold_why: str
     hold_is_stated: bool = False
@@ -255,8 +258,7 @@ class AlertSpec:
             group=self.group,
             why=self.why,
             expr=substitute(expr, words, self.alert),
-            # Other rulers store a recorded series later, so each name would cost an evaluation.
-            parts=() if settings.is_portable else tuple(parts),
+            parts=tuple(parts),
             severity=choice.severity or self.severity,
             summary=substitute(self.summary, texts, self.alert),
             description=substitute(self.description, texts, self.alert) + (_WHY if self.is_about_a_cluster else ""),

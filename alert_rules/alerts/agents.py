@@ -81,6 +81,7 @@ FROZEN = AlertSpec(
     )
     """,
     onset=budget.WINDOW,
+    waits_for_other_groups=False,
     hold_seconds=80.0,
     hold_why="Lets NomadMetricsMissing and NomadScrapeSlow fire first.",
     numbers=(
@@ -123,6 +124,7 @@ SCRAPE_SLOW = AlertSpec(
     unless on (cluster, region, instance) outrider:client_silent
     """,
     onset=budget.SCRAPE,
+    waits_for_other_groups=False,
     hold_seconds=60.0,
     hold_why="Longer than a burst of work.",
     keep_firing_seconds=KEPT_SECONDS,

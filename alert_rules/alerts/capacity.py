@@ -124,6 +124,7 @@ MEMORY_FILLING = AlertSpec(
     unless on (cluster, region, namespace, exported_job, task_group) (outrider_job_oom_kills or outrider:group_oom_kills)
     """,
     onset=_RECORDED,
+    waits_for_other_groups=False,
     hold_seconds=1_800.0,
     hold_why="Equal to the window of the forecast, so that a heap or cache that has stopped growing does not fire.",
     hold_is_stated=True,

@@ -223,6 +223,7 @@ HEARTBEATS_MISSED = AlertSpec(
     unless on (cluster, region) max_over_time(outrider_keyring_broken[$recent]) == 1
     """,
     onset=Onset(scrapes=1.2),
+    waits_for_other_groups=False,
     hold_seconds=0.0,
     hold_why="The servers have already waited for the heartbeat. If the client were dead, its scrapes would have"
     " failed much earlier.",
@@ -261,6 +262,7 @@ HEARTBEATS_STRETCHED = AlertSpec(
     " later.",
     expr="outrider:heartbeats_active / $rate > $limit",
     onset=budget.SCRAPE,
+    waits_for_other_groups=False,
     hold_seconds=600.0,
     hold_why="The interval depends on the size of the cluster and is not urgent.",
     hold_is_stated=True,

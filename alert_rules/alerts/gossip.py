@@ -49,6 +49,7 @@ FLAPPING = AlertSpec(
         ),
     ),
     onset=budget.EVENT,
+    waits_for_other_groups=False,
     hold_seconds=60.0,
     hold_why="Lets the alerts about an outage or a dead server fire first.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -135,6 +136,7 @@ FAILED = AlertSpec(
         ),
     ),
     onset=budget.EVENT.plus(seconds=LISTS_SECONDS),
+    waits_for_other_groups=False,
     hold_seconds=150.0,
     hold_why="Lets NomadServerDown fire first. A restarted server can also be missing from a member list for almost"
     " this long.",

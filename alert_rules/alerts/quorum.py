@@ -90,7 +90,15 @@ QUORUM_LOST = AlertSpec(
         $quorum_lost_by_verdict == 1
     )
     """,
-    parts=(_by_verdict("quorum_lost", "NomadQuorumLost"),),
+    parts=(
+        _by_verdict("quorum_lost", "NomadQuorumLost"),
+        Part(
+            "servers_and_exporter_gone",
+            _UNWITNESSED,
+            "1 while no exporter has a verdict and a majority of the servers fails its scrapes; otherwise 0.",
+            is_condition=True,
+        ),
+    ),
     # If every host is off, the exporter cannot tell that from its own isolation. The scrapers are the second witness.
     verdict=VerdictForm(
         expr=f"""
@@ -101,7 +109,7 @@ QUORUM_LOST = AlertSpec(
             unless on (cluster, region) max_over_time(up{{role="server"}}[$window]) == 1
           )
         or
-          ({_UNWITNESSED})
+          $servers_and_exporter_gone
         """,
         onset=_verdict_on_leader,
         description=f"""
@@ -356,6 +364,7 @@ SHRUNK = AlertSpec(
     and outrider:voters_quorum > 0
     """,
     onset=Onset(scrapes=1, seconds=budget.AUTOPILOT_SECONDS),
+    waits_for_other_groups=False,
     hold_seconds=45.0,
     hold_why="Longer than a restart of servers that left the cluster gracefully.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -398,6 +407,7 @@ SERVER_DOWN = AlertSpec(
         """,
     ),
     onset=budget.GONE,
+    waits_for_other_groups=False,
     hold_seconds=130.0,
     hold_why="Lets NomadQuorumAtRisk or NomadClusterShrunk fire first. Autopilot takes up to 67 s to remove a dead server.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -423,7 +433,7 @@ SERVER_DOWN = AlertSpec(
 
 SERVER_UNHEALTHY = AlertSpec(
     alert="NomadServerUnhealthy",
-    group=Group.SERVERS,
+    group=Group.VOTERS,
     why="Autopilot reports an unhealthy server. Or all servers answer, but the leader tolerates fewer failures than"
     " their number allows.",
     expr="""
@@ -439,7 +449,7 @@ SERVER_UNHEALTHY = AlertSpec(
     )
     """,
     onset=budget.JUDGED,
-    hold_seconds=220.0,
+    hold_seconds=215.0,
     hold_why="Lets the alerts about a dead server or slow followers fire first. A new server also has no vote until"
     " it has been stable for ten seconds.",
     keep_firing_seconds=KEPT_SECONDS,

@@ -105,6 +105,7 @@ FOLLOWERS_SLOW = AlertSpec(
     why="The mean grows without limit while a follower is dead. The upper bound leaves that case to other alerts.",
     expr="outrider:contact_milliseconds > $limit < $away * $limit",
     onset=_mean,
+    waits_for_other_groups=False,
     hold_seconds=150.0,
     hold_why="A dead server raises the mean until autopilot removes it (up to 67 s). NomadServerDown needs 150 s to"
     " report it.",
@@ -156,6 +157,7 @@ COMMIT_SLOW = AlertSpec(
     why="Every change in Nomad waits for a Raft commit.",
     expr="outrider:commit_milliseconds > $limit",
     onset=_mean,
+    waits_for_other_groups=False,
     hold_seconds=120.0,
     hold_why="Longer than a snapshot or a burst of job registrations.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -213,6 +215,7 @@ LOG_GROWING = AlertSpec(
         ),
     ),
     onset=budget.SCRAPE,
+    waits_for_other_groups=False,
     hold_seconds=60.0,
     hold_why="Longer than a snapshot takes.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -260,6 +263,7 @@ LAGGING = AlertSpec(
     and on (cluster, region, instance) outrider:server_up == 1
     """,
     onset=Onset(scrapes=3, seconds=10.0),
+    waits_for_other_groups=False,
     hold_seconds=150.0,
     hold_why="A restarted server needs time to catch up. NomadServerDown reports a dead server after 150 s.",
     keep_firing_seconds=KEPT_SECONDS,

@@ -118,6 +118,7 @@ REPLICATION_STALLED = AlertSpec(
         ),
     ),
     onset=lambda context: budget.SCRAPE.plus(seconds=context.numbers["age"]),
+    waits_for_other_groups=False,
     hold_seconds=180.0,
     hold_why="Lets NomadRegionCutOff fire first.",
     keep_firing_seconds=60.0,  # a new leader counts from zero

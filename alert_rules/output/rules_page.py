@@ -20,6 +20,8 @@ This page is for the owner of the Prometheus that loads `generated/rules/nomad.y
 the file, with the default settings. [ALERTS.md](ALERTS.md) has the thresholds of each alert.
 
 - The file has {alerts} alerts and {records} recording rules, in {groups} groups. A comment above each rule gives its reason.
+- Your file can have more recording rules: one for each further region, one for service discovery, and one if a server is
+  also a client. The [other forms](../compose/BACKENDS.md) have other counts.
 - Every recorded series begins with `outrider:`. No rule writes to any other series.
 - Selectors of Nomad's series match the `cluster` of outrider.yaml, so the rules ignore your other targets.
 - The alerts about Prometheus and Alertmanager match `job="prometheus"` and `job="alertmanager"`.

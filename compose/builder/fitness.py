@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from alert_rules.backend import FAST_SECONDS, SLOWEST_SECONDS, Form
-from alert_rules.portable import LEFT_OUT
+from alert_rules.backend import FAST_SECONDS, RESEND_ADVICE, SLOWEST_SECONDS, Form, Kind
+from alert_rules.portable import left_out
 from alert_rules.rule_set import rule_set
 from alert_rules.settings import RuleSettings
 from compose.settings.file import Settings
@@ -45,16 +45,16 @@ def form_warnings(rules: RuleSettings) -> Iterator[str]:
             f"{_interval(rules)} and `backend.form` is standard, so the rules can miss an outage of several minutes. "
             f"Remove `backend.form`. Then {_ADD_SERVE}."
         )
-    for alert, instead in LEFT_OUT.items():
-        if rules.needs_verdicts and alert in rules.choices and rules.choices[alert].enabled:
+    for alert, instead in left_out(rules).items():
+        if alert in rules.choices and rules.choices[alert].enabled:
             yield (
                 f"`rules.{alert}` has no effect, because that alert is not available in the `{rules.form.value}` form"
-                f" of the rules. {instead}"
+                f" of the rules for {rules.backend.kind.title}. {instead}"
             )
 
 
 def form_notes(rules: RuleSettings) -> Iterator[str]:
-    """Yield the form of the rules and how soon they page, unless both are the usual ones."""
+    """Yield the form of the rules and how soon they page, unless both are the usual ones. Name the flag for vmalert."""
     if not rules.needs_verdicts:
         return
     times = [
@@ -67,6 +67,8 @@ def form_notes(rules: RuleSettings) -> Iterator[str]:
         f"Outrider built the rules for {rules.backend.kind.title} in the `{rules.form.value}` form.{promise} For the"
         " limits of this form, see compose/BACKENDS.md."
     )
+    if rules.backend.kind is Kind.VICTORIAMETRICS:
+        yield RESEND_ADVICE
 
 
 def _has_exporter(region: Region) -> bool:

@@ -9,6 +9,9 @@ from telemetry.shared.finding import Weight
 
 _VALIDITY_SECONDS_MIN = 120.0
 """Longer than a restart of the ruler. Prometheus makes each alert valid for 240 s."""
+_VALID_EVALUATIONS = 4
+"""With its default flags, vmalert makes an alert valid for this many evaluations."""
+_SET_FLAG = "Start vmalert with `-rule.resendDelay=1m`."
 
 
 def _answering(facts: Facts) -> Sequence[AlertmanagerFacts]:
@@ -47,11 +50,21 @@ def _sends(url: str, facts: Facts) -> Iterator[Seen]:
             yield Seen(Weight.ERROR, url, "no Alertmanager is configured in this Prometheus")
 
 
-def _expiry(alertmanager: AlertmanagerFacts, facts: Facts) -> Iterator[Seen]:
-    seconds = alertmanager.validity_seconds
-    if facts.backend.kind is Kind.VICTORIAMETRICS and seconds is not None and seconds < _VALIDITY_SECONDS_MIN:
+def _expiry(_: Facts, facts: Facts) -> Iterator[Seen]:
+    if facts.backend.kind is not Kind.VICTORIAMETRICS:
+        return
+    known = {each.url: each.validity_seconds for each in facts.alertmanagers if each.validity_seconds is not None}
+    for url, seconds in known.items():
+        if seconds < _VALIDITY_SECONDS_MIN:
+            yield Seen(Weight.WARNING, url, f"an alert expires if vmalert does not resend it within {seconds:.0f} s")
+    interval = facts.settings.times.evaluation_interval_seconds if facts.settings else 0.0
+    if not known and _VALID_EVALUATIONS * interval < _VALIDITY_SECONDS_MIN:
         yield Seen(
-            Weight.WARNING, alertmanager.url, f"an alert expires if vmalert does not resend it within {seconds:.0f} s"
+            Weight.WARNING,
+            "vmalert",
+            "cannot verify the flag `-rule.resendDelay`, because no Alertmanager in outrider.yaml shows the alert Watchdog",
+            remedy=f"{_SET_FLAG} Set `alertmanager` in outrider.yaml to the address of the Alertmanager that receives"
+            " vmalert's alerts.",
         )
 
 
@@ -77,8 +90,8 @@ NOTIFICATION_CHECKS = (
         what="An alert from vmalert should stay valid in Alertmanager for at least two minutes.",
         why="If vmalert or VictoriaMetrics is down for a short time, the alerts can expire. Alertmanager then wrongly"
         " reports every firing alert as resolved.",
-        remedy="Start vmalert with `-rule.resendDelay=1m`.",
-        subjects=_answering,
+        remedy=_SET_FLAG,
+        subjects=_subjects,
         look=_expiry,
     ),
 )

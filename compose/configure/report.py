@@ -5,6 +5,7 @@ import shlex
 from collections.abc import Iterator, Mapping
 from pathlib import Path
 
+from alert_rules.backend import RESEND_ADVICE, Kind
 from compose.configure.found import Found
 from compose.configure.renewal import Renewal, without_fingerprints
 from compose.configure.text import LONGEST_INTERVAL_SECONDS
@@ -105,6 +106,8 @@ def next_steps(found: Found, file: Path) -> Iterator[str]:
             "note: `outrider serve` needs a token. To create the token, run this command again with --create-token"
             " FILE. That option needs a management token"
         )
+    if found.prometheus and found.prometheus.backend.get("kind") == Kind.VICTORIAMETRICS.value:
+        yield f"note: {RESEND_ADVICE}"
     yield "next:"
     yield f"  outrider serve -f {named}     # keep this running next to Prometheus"
     yield f"  outrider build -f {named}{merges}{' --apply' if merges else ''}"

@@ -2,6 +2,7 @@
 
 import json
 import re
+import statistics
 from functools import cache
 from pathlib import Path
 
@@ -11,7 +12,8 @@ import pytest
 from alert_rules import budget
 from alert_rules.alertmanager import alertmanager_config
 from alert_rules.alerts import BY_NAME, SPECS
-from alert_rules.portable import LEFT_OUT
+from alert_rules.output.rules_page import lengths
+from alert_rules.portable import left_out
 from alert_rules.rule_set import NOMAD_FILE, rule_files, rule_set
 from alert_rules.settings import SHIPPED, Severity
 from compose.settings.file import parse_settings
@@ -114,10 +116,26 @@ def test_no_range_of_scraped_samples_runs_empty_in_a_gap(text):
 
 def test_every_alert_is_there_or_has_a_replacement():
     """Both forms come from the same definitions."""
-    assert {rule.alert for rule in rule_set(SHIPPED).alerts} - set(LEFT_OUT) == {
+    assert {rule.alert for rule in rule_set(SHIPPED).alerts} - set(left_out(settings(VICTORIA))) == {
         rule.alert for rule in rules(VICTORIA).alerts
     }
-    assert set(LEFT_OUT) <= set(BY_NAME)
+    assert set(left_out(settings(VICTORIA))) <= set(BY_NAME)
+
+
+@pytest.mark.parametrize(("text", "is_there"), [("backend: {remote_write: true}", True), (VICTORIA, False)])
+def test_the_alert_about_failing_rules_is_only_where_prometheus_evaluates(text, is_there):
+    """On another ruler it could never fire, and its owner would rely on it."""
+    assert is_there == ("OutriderRulesFailing" in {rule.alert for rule in rules(text).alerts})
+
+
+@pytest.mark.parametrize("text", [VICTORIA, GRAFANA, SLOW_PROMETHEUS], ids=["victoria", "grafana", "prometheus"])
+def test_alerts_are_short_enough_to_review(text):
+    """Two portable pages are exempt: a page reads no recorded series there, so its parts cannot have names."""
+    measured = lengths(settings(text))
+    limits = {"NomadQuorumLost": 1_350, "NomadJobDown": 1_500} if settings(text).is_portable else {}
+
+    assert statistics.median(measured.values()) <= 250
+    assert {} == {alert: length for alert, length in measured.items() if length > limits.get(alert, 800)}
 
 
 def inhibited(text):
@@ -169,6 +187,7 @@ def test_a_hold_outlasts_three_scrapes():
     [
         ("VictoriaMetrics", VICTORIA),
         ("Grafana-managed alerting", GRAFANA),
+        ("Prometheus, only `scrape_interval: 1m`", "scrape_interval: 1m"),
         ("Prometheus, both intervals `1m`", SLOW_PROMETHEUS),
     ],
 )

@@ -6,6 +6,7 @@ import pytest
 
 from alert_rules.alerts import BY_NAME, SPECS
 from alert_rules.dialect import INCIDENT
+from alert_rules.rule_types import OURS
 from alert_rules.settings import SHIPPED, Times
 from tests.alert_rules.asking import Question, ask
 from tests.alert_rules.case import Case
@@ -28,6 +29,18 @@ HISTORIES = {
     "one of two exporters is dead": ("NomadQuorumLost", {LOST: "0 stale", SECOND: "0 0 1 1"}, "..xx", None),
     "the exporter is cut off": ("NomadQuorumLost", {LOST: "0 stale", UNKNOWN: "0 1x9", UP: "1x10"}, "..........", None),
     "every host is off": ("NomadQuorumLost", {LOST: "0 stale", UNKNOWN: "0 1x9", UP: "1"}, ".....xxxxx", None),
+    "the exporter dies with the servers": (
+        "NomadQuorumLost",
+        {
+            UNKNOWN: "0x3 stale",
+            UP: "1x3 0x9",
+            UP.replace("s1", "s2"): "1x3 0x5 1x3",
+            "outrider:servers_expected": "3x13",
+        }
+        | {UP.replace("s1", "s3"): "1x13"},
+        "........xxx...",
+        None,
+    ),
     "no leader": (
         "NomadNoLeader",
         {'outrider_verdict_no_leader{instance="e"}': "0 1 stale _x5 0 0 0"},
@@ -75,12 +88,16 @@ def test_a_verdict_form_reads_only_scraped_series(spec):
 def test_a_verdict_form_fires_as_the_history_says(name):
     """Each alert keeps firing for one more evaluation after its verdict has ended."""
     alert, series, expected, instance = HISTORIES[name]
-    document = rule_of(BY_NAME[alert]).document(SLOW.links)
+    rule = rule_of(BY_NAME[alert])
+    parts, expr = rule.named()
+    document = rule.document(SLOW.links) | {"expr": OURS.expression(expr)}
     document["labels"].pop(INCIDENT, None)
     placed = Case(alert=alert, name=name, series=series, silent=(0.0,)).placed()
     questions = [Question('ALERTS{alertstate="firing"}', 60.0 * minute) for minute in range(len(expected))]
 
-    answers = ask(PROMTOOLS[-1], [{"groups": [{"name": "g", "rules": [document]}]}], placed, 60.0, questions)
+    rules = [*(part.document() for part in parts), document]
+
+    answers = ask(PROMTOOLS[-1], [{"groups": [{"name": "g", "rules": rules}]}], placed, 60.0, questions)
 
     assert expected == "".join("x" if found else "." for found in answers)
     assert {instance} >= {sample.labels.get("instance") for found in answers for sample in found}

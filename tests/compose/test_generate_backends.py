@@ -66,18 +66,27 @@ def test_the_standard_form_can_be_forced_and_then_warns():
     assert ("", True) == (refusal(settings), "can miss an outage" in warning)
 
 
-def test_a_choice_for_an_alert_that_the_form_lacks_is_reported():
+@pytest.mark.parametrize("alert", ["NomadZoneDown", "OutriderRulesFailing"])
+def test_a_choice_for_an_alert_that_the_form_lacks_is_reported(alert):
     """The operator would rely on an alert that never fires."""
-    [warning] = form_warnings(parse_settings(SERVERS + "backend: mimir\nrules: {NomadZoneDown: {for: 1m}}").rules)
+    [warning] = form_warnings(parse_settings(SERVERS + f"backend: mimir\nrules: {{{alert}: {{for: 1m}}}}").rules)
 
-    assert warning.startswith("`rules.NomadZoneDown` has no effect")
+    assert warning.startswith(f"`rules.{alert}` has no effect")
 
 
 def test_the_note_gives_the_promise_with_the_delay():
     """NomadJobDown takes 46 s on Prometheus, and vmalert adds 30 s."""
-    [note] = form_notes(parse_settings(SERVERS + "backend: victoriametrics").rules)
+    note, _ = form_notes(parse_settings(SERVERS + "backend: victoriametrics").rules)
 
     assert "NomadJobDown within 76 s" in note
+
+
+@pytest.mark.parametrize("kind", ["victoriametrics", "mimir"])
+def test_a_build_for_vmalert_names_its_flag(kind):
+    """Without the flag, a restart of vmalert resolves open pages."""
+    notes = " ".join(form_notes(parse_settings(f"{SERVERS}backend: {kind}").rules))
+
+    assert (kind == "victoriametrics") == ("-rule.resendDelay=1m" in notes)
 
 
 def merged(tmp_path, text, theirs=THEIRS):

@@ -867,7 +867,7 @@ groups:
       __dashboardUid__: outrider-scheduler
       __panelId__: '214276'
 
-# The voters that the leader counts, and the failures that a region tolerates.
+# The voters that the leader counts, their health, and the failures that a region tolerates.
 - name: outrider-voters
   interval: 5s
   rules:
@@ -1170,7 +1170,64 @@ groups:
       __dashboardUid__: outrider-telemetry
       __panelId__: '256574'
 
-# Single servers that are down or unhealthy, and the number of servers.
+  # 1 for each region in which an alert fires that inhibits NomadServerUnhealthy.
+  - record: outrider:inhibited:NomadServerUnhealthy
+    expr: |-
+      group by (cluster, region) (
+        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadFollowersSlow", alertstate="firing"}
+      )
+
+  # Keeps NomadServerUnhealthy open while it is inhibited, so that its end is notified.
+  - record: outrider:kept_open:NomadServerUnhealthy
+    expr: |-
+      max without (alertname, alertstate, severity, incident) (
+        ALERTS{cluster="demo", alertname="NomadServerUnhealthy", alertstate="firing"}
+      )
+      and on (cluster, region) outrider:inhibited:NomadServerUnhealthy{cluster="demo"}
+
+  # Autopilot reports an unhealthy server. Or all servers answer, but the leader tolerates fewer failures than their
+  # number allows.
+  - alert: NomadServerUnhealthy
+    expr: |-
+      (
+        outrider:failure_tolerance{cluster="demo"}
+        and outrider:servers_expected{cluster="demo"} > 1
+        and (
+          outrider:autopilot_healthy{cluster="demo"} == 0
+          or (
+            outrider:servers_up{cluster="demo"} >= outrider:servers_expected{cluster="demo"}
+            and outrider:failure_tolerance{cluster="demo"}
+              < outrider:servers_expected{cluster="demo"} - outrider:servers_quorum{cluster="demo"}
+          )
+        )
+        unless on (cluster, region) outrider:inhibited:NomadServerUnhealthy{cluster="demo"}
+      )
+      or outrider:kept_open:NomadServerUnhealthy{cluster="demo"}
+    for: 3m35s
+    keep_firing_for: 10s
+    labels:
+      severity: warning
+      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadServerUnhealthy'', cluster=%q,
+        region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
+    annotations:
+      summary: A Nomad server is unhealthy or is not a voter (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
+      description: 'Run `nomad operator api /v1/operator/autopilot/health` to find the server. That server answers too slowly,
+        lags behind or is not a voter. The region tolerates fewer failures than it should. Failures tolerated: {{ $value }}.
+        {{ range query (printf "outrider:server_up{cluster=%q, region=%q} unless outrider:leader_heard{cluster=%q, region=%q}"
+        $labels.cluster $labels.region $labels.cluster $labels.region) }}Server {{ .Labels.instance | reReplaceAll "[`\\pC]"
+        "?" }} {{ if .Value }}has no leader{{ else }}does not answer{{ end }}. {{ else }}{{ range query (printf "group by
+        (member, state) (outrider_autopilot_member{cluster=%q, region=%q, state!=''healthy''})" $labels.cluster $labels.region)
+        }}Server {{ .Labels.member | reReplaceAll "[`\\pC]" "?" }} {{ if eq .Labels.state "nonvoter" }}has no vote{{ else
+        if eq .Labels.state "failed" }}is marked as failed in gossip{{ else }}is unhealthy{{ end }}. {{ end }}{{ end }} `outrider
+        why` shows an overview of the cluster''s problems.'
+      runbook_url: http://127.0.0.1:4650/runbooks/NomadServerUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
+        $labels.region | urlquery }}
+      dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
+        | urlquery }}&viewPanel=350998
+      __dashboardUid__: outrider-raft
+      __panelId__: '350998'
+
+# Single servers that are down, and the number of servers.
 - name: outrider-servers
   interval: 5s
   rules:
@@ -1277,63 +1334,6 @@ groups:
         | urlquery }}
       __dashboardUid__: outrider-cluster
       __panelId__: '62430'
-
-  # 1 for each region in which an alert fires that inhibits NomadServerUnhealthy.
-  - record: outrider:inhibited:NomadServerUnhealthy
-    expr: |-
-      group by (cluster, region) (
-        ALERTS{cluster="demo", alertname=~"NomadQuorumLost|NomadNoLeader|NomadZoneDown|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadFollowersSlow", alertstate="firing"}
-      )
-
-  # Keeps NomadServerUnhealthy open while it is inhibited, so that its end is notified.
-  - record: outrider:kept_open:NomadServerUnhealthy
-    expr: |-
-      max without (alertname, alertstate, severity, incident) (
-        ALERTS{cluster="demo", alertname="NomadServerUnhealthy", alertstate="firing"}
-      )
-      and on (cluster, region) outrider:inhibited:NomadServerUnhealthy{cluster="demo"}
-
-  # Autopilot reports an unhealthy server. Or all servers answer, but the leader tolerates fewer failures than their
-  # number allows.
-  - alert: NomadServerUnhealthy
-    expr: |-
-      (
-        outrider:failure_tolerance{cluster="demo"}
-        and outrider:servers_expected{cluster="demo"} > 1
-        and (
-          outrider:autopilot_healthy{cluster="demo"} == 0
-          or (
-            outrider:servers_up{cluster="demo"} >= outrider:servers_expected{cluster="demo"}
-            and outrider:failure_tolerance{cluster="demo"}
-              < outrider:servers_expected{cluster="demo"} - outrider:servers_quorum{cluster="demo"}
-          )
-        )
-        unless on (cluster, region) outrider:inhibited:NomadServerUnhealthy{cluster="demo"}
-      )
-      or outrider:kept_open:NomadServerUnhealthy{cluster="demo"}
-    for: 3m40s
-    keep_firing_for: 10s
-    labels:
-      severity: warning
-      incident: '{{ range query (printf "floor(last_over_time(outrider:incident{alertname=''NomadServerUnhealthy'', cluster=%q,
-        region=%q}[4h])) > 1" $labels.cluster $labels.region) }}{{ .Value }}{{ end }}'
-    annotations:
-      summary: A Nomad server is unhealthy or is not a voter (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: 'Run `nomad operator api /v1/operator/autopilot/health` to find the server. That server answers too slowly,
-        lags behind or is not a voter. The region tolerates fewer failures than it should. Failures tolerated: {{ $value }}.
-        {{ range query (printf "outrider:server_up{cluster=%q, region=%q} unless outrider:leader_heard{cluster=%q, region=%q}"
-        $labels.cluster $labels.region $labels.cluster $labels.region) }}Server {{ .Labels.instance | reReplaceAll "[`\\pC]"
-        "?" }} {{ if .Value }}has no leader{{ else }}does not answer{{ end }}. {{ else }}{{ range query (printf "group by
-        (member, state) (outrider_autopilot_member{cluster=%q, region=%q, state!=''healthy''})" $labels.cluster $labels.region)
-        }}Server {{ .Labels.member | reReplaceAll "[`\\pC]" "?" }} {{ if eq .Labels.state "nonvoter" }}has no vote{{ else
-        if eq .Labels.state "failed" }}is marked as failed in gossip{{ else }}is unhealthy{{ end }}. {{ end }}{{ end }} `outrider
-        why` shows an overview of the cluster''s problems.'
-      runbook_url: http://127.0.0.1:4650/runbooks/NomadServerUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
-        $labels.region | urlquery }}
-      dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
-        | urlquery }}&viewPanel=350998
-      __dashboardUid__: outrider-raft
-      __panelId__: '350998'
 
 # Elections and the leader's lease.
 - name: outrider-elections

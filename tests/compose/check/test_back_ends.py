@@ -21,6 +21,7 @@ from tests.facts_in_text import Says
 
 AGENTS = {"s1": "server", "s2": "server", "s3": "server", "c1": "client", "c2": "client"}
 SERVE = "serve: {address: '127.0.0.1:4650'}"
+NEEDS_NO_FLAG = "evaluation_interval: 30s"
 LOGIN = {"X-Scope-OrgID": "team-a", "Authorization": "Bearer secret"}
 NO_TARGETS = {"targets": {"activeTargets": []}}
 PECULIAR = {
@@ -103,7 +104,7 @@ def on_mimir(stack, folder):
 )
 def test_series_that_arrive_are_enough(stack, tmp_path, kind, backend):
     """The list of targets is empty, and VictoriaMetrics answers time() with a vector that is 30 s old."""
-    done = watched(stack, tmp_path, kind, f"backend: {backend}").check()
+    done = watched(stack, tmp_path, kind, f"backend: {backend}", NEEDS_NO_FLAG).check()
 
     assert 0 == done.exit_code, done.output
 
@@ -142,7 +143,7 @@ def test_the_interval_is_measured_on_the_samples(stack, tmp_path, written, code)
 
 def test_rules_are_read_from_vmalert_if_the_settings_name_it(stack, tmp_path):
     """Without -vmalert.proxyURL, VictoriaMetrics lists no rules, and the finding names the setting."""
-    made = watched(stack, tmp_path, Kind.VICTORIAMETRICS, "backend: victoriametrics")
+    made = watched(stack, tmp_path, Kind.VICTORIAMETRICS, "backend: victoriametrics", NEEDS_NO_FLAG)
     vmalert = stack.enter_context(serving({"/api/v1/rules": made.paths["/api/v1/rules"]}))
     made.paths["/api/v1/rules"] = data({"groups": []})
 
@@ -164,6 +165,17 @@ def test_alerts_that_expire_during_a_restart_of_vmalert_are_a_finding(stack, tmp
     done = watched(stack, tmp_path, Kind.VICTORIAMETRICS, "backend: victoriametrics", f"alertmanager: {alertmanager}")
 
     assert is_found == (Says("resend it within 20 s", "-rule.resendDelay=1m") == done.check().stdout)
+
+
+@pytest.mark.parametrize(("interval", "code"), [("5s", 1), ("30s", 0)])
+def test_a_flag_of_vmalert_that_cannot_be_verified_is_a_finding(stack, tmp_path, interval, code):
+    """The settings name no Alertmanager. Four evaluations of 30 s outlast a restart without the flag."""
+    more = "backend: victoriametrics", f"evaluation_interval: {interval}"
+
+    done = watched(stack, tmp_path, Kind.VICTORIAMETRICS, *more).check()
+
+    assert code == done.exit_code, done.output
+    assert bool(code) == (Says("cannot verify", "-rule.resendDelay=1m", "Set `alertmanager`") == done.stdout)
 
 
 def test_commands_log_in_to_the_address_in_the_settings_and_to_no_other(stack, tmp_path):
@@ -209,4 +221,5 @@ def test_configure_finds_the_back_end_and_the_interval(stack, tmp_path, kind):
     assert LOGIN == settings.login.headers()
     assert (kind is Kind.MIMIR) == settings.description.prometheus.endswith("/prometheus")
     assert "--merge-prometheus" not in done.output
+    assert (kind is Kind.VICTORIAMETRICS) == ("-rule.resendDelay=1m" in done.output)
     assert "is up to date" in configure(tmp_path).output
