@@ -74,9 +74,9 @@ def apply(merged: Merged, urls: Sequence[str], on_wait: Callable[[str], object] 
         status = "/api/v1/status/config" if merged.program == PROMETHEUS else "/api/v2/status"
         if merged.sign not in _ask(merged, "GET", url, status).text:
             raise NotApplied(
-                f"{merged.program} at {url} is not using {merged.theirs}. Copy that file and"
-                f" {', '.join(merged.beside)} to {merged.program}'s configuration folder. {merged.program}'s"
-                f" --config.file flag shows which folder that is. Then reload {merged.program}"
+                f"{merged.program} at {url} is not using {merged.theirs}. Copy {merged.theirs} and"
+                f" {', '.join(merged.beside)} to the folder in {merged.program}'s --config.file flag."
+                f" Then reload {merged.program}"
             )
         yield f"reloaded {merged.program} at {url}"
 
@@ -163,7 +163,8 @@ def _ask(merged: Merged, method: str, url: str, path: str, seconds: float = ANSW
             ) from None
         except requests.RequestException as error:
             raise NotApplied(
-                f"cannot connect to {merged.program} at {url} ({cause_of(error)}); start it, or correct its address in the settings"
+                f"cannot connect to {merged.program} at {url} ({cause_of(error)}); start {merged.program},"
+                " or correct its address in the settings"
             ) from None
 
 

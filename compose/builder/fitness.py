@@ -23,8 +23,8 @@ def refusal(settings: Settings) -> str:
     if rules.times.evaluation_interval_seconds > SLOWEST_SECONDS:
         return (
             f"{_interval(rules)}, so the rules would miss outages. Set `evaluation_interval` to"
-            f" {format_duration(SLOWEST_SECONDS)} or less. This setting applies only to Outrider's rule groups, so"
-            " your other rules are not affected."
+            f" {format_duration(SLOWEST_SECONDS)} or less. `evaluation_interval` applies only to Outrider's rule"
+            " groups, so your other rules are not affected."
         )
     unserved = [region for region in settings.description.regions if not _has_exporter(region)]
     if not unserved:
@@ -43,7 +43,7 @@ def form_warnings(rules: RuleSettings) -> Iterator[str]:
     if rules.form is Form.STANDARD and rules.times.evaluation_interval_seconds > FAST_SECONDS:
         yield (
             f"{_interval(rules)} and `backend.form` is standard, so the rules can miss an outage of several minutes. "
-            f"Remove `backend.form`. Then {_ADD_SERVE}."
+            f"Remove `backend.form` from the settings. Then {_ADD_SERVE}."
         )
     for alert, instead in left_out(rules).items():
         if alert in rules.choices and rules.choices[alert].enabled:
@@ -64,8 +64,9 @@ def form_notes(rules: RuleSettings) -> Iterator[str]:
     ]
     promise = f" Time until you are paged: {', '.join(times)}." if times else ""
     yield (
-        f"Outrider built the rules for {rules.backend.kind.title} in the `{rules.form.value}` form.{promise} For the"
-        " limits of this form, see compose/BACKENDS.md."
+        f"Outrider built the `{rules.form.value}` variant of the rules (`backend.form`) for"
+        f" {rules.backend.kind.title}.{promise} For the limits of the `{rules.form.value}` variant, see"
+        " compose/BACKENDS.md."
     )
     if rules.backend.kind is Kind.VICTORIAMETRICS:
         yield RESEND_ADVICE
@@ -81,7 +82,8 @@ def _interval(rules: RuleSettings) -> str:
 
 def _reason(rules: RuleSettings) -> tuple[str, str]:
     """Return the setting that calls for verdicts, and the remedy without `serve` if there is one."""
-    backend, faster = rules.backend, f" Alternatively, set that interval to {FAST_SECONDS:g}s or less."
+    backend = rules.backend
+    faster = f" Alternatively, keep both `scrape_interval` and `evaluation_interval` at {FAST_SECONDS:g}s or less."
     if backend.remote_write:
         return f"{backend.kind.title} receives the metrics by remote write", ""
     if not backend.is_plain_prometheus:

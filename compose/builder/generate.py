@@ -160,9 +160,10 @@ def replaced_receivers(settings: Settings, existing: Path, merged: Mapping[str, 
     prefix = prefix_of(rules)
     if names := replaced(read_text(existing), merged[MERGED_FILE], prefix=prefix):
         yield (
-            f"{existing}: the merge replaced Outrider's earlier receivers for cluster {rules.cluster}:"
-            f" {', '.join(names)}. This also happens if two of your outrider.yaml files use the same"
-            " cluster name. In that case, give each file its own `cluster`, or list both regions in one file"
+            f"{existing}: the merge replaced these receivers, which Outrider added earlier for cluster {rules.cluster}:"
+            f" {', '.join(names)}. Two outrider.yaml files with the same cluster name overwrite each other's receivers."
+            " If two of your files share a cluster name, give each file its own `cluster`, or list both regions in"
+            " one file"
         )
 
 
@@ -181,10 +182,10 @@ def foreign_inhibitions(settings: Settings, existing: Path) -> Iterator[str]:
         first, *others = found.alerts
         more = f" and {len(others)} more Outrider alerts" if others else ""
         if found.label:
-            why = f"`equal` also matches two alerts that both lack the label `{found.label}`"
+            why = f"the rule's `equal` list also matches two alerts that both lack the label `{found.label}`"
             remedy = f"""add '{found.label}!=""' to the rule's target_matchers"""
         else:
-            why = "any alert in the same cluster that matches source_matchers triggers the rule"
+            why = "the rule applies whenever any alert of the same cluster matches its source_matchers"
             remedy = """add 'alertname!~"Nomad.+|Outrider.+"' to the rule's target_matchers"""
         yield f"{existing}:{found.line}: this inhibition rule can inhibit {first}{more}: {why}; {remedy}"
 
@@ -268,8 +269,8 @@ def _explained(result: Check) -> Check:
     if missing is None:
         return result
     reason = (
-        f"\nthis promtool does not support {missing[1]}. Debian's packages lack that feature, so Debian's Prometheus"
-        " will reject the file too. Install the upstream Prometheus, or set `discovery` to http or file"
+        f"\nthe installed promtool does not support {missing[1]}. Debian's Prometheus package also lacks"
+        f" {missing[1]} and will reject the file. Install the upstream Prometheus, or set `discovery` to http or file"
     )
     return replace(result, output=f"{result.output}{reason}")
 

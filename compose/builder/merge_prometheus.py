@@ -142,8 +142,8 @@ def _refuse_same_rules(files: Mapping[Path, yaml.Node | None], settings: Setting
                 not clusters or clusters & set(settings.rules.clusters)
             ):
                 raise SettingsError(
-                    f"{theirs}: rule_files already loads Outrider's rules from {path}. Remove that file, or remove its"
-                    " entry from rule_files. Then run the command again to add the current rules"
+                    f"{theirs}: rule_files already loads Outrider's rules from {path}. Delete the old rule file, or"
+                    " remove its entry from rule_files. Then run the command again to add the current rules"
                 )
 
 
@@ -188,8 +188,8 @@ def _notes(
 ) -> Iterator[str]:
     for former in prefixes[1:]:
         yield (
-            f"{file}: Outrider replaced the entries from an earlier merge, because they monitored the same servers."
-            f" The names of those entries started with {former}"
+            f"{file}: Outrider replaced the entries whose names started with {former}. An earlier merge had added"
+            " them for the same Nomad servers"
         )
     if settings.rules.backend.remote_write:
         yield f"{file}: no scrape job was added for the Nomad agents, because their metrics arrive by remote write"
@@ -200,19 +200,22 @@ def _notes(
         )
     elif others := [job.name for job in jobs if job.scrapes_nomad and not job.name.startswith(PREFIX)]:
         yield (
-            f"{file}: the selectors in the settings do not match the targets of your job {', '.join(others)}, so"
-            " Outrider added its own scrape jobs. If your job already scrapes this cluster, run `outrider configure"
-            " --prometheus URL`. The rules will then use your job instead"
+            f"{file}: Outrider added its own scrape jobs, because the selectors in outrider.yaml do not match the"
+            f" targets of your job {', '.join(others)}. If your job already scrapes this cluster, run `outrider"
+            " configure --prometheus URL` to make the rules use your job"
         )
     if settings.description.discovery is Discovery.FILE and not agents:
-        yield f"run `outrider discovery write -o {file.parent / _folder(prefixes[0])}` to discover the other agents"
+        yield (
+            f"run `outrider discovery write -o {file.parent / _folder(prefixes[0])}` to discover the Nomad agents"
+            " that outrider.yaml does not list"
+        )
 
 
 def _warnings(unseen: Sequence[str], settings: Settings, file: Path) -> Iterator[str]:
     for reason in unseen:
         yield (
-            f"{file}: scrape_config_files: {reason}. If a job in that file scrapes this cluster, run this command on a"
-            " machine that can read the file"
+            f"{file}: scrape_config_files: {reason}. If an included file has a job that scrapes this cluster, run"
+            " this command on a machine that can read the included file"
         )
     if comment := unmet(settings.description, settings.rules.dialect):
         yield " ".join(line.removeprefix("# ").strip() for line in comment.splitlines())
@@ -237,5 +240,5 @@ def _too_slow(agents: Sequence[TheirJob], top: yaml.Node, settings: Settings, fi
             yield (
                 f"{file}: your job {job.name} scrapes Nomad every {interval}, but the rules need an interval of"
                 f" {format_duration(expected)}. The longer interval would cause false pages. Set `scrape_interval:"
-                f" {format_duration(expected)}` in that job{accept}"
+                f" {format_duration(expected)}` in the job {job.name}{accept}"
             )

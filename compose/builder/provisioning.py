@@ -21,8 +21,7 @@ _DASHBOARDS_COMMENT = f"""\
 """
 _SOURCE_COMMENT = """\
 # For /etc/grafana/provisioning/datasources. If you already have a data source, set its scrape interval to the
-# value of timeInterval below. Grafana uses that interval to choose the range of `rate()`. If the interval in Grafana
-# is too short, panels with rates are empty.
+# value of timeInterval below. If the data source's scrape interval is too short, panels that use `rate()` are empty.
 """
 
 

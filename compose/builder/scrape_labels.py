@@ -75,8 +75,8 @@ def unmet(description: ClusterDescription, dialect: Dialect) -> str:
     if not missing:
         return _contradiction(description, dialect)
     lines = [
-        "Outrider cannot derive target labels from these selectors, because they use regular expressions.",
-        "Label your targets so that they match these selectors. Until then, the rules ignore the targets:",
+        "Outrider cannot derive target labels from selectors that use regular expressions.",
+        "The rules ignore your targets until you label them to match these selectors:",
         *(f"  {role}: {matcher}" for role, matcher in missing.items()),
     ]
     return "".join(f"# {line}\n" for line in lines) + _contradiction(description, dialect)

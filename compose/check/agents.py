@@ -56,7 +56,7 @@ def _answers(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
             Weight.WARNING,
             agent.place,
             f"/v1/agent/self was refused: {agent.self_error}",
-            why="Outrider needs this endpoint to check the agent's settings and role.",
+            why="Outrider needs /v1/agent/self to check the agent's settings and role.",
             remedy="Put a valid token in NOMAD_TOKEN or in the token file (`serve.token_file` in outrider.yaml).",
         )
 
@@ -83,15 +83,15 @@ def _collection_interval(agent: AgentFacts, facts: Facts) -> Iterator[Seen]:
     place = f"{agent.place}, telemetry.collection_interval"
     if seconds >= PROMETHEUS_EXPIRY_SECONDS:
         seen = (
-            f"`collection_interval` is {seconds:g} s, but series expire {PROMETHEUS_EXPIRY_SECONDS:g} s after "
-            "their last update"
+            f"`collection_interval` is {seconds:g} s, but the agent drops a series "
+            f"{PROMETHEUS_EXPIRY_SECONDS:g} s after its last update"
         )
         yield Seen(Weight.ERROR, place, seen, why="Gauges disappear between updates, so alerts flap.")
     else:
         yield Seen(
             Weight.WARNING,
             place,
-            f"`collection_interval` is {seconds:g} s, but the agent is scraped every {scraped:g} s",
+            f"`collection_interval` is {seconds:g} s, which is longer than the scrape interval of {scraped:g} s",
         )
 
 
@@ -148,7 +148,7 @@ def _filters(agent: AgentFacts, facts: Facts) -> Iterator[Seen]:
     )
     if lost:
         field = "prefix_filter" if rules else "filter_default"
-        seen = f"`{field}` drops metrics that the rules or panels need: {some(lost)}"
+        seen = f"`{field}` blocks required metrics: {some(lost)}"
         yield Seen(Weight.ERROR, f"{agent.place}, telemetry.{field}", seen)
 
 
@@ -175,7 +175,7 @@ def needed_metrics(facts: Facts) -> list[Metric]:
 def _room(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
     left_out = agent.scrape.value("outrider_jobs_without_series") if agent.scrape is not None else None
     if left_out:
-        yield Seen(Weight.WARNING, agent.place, f"the agent exports no series for {counted(int(left_out), 'job')}")
+        yield Seen(Weight.WARNING, agent.place, f"the agent omits the metrics of {counted(int(left_out), 'job')}")
 
 
 def _clock(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
@@ -224,16 +224,16 @@ AGENT_CHECKS = (
     ),
     Check(
         name="prometheus-metrics",
-        what="Each agent must answer scrapes. This requires `prometheus_metrics = true`.",
+        what="Each agent must answer scrapes. Scraping requires `prometheus_metrics = true`.",
         why="Every scrape of this agent fails, so Prometheus reports it as down.",
-        remedy="Set `telemetry { prometheus_metrics = true }` in the agent's configuration and restart it.",
+        remedy="Set `telemetry { prometheus_metrics = true }` in the agent's configuration, then restart the agent.",
         subjects=_subjects,
         look=_prometheus_metrics,
     ),
     Check(
         name="collection-interval",
         what="An agent's `collection_interval` must not exceed its scrape interval.",
-        why="Gauges update less often than they are scraped, so alerts fire later.",
+        why="Several scrapes in a row return the same old gauge values, so alerts fire later.",
         remedy='Set `telemetry { collection_interval = "1s" }`, which is the default.',
         subjects=_configured,
         look=_collection_interval,
@@ -241,7 +241,7 @@ AGENT_CHECKS = (
     Check(
         name="publish-metrics",
         what="Clients should publish node metrics and allocation metrics.",
-        why="Without these metrics, some alerts can never fire and some panels stay empty.",
+        why="Without node and allocation metrics, some alerts can never fire and some panels stay empty.",
         remedy="Set `publish_node_metrics` and `publish_allocation_metrics` to true.",
         subjects=_configured,
         look=_publish,
@@ -249,7 +249,8 @@ AGENT_CHECKS = (
     Check(
         name="hostname",
         what="Each agent should have `disable_hostname` enabled.",
-        why="Without `disable_hostname`, every series has the label `host`. If you rename a host, all its series change.",
+        why="Without `disable_hostname`, every series has the label `host`. If you"
+        " rename a host, new series replace all of its old series.",
         remedy="Set `telemetry { disable_hostname = true }`.",
         subjects=_configured,
         look=_hostname,
@@ -258,16 +259,16 @@ AGENT_CHECKS = (
         name="filters",
         what="`prefix_filter` and `filter_default` must not block any metric that Outrider needs.",
         why="An alert cannot fire if its metrics are filtered out.",
-        remedy="Remove the `prefix_filter` entry that blocks these metrics. Alternatively, add a more specific entry that"
-        " allows them.",
+        remedy="Remove the `prefix_filter` entry that blocks the required metrics, or allow them with a more"
+        " specific entry.",
         subjects=_configured,
         look=_filters,
     ),
     Check(
         name="needed-metrics",
-        what="Each agent must export the metrics that Outrider's alerts and dashboards need. The required metrics depend on the"
-        " agent's role and state.",
-        why="An alert that needs this metric can never fire. A panel that needs it stays empty.",
+        what="Each agent must export the metrics that Outrider's alerts and dashboards need. The required metrics"
+        " depend on the agent's role and state.",
+        why="If a metric is missing, the alerts that use it can never fire and the panels that use it stay empty.",
         remedy="Check the agent's `telemetry` block. `outrider check catalogue` lists every missing metric.",
         subjects=_scraped,
         look=_needed,
@@ -275,7 +276,7 @@ AGENT_CHECKS = (
     Check(
         name="jobs-with-series",
         what="The agent should export series for every job.",
-        why="An agent keeps at most 100,000 series. When the agent reaches that limit, it drops job metrics first.",
+        why="An agent keeps at most 100,000 series. An agent that reaches its series limit drops job metrics first.",
         remedy="Enable `disable_dispatched_job_summary_metrics` on the servers, or get the job metrics from Outrider's"
         " exporter. The exporter can monitor up to 10,000 task groups.",
         subjects=_scraped,
@@ -283,9 +284,10 @@ AGENT_CHECKS = (
     ),
     Check(
         name="clocks",
-        what="Each agent's clock should be within 2 s of this machine's clock.",
+        what="Each agent's clock should be within 2 s of the clock of the machine that runs `outrider check`.",
         why="A wrong clock breaks certificate checks, token expiry and the times in alerts.",
-        remedy="Sync the host's clock with NTP or chrony. If all agents are off by the same amount, check this machine's clock.",
+        remedy="Sync the host's clock with NTP or chrony. If all agents are off by the same amount, check the"
+        " clock of the machine that runs `outrider check`.",
         subjects=_timed,
         look=_clock,
     ),

@@ -85,7 +85,7 @@ def _of_rule(alert: str, prometheus: PrometheusFacts) -> Iterator[str]:
     """Yield why the rule itself does not work in *prometheus*."""
     loaded = [rule for rule in prometheus.rules if rule.name == alert]
     if not loaded:
-        yield f"{prometheus.url} has not loaded the alert's rule"
+        yield f"the alerting rule is not loaded at {prometheus.url}"
     yield from (f"the rule cannot be evaluated: {rule.error}" for rule in loaded if rule.error)
 
 
@@ -129,7 +129,7 @@ class _Lacks:
         if not self._gaps or not metric.exporter & Role.EXPORTER or self._is_of_an_agent(metric, name):
             return ""
         if self._prometheus.exporter_views_error:
-            return "the query for the exporter's status failed"
+            return "Outrider could not query Prometheus for the exporter's status"
         texts = [
             [gap.text for gap in gaps if metric in gap.metrics and (in_part or gap.is_total)] for gaps in self._gaps
         ]

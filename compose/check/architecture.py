@@ -58,7 +58,8 @@ def _zones(region: RegionFacts, _: Facts) -> Iterator[Seen]:
     if len(of_clients) == 1:
         yield Seen(
             Weight.WARNING, place, f"all ready clients are in datacenter {of_clients.pop()}",
-            "If that datacenter fails, no client can run the jobs.", "Add clients in another zone, and set their `datacenter` to that zone.",
+            "If the only datacenter with ready clients fails, no jobs can run.",
+            "Add clients in another availability zone, and set each new client's `datacenter` to its zone.",
         )  # fmt: skip
 
 
@@ -141,18 +142,16 @@ def unmeasured(facts: Facts) -> Iterator[str]:
         servers = facts.servers_of(region.name)
         if (lacking := _zones_of(region).total() - len(servers)) > 0:
             yield (
-                f"region {region.name}: {lacking} of its servers could not be checked; pass the address of each "
-                "server with --address"
+                f"region {region.name}: {lacking} of its servers could not be checked; pass --address once for "
+                "each server"
             )
         if not any(typical(each.scrape, raft.REPLICATION_HEARTBEAT) for each in servers if each.is_leader):
-            yield (
-                f"region {region.name}: latency was not measured, because no leader reported metrics about its"
-                " followers"
-            )
+            yield (f"region {region.name}: latency was not measured, because no leader reported Raft heartbeat metrics")
         if idle := [each.name for each in servers if not any(typical(each.scrape, timer) for timer in DISK_TIMERS)]:
             yield (
-                f"{some(idle)}: disk speed was not measured, because there was no recent write. Change something in"
-                " the cluster, for example with `job run`. Then check again within a minute"
+                f"{some(idle)}: disk speed was not measured, because nothing was written to disk recently. Change"
+                " something in the cluster, for example with `job run`. Within a minute of the change, run"
+                " `outrider check --architecture` again"
             )
         for what, least in SMALL_SERVER.items():
             if silent := [each.name for each in servers if not _size_of(each)[what]]:
@@ -179,7 +178,8 @@ ARCHITECTURE_CHECKS = (
     Check(
         name="mutual-tls",
         what="RPC and HTTP must use TLS, and `verify_server_hostname` must be enabled.",
-        why="Without TLS, anyone with access to the ports can read tokens and join as an agent. ACLs do not prevent this.",
+        why="Without TLS, anyone with access to the ports can read tokens and join as an agent, even if ACLs are"
+        " enabled.",
         remedy="Create certificates with `nomad tls`, and set the `tls` block on every agent.",
         subjects=_regions,
         look=_of_agents(Weight.ERROR, _tls),
@@ -196,8 +196,8 @@ ARCHITECTURE_CHECKS = (
         name="gossip-key",
         what="The servers must encrypt their gossip.",
         why="Without encryption, anyone with access to the gossip port can pose as a server or mark a server as failed.",
-        remedy="Create a key with `operator gossip keyring generate`. Set `server.encrypt` to that key on all servers "
-        "of all regions.",
+        remedy="Create a key with `operator gossip keyring generate`. Set `server.encrypt` to the same key on all"
+        " servers of all regions.",
         subjects=_regions,
         look=_of_agents(Weight.ERROR, _gossip),
     ),
@@ -205,7 +205,7 @@ ARCHITECTURE_CHECKS = (
         name="zones",
         what="Each datacenter should hold fewer than half of the servers. The clients should be spread over at least two"
         " datacenters.",
-        why="If that datacenter fails, the region loses its quorum.",
+        why="If a datacenter with at least half of the servers fails, the region loses its quorum.",
         remedy="Spread the servers over three availability zones, and set each server's `datacenter` to its zone.",
         subjects=_regions,
         look=_zones,
@@ -213,8 +213,10 @@ ARCHITECTURE_CHECKS = (
     Check(
         name="addresses",
         what="Agents should advertise addresses that other machines can reach.",
-        why="Loopback addresses work only if the agents share one machine. If that machine fails, all of these agents fail.",
-        remedy="Run each agent on its own machine, and set `bind_addr` or the `advertise` block to that machine's address.",
+        why="Loopback addresses work only if the agents share one machine. Agents that share a machine all"
+        " stop when the machine fails.",
+        remedy="Run each agent on its own machine, and set `bind_addr` or the `advertise` block to the machine's"
+        " network address.",
         subjects=_regions,
         look=_of_agents(Weight.WARNING, _loopback),
     ),
@@ -223,7 +225,7 @@ ARCHITECTURE_CHECKS = (
     Check(
         name="server-size",
         what=f"Each server should have at least {', '.join(f'{least} {what}' for what, least in SMALL_SERVER.items())}.",
-        why="A server keeps the whole cluster state in memory. It also needs disk space for snapshots of that state.",
+        why="A server keeps the whole cluster state in memory. A server also needs disk space for Raft snapshots.",
         remedy="Move the servers to larger machines, one at a time.",
         subjects=_regions,
         look=_of_agents(Weight.WARNING, _too_small),
@@ -232,7 +234,8 @@ ARCHITECTURE_CHECKS = (
         name="dedicated",
         what="A server should not also run as a client.",
         why="A busy task can slow the server down, and a slow server can lose leadership.",
-        remedy="Drain each of these agents. Then set `client { enabled = false }` in the agent's configuration.",
+        remedy="Drain each server that also runs as a client. Then set `client { enabled = false }` in the server's"
+        " configuration.",
         subjects=_regions,
         look=_of_agents(
             Weight.WARNING,

@@ -74,7 +74,7 @@ def targets_of(client: Prometheus, listed: Sequence[ScrapeTarget], now: float) -
         if age <= GAP_SECONDS + target.interval_seconds:
             found.append(target)
         elif job not in scraped_here:  # otherwise it was removed during a restart, which marks no series as stale
-            found.append(replace(target, health="down", error=f"its last sample arrived {age:.0f} s ago"))
+            found.append(replace(target, health="down", error=f"the last `up` sample arrived {age:.0f} s ago"))
     return (*listed, *found)
 
 
@@ -84,7 +84,7 @@ def _target(up: Result, interval_seconds: float, *, is_agent: bool) -> ScrapeTar
         pool=up.labels.get("job", ""),
         labels=dict(_whole(up.labels)),
         health="up" if up.last else "down",
-        error="" if up.last else "`up` is 0; the scraper's Targets page shows the cause",
+        error="" if up.last else "the metric `up` is 0; for the cause, open the Targets page of your scraper",
         interval_seconds=interval_seconds,
         has_nomad_series=is_agent,
     )

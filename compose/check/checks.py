@@ -47,22 +47,23 @@ JSON. An *error* means that something is broken now. A *warning* means that some
 without findings, 1 with findings, and 2 if nothing could be checked.
 
 With ACLs, the token needs `agent:read`, `node:read` and `operator:read`. The command reads its token from
-`serve.token_file`. If that file is unreadable, the command uses the token from the `scrape` section of outrider.yaml.
-The TLS files come from that section too. `--token`, `--ca-cert`, `--client-cert`, `--client-key` and Nomad's
-environment variables override these settings.
+`serve.token_file`. If the token file is unreadable, the command uses the token from the `scrape` section of
+outrider.yaml. The command takes the TLS files from the `scrape` section. `--token`, `--ca-cert`, `--client-cert`,
+`--client-key` and Nomad's environment variables override the token and TLS settings in outrider.yaml.
 
-The command works with Prometheus, remote write, VictoriaMetrics and Mimir. It finds the targets through the series
-`up`. If the back end has a list of targets, the command also shows their URLs and errors. If the back end has no such
-list, each target's `instance` label must be the agent's name or address. The command sends the tenant and the login
-from the `backend` section only to addresses that are listed in outrider.yaml. To let `check` read the rules in vmalert,
-start VictoriaMetrics with `-vmalert.proxyURL`, or set `backend.ruler` to the address of vmalert. Rules in
-Grafana-managed alerting are not checked.
+The command works with Prometheus, remote write, VictoriaMetrics and Mimir. The command finds scrape targets by querying
+the metric `up`. If your metrics back end has a targets API, the command also shows each target's URL and error. Without
+a targets API, each target's `instance` label must be the agent's name or address. The `backend` section of
+outrider.yaml can hold a tenant and a login. The command sends the tenant and login only to addresses listed in
+outrider.yaml. To let `check` read the rules in vmalert, start VictoriaMetrics with `-vmalert.proxyURL`, or set
+`backend.ruler` to the address of vmalert. Rules in Grafana-managed alerting are not checked.
 
-On Prometheus, the command reads the loaded rules and the loaded configuration. It also queries the series that the
-alerts need. The number of queries does not depend on the number of agents. Some series appear only after an event, such
-as a missed heartbeat. Others do not exist in your version of Nomad. The command does not report these series as
-missing. `--alerts` lists the alerts that need them. If the exporter sees only part of the cluster, such as some
-namespaces, the affected alerts are marked `limited`.
+The command reads the rules and the configuration that Prometheus has loaded. The command also queries the series that
+the alerts need. The number of queries does not depend on the number of agents. Some series appear only after an event,
+such as a missed heartbeat. Some series do not exist in your version of Nomad. The command does not report event-only or
+version-specific series as missing. `--alerts` lists the alerts that need an event-only or version-specific series. If
+Outrider's exporter sees only part of the cluster, such as some namespaces, `--alerts` marks the affected alerts as
+`limited`.
 """
 
 

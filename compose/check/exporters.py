@@ -69,11 +69,11 @@ _TOKEN = "give the exporter a valid token with the policy from generated/policy.
 _BLIND_REMEDIES = {
     "starting": f"check again in a minute; if nothing changes, {_LOG}",
     "denied": _TOKEN,
-    "unreachable": "start the servers, or correct the server addresses and the TLS settings in outrider.yaml",
+    "unreachable": "start the Nomad servers, or correct their addresses and the TLS settings in outrider.yaml",
     "no leader": "read the runbook: `outrider runbook NomadNoLeader`",
-    "unreadable": "read the exporter's log to see which response could not be parsed",
-    "too many jobs": "purge the jobs that you do not need",
-    "checks": f"make sure that the servers can reach the clients, and {_LOG}",
+    "unreadable": "read the exporter's log to see which Nomad response it could not parse",
+    "too many jobs": "purge unneeded Nomad jobs with `nomad job stop -purge JOB`",
+    "checks": f"make sure that the Nomad servers can reach the clients, and {_LOG}",
     "consul": _CONSUL,
 }
 _BLIND_TO_CHECKS = {"checks": "Nomad's checks", "consul": "Consul's checks"}
@@ -82,7 +82,7 @@ _UNWATCHED = {
         "Consul is not configured in outrider.yaml",
         "add `consul_checks` to outrider.yaml, then send the exporter SIGHUP",
     ),
-    "unreadable": ("the results of those checks cannot be read", f"{_LOG}; for services in Consul, {_CONSUL}"),
+    "unreadable": ("it cannot read the check results", f"{_LOG}; for services in Consul, {_CONSUL}"),
 }
 
 
@@ -147,8 +147,8 @@ def _blindness(watched: Watched) -> Iterator[Gap]:
     if denied:
         rules = ", ".join(dict.fromkeys(source.policy for source in sources))
         metrics = tuple(metric for source in sources for metric in _READ_FROM.get(source, ()))
-        text = f"is not allowed to read {', '.join(sorted(denied))}"
-        yield Gap(Weight.ERROR, text, f"{_TOKEN}; the token needs {rules}", metrics, is_total=True)
+        text = f"is not allowed to read this Nomad data: {', '.join(sorted(denied))}"
+        yield Gap(Weight.ERROR, text, f"{_TOKEN}; the policy must contain {rules}", metrics, is_total=True)
     for reason in sorted(_label(each, "reason") for each in watched.of(workload.BLIND)):
         remedy = _BLIND_REMEDIES.get(reason, _LOG)
         if reason in _BLIND_TO_CHECKS:
@@ -166,9 +166,9 @@ def _namespaces(watched: Watched) -> Iterator[Gap]:
         yield Gap(
             Weight.WARNING,
             f"watches only some namespaces: {some(names, _NAMES_SHOWN) or 'none at the moment'}",
-            f"add {Source.WORKLOAD.policy} to the policy of the exporter's token",
+            f"add the rule {Source.WORKLOAD.policy} to the ACL policy of the exporter's token",
             _OF_JOBS,
-            why="Jobs in other namespaces are not monitored.",
+            why="A job gets no alerts if the exporter does not watch its namespace.",
         )
 
 
@@ -186,10 +186,12 @@ def _services(watched: Watched) -> Iterator[Gap]:
         more = f" and {count - len(names)} more (see {workload.SERVICE_UNWATCHED.name})" * (count > len(names))
         yield Gap(
             Weight.WARNING,
-            f"does not watch the checks of {count} service{'s' * (count != 1)}, because {cause}: {', '.join(names)}{more}",
+            f"does not watch the checks of {count} service{'s' * (count != 1)}, because {cause}."
+            f" Affected services: {', '.join(names)}{more}",
             remedy,
             _OF_CHECKS,
-            why="A failing check of these services does not page you. You are still paged if their tasks stop.",
+            why="You are not paged when the check of an unwatched service fails. You are still paged if the service's"
+            " tasks stop.",
         )
 
 
@@ -199,10 +201,11 @@ def _round(watched: Watched) -> Iterator[Gap]:
             yield Gap(
                 Weight.WARNING,
                 f"reads each task group's service checks only once every {round(each.last, 1):g} s",
-                f"multiply the exporter's `-checks-per-second` value by {each.last / ROUND_SECONDS_MAX + 0.05:.1f}",
+                f"raise the exporter's `-checks-per-second` flag by a factor of"
+                f" {each.last / ROUND_SECONDS_MAX + 0.05:.1f}",
                 _OF_CHECKS,
-                why=f"If this interval is longer than {ROUND_SECONDS_MAX:g} s, a failing check may take more than"
-                " 60 s to page you.",
+                why=f"If the exporter reads service checks less often than every {ROUND_SECONDS_MAX:g} s, a failing"
+                " check may take more than 60 s to page you.",
             )
 
 
@@ -210,12 +213,12 @@ def _state(watched: Watched) -> Iterator[Gap]:
     if watched.of(outrider.TASK_FAILURES_TOTAL):
         yield Gap(
             Weight.WARNING,
-            "cannot save its state",
+            "cannot write its state file",
             "make the state directory writable, or choose another directory with `-state-dir`. The exporter's log"
             " shows the path of the state file",
             (),
-            why="After the exporter restarts, you may get only a warning for a failing service check, instead of a page."
-            " The exporter may also fail to report clients that are down.",
+            why="If the exporter restarts without its state file, a failing service check may send a warning instead"
+            " of a page. The restarted exporter may also fail to report clients that are down.",
         )
 
 
@@ -223,11 +226,11 @@ def _history(watched: Watched) -> Iterator[Gap]:
     for reason in sorted(_label(each, "reason") for each in watched.of(workload.HISTORY_FAILING)):
         yield Gap(
             Weight.WARNING,
-            f"cannot keep a complete history of failures ({reason})",
+            f"cannot record every job failure for `outrider why` (reason: {reason})",
             "read the runbook: `outrider runbook OutriderHistoryFailing`",
             (),
-            why="Once Nomad has garbage-collected a job's allocations, `outrider why` may be unable to explain the"
-            " failure.",
+            why="Once Nomad has garbage-collected a job's allocations, `outrider why` may be unable to explain why"
+            " the job failed.",
         )
 
 
@@ -237,7 +240,8 @@ def _runs(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             yield Seen(
                 Weight.ERROR,
                 prometheus.url,
-                f'outrider.yaml lists an exporter for {region}, but no target in that region has role="{EXPORTER_ROLE}"',
+                f"outrider.yaml lists an exporter for region {region}, but Prometheus has no target with"
+                f' role="{EXPORTER_ROLE}" in that region',
                 remedy=f"add the exporter's scrape job {from_build(facts)}",
             )
     for each in exporters_of(prometheus, facts):
@@ -259,17 +263,20 @@ EXPORTER_CHECKS = (
     Check(
         name="exporter",
         what="Each exporter must be running, and Prometheus must scrape it.",
-        why="Most alerts about jobs need the exporter's metrics and cannot fire without them.",
-        remedy="Start `outrider serve`, or correct its address under `serve` or `exporters` in outrider.yaml.",
+        why="Most job alerts cannot fire without the exporter's metrics.",
+        remedy="Start the exporter with `outrider serve`. If the exporter is already running, correct its address in"
+        " the `serve` or `exporters` section of outrider.yaml.",
         subjects=answering,
         look=_runs,
     ),
     Check(
         name="exporter-sees",
-        what="Each exporter must have full read access. It should watch all namespaces and all service checks. It"
-        f" should read each task group's checks at least once every {ROUND_SECONDS_MAX:g} s.",
-        why="If the exporter cannot read a job, a check or a node, no alert about it can fire.",
-        remedy="Change the token, `consul_checks` or `-checks-per-second`, as the finding describes.",
+        what="Each exporter must have full read access to Nomad. The exporter should watch all namespaces and all"
+        " service checks. The exporter should read each task group's checks at least once every"
+        f" {ROUND_SECONDS_MAX:g} s.",
+        why="Alerts cannot fire for jobs, service checks or nodes that the exporter cannot read.",
+        remedy="Correct the exporter's token, `consul_checks` in outrider.yaml, or the `-checks-per-second` flag."
+        " The output of `outrider check` says which one to change.",
         subjects=answering,
         look=_sees,
     ),

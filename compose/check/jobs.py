@@ -20,9 +20,10 @@ def _problems(_: Facts, facts: Facts) -> Iterator[Seen]:
 JOB_CHECKS = (
     Check(
         name="job-settings",
-        what="The `outrider_*` settings in a job's `meta` block should be valid. Outrider should be able to parse the schedule"
-        " of every periodic job.",
-        why="An invalid setting is ignored. If Outrider cannot parse a job's schedule, it cannot detect a missed run.",
+        what="The `outrider_*` settings in a job's `meta` block should be valid. Outrider should be able to parse"
+        " the schedule of every periodic job.",
+        why="Outrider ignores a job's invalid `outrider_*` settings. If Outrider cannot parse a job's schedule, it"
+        " cannot detect a missed run.",
         remedy="Correct the job file, and run the job again.",
         subjects=_subjects,
         look=_problems,

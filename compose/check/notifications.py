@@ -30,7 +30,11 @@ def _receivers(_: Facts, facts: Facts) -> Iterator[Seen]:
         where = ", ".join(f"{name}={value}" for name, value in labels.items() if name not in {"alertname", "severity"})
         for alertmanager in loaded:
             if alertmanager.routing is not None and not alertmanager.routing.notified(labels):
-                yield Seen(Weight.ERROR, alertmanager.url, f"no route sends critical alerts to a receiver ({where})")
+                yield Seen(
+                    Weight.ERROR,
+                    alertmanager.url,
+                    f"no route sends critical alerts to a receiver (alert labels: {where})",
+                )
     if not loaded and facts.has_unrouted_pages:
         yield Seen(Weight.ERROR, "receivers in outrider.yaml", "no receiver gets critical alerts")
 
@@ -72,7 +76,7 @@ NOTIFICATION_CHECKS = (
     Check(
         name="receivers",
         what="Critical alerts must reach a receiver.",
-        why="Nobody is paged when a critical alert fires.",
+        why="Without a receiver, nobody is paged when a critical alert fires.",
         remedy="Add a receiver to outrider.yaml, run `outrider build`, and load alertmanager.yml into Alertmanager.",
         subjects=_subjects,
         look=_receivers,

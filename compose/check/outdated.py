@@ -39,7 +39,9 @@ def _alerts(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     changed |= {rule.name for rule in alerts if rule.group in ours and rule.name not in facts.rules}
     if changed:
         yield Seen(
-            Weight.ERROR, prometheus.url, f"the loaded rules are older than outrider.yaml: {some(sorted(changed))}"
+            Weight.ERROR,
+            prometheus.url,
+            f"the loaded rules are older than outrider.yaml. Outdated alerts: {some(sorted(changed))}",
         )
 
 
@@ -60,7 +62,7 @@ OUTDATED_CHECKS = (
     Check(
         name="loaded-alerts",
         what="The loaded alerts must match outrider.yaml. This check compares each alert's `for` duration, labels and"
-        " annotations. Disabled alerts must not be loaded.",
+        " annotations. Alerts that you disabled in outrider.yaml must not be loaded.",
         why="A change in outrider.yaml has no effect until you build and load the new rules.",
         remedy="Run `outrider deploy` or `outrider build --merge-prometheus YOURS.yml --apply`. Alternatively, load"
         " generated/rules/nomad.yml again.",

@@ -27,12 +27,12 @@ _RULERS: dict[Kind | None, tuple[str, str]] = {
     Kind.VICTORIAMETRICS: (
         "vmalert",
         (
-            "Start vmalert with `-rule=generated/rules/nomad.yml`. If vmalert has already loaded these"
-            " rules, then `outrider check` cannot reach vmalert. In that case, set `backend.ruler` in outrider.yaml to the"
-            " address of vmalert, or start VictoriaMetrics with `-vmalert.proxyURL`."
+            "Start vmalert with `-rule=generated/rules/nomad.yml`. If vmalert has already loaded that file,"
+            " `outrider check` cannot reach vmalert. To make vmalert reachable, set `backend.ruler` in outrider.yaml"
+            " to the address of vmalert, or start VictoriaMetrics with `-vmalert.proxyURL`."
         ),
     ),
-    Kind.MIMIR: ("Mimir's ruler", "Run `mimirtool rules load generated/rules/nomad.yml` for this tenant."),
+    Kind.MIMIR: ("Mimir's ruler", "Run `mimirtool rules load generated/rules/nomad.yml` for your Mimir tenant."),
 }
 """The name of the program that evaluates the rules, and how to load them."""
 
@@ -60,7 +60,7 @@ def _backend(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
                 prometheus.url,
                 "the agents' metrics arrive by remote write, but the rules assume that this Prometheus scrapes the agents"
                 " itself",
-                why="If a host fails together with its scraper, the alert may fire late or never.",
+                why="If a host fails and its scraper stops too, the alert for that host may fire late or not at all.",
                 remedy=f"Set `backend: {{remote_write: true}}` in outrider.yaml. {_LOAD}",
             )
 
@@ -83,29 +83,31 @@ def _interval(seconds: float, place: str, facts: Facts) -> Iterator[Seen]:
     has_verdicts = facts.settings is not None and facts.settings.needs_verdicts
     if seconds >= PROMETHEUS_EXPIRY_SECONDS / SCRAPES_OF_AN_EVENT and not has_verdicts:
         seen = (
-            f"the scrape interval is {duration}, which is too long. Nomad stops exporting a counter"
-            f" {PROMETHEUS_EXPIRY_SECONDS:g} s after its last increase"
+            f"the scrape interval is {duration}, which is too long. Nomad stops exporting any counter that has not"
+            f" increased for {PROMETHEUS_EXPIRY_SECONDS:g} s"
         )
         yield Seen(
             Weight.ERROR,
             place,
             seen,
-            why="A counter can appear and expire between two scrapes. The alert that needs this counter then never fires.",
+            why="A counter can appear and expire between two scrapes. If Prometheus misses a counter, alerts that use"
+            " the counter do not fire.",
         )
     elif seconds > expected:
         window = format_duration(facts.shortest_window_seconds)
         yield Seen(
             Weight.ERROR,
             place,
-            f"the scrape interval is {duration}, but the rules were built for {format_duration(expected)}. The rules need"
-            f" at least {WINDOW_SCRAPES:g} scrapes within {window}",
+            f"the scrape interval is {duration}, but the rules were built for an interval of {format_duration(expected)}."
+            f" The rules need at least {WINDOW_SCRAPES:g} scrapes within {window}",
         )
     elif 0 < seconds < expected and facts.settings is not None:
         yield Seen(
             Weight.WARNING,
             place,
             f"the scrape interval is {duration}, but outrider.yaml says {format_duration(expected)}",
-            why="The rules assume the longer interval from outrider.yaml, so alerts fire later than necessary.",
+            why="Alerts fire later than necessary, because the rules were built for a longer scrape interval than"
+            " Prometheus uses.",
             remedy=f"Set `scrape_interval: {duration}` in outrider.yaml. Then run `outrider build` and reload Prometheus.",
         )
 
@@ -116,7 +118,8 @@ def _rules(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     if prometheus.rules_error:
         seen = f"the list of rules cannot be read: {prometheus.rules_error}"
         remedy = (
-            "Allow requests to /api/v1/rules. If the ruler has its own address, set `backend.ruler` in outrider.yaml."
+            "Allow requests to /api/v1/rules. If a separate ruler, such as vmalert, evaluates your rules, set"
+            " `backend.ruler` in outrider.yaml to the ruler's address."
         )
         yield Seen(Weight.ERROR, prometheus.url, seen, why="The rules were not checked.", remedy=remedy)
         return
@@ -125,7 +128,7 @@ def _rules(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     lacking = sorted(wanted - {rule.name for rule in prometheus.rules})
     if lacking:
         ruler, remedy = _RULERS.get(prometheus.kind, ("Prometheus", ""))
-        seen = f"{ruler} has not loaded {len(lacking)} of {len(wanted)} rules, such as {lacking[0]}"
+        seen = f"{ruler} is missing {len(lacking)} of {len(wanted)} rules, including {lacking[0]}"
         yield Seen(Weight.ERROR, prometheus.url, seen, remedy=remedy)
     if facts.settings is not None:
         yield from _as_built(prometheus, facts.settings, lacking)
@@ -135,8 +138,9 @@ def _rules(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
                 Weight.ERROR,
                 f"{prometheus.url}, rule {rule.name}",
                 f"the rule's last evaluation failed: {rule.error}",
-                why="Alerts that depend on this rule cannot fire.",
-                remedy="The usual cause is two targets with the same labels. Give each target a unique `instance` label.",
+                why="Alerts that depend on a failing rule cannot fire.",
+                remedy="A rule usually fails because two targets have the same labels. Give each target a unique"
+                " `instance` label.",
             )
 
 
@@ -149,7 +153,7 @@ def _as_built(prometheus: PrometheusFacts, settings: RuleSettings, lacking: Sequ
         yield Seen(
             Weight.ERROR,
             prometheus.url,
-            f"{len(old)} of {len(written)} rules in Prometheus are outdated, such as {old[0]}",
+            f"{len(old)} of {len(written)} rules in Prometheus are outdated, including {old[0]}",
             why="The loaded rules were built from other settings, or by another version of Outrider.",
             remedy="Run `outrider build --apply --merge-prometheus YOURS.yml` or `outrider deploy`. Alternatively,"
             " load generated/rules/nomad.yml again.",
@@ -163,8 +167,9 @@ def _as_built(prometheus: PrometheusFacts, settings: RuleSettings, lacking: Sequ
             f"{prometheus.url}, interval of the rule group",
             f"the evaluation interval is {format_duration(seconds)}, but outrider.yaml says"
             f" {format_duration(expected)}",
-            why="This interval affects how quickly alerts fire.",
-            remedy="Load generated/rules/nomad.yml unchanged, or set `evaluation_interval` in outrider.yaml to this interval.",
+            why="The evaluation interval affects how quickly alerts fire.",
+            remedy="Load generated/rules/nomad.yml unchanged, or set `evaluation_interval` in outrider.yaml to"
+            " the interval that Prometheus uses.",
         )
 
 
@@ -235,7 +240,7 @@ PROMETHEUS_CHECKS = (
     ),
     Check(
         name="rules",
-        what="The current rules must be loaded in Prometheus. Prometheus must evaluate them once every"
+        what="The current rules must be loaded in Prometheus. Prometheus must evaluate the rules once every"
         " `evaluation_interval`, without errors.",
         why="An alert cannot fire if its rules are not loaded.",
         remedy="Run `outrider build --apply --merge-prometheus YOURS.yml`, or add generated/rules/nomad.yml to `rule_files` and reload Prometheus.",
@@ -246,17 +251,17 @@ PROMETHEUS_CHECKS = (
         name="prometheus-clock",
         what="The clock of each Prometheus should be within 1 s of this machine's clock.",
         why="Alerts about expiring certificates and late heartbeats depend on Prometheus's clock.",
-        remedy="Sync the host's clock with NTP or chrony.",
+        remedy="Sync the clock of the Prometheus host with NTP or chrony.",
         subjects=answering,
         look=_clock,
     ),
     Check(
         name="samples",
         what="One scrape of an agent should return at most 25,000 samples.",
-        why="Large scrapes are slow and can time out. A leader exports 37 samples for each job.",
-        remedy="Purge dead jobs with `nomad system gc`. You can also set `disable_dispatched_job_summary_metrics`, or"
-        " block `nomad.nomad.broker` with `prefix_filter`. If the cluster has ACLs and many clients, also set"
-        " `disable_rpc_rate_metrics_labels`.",
+        why="Large scrapes are slow and can time out. The Nomad leader exports 37 samples for each job.",
+        remedy="Purge dead jobs with `nomad system gc`. In Nomad's `telemetry` block, you can also set"
+        " `disable_dispatched_job_summary_metrics`, or drop the `nomad.nomad.broker` metrics with `prefix_filter`."
+        " If the cluster has ACLs and many clients, also set `disable_rpc_rate_metrics_labels`.",
         subjects=_scraped,
         look=_samples,
     ),

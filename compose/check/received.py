@@ -87,10 +87,11 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
         actions = [f"drop {some(dropped)}"] * bool(dropped) + [f"rename {some(renamed)}"] * bool(renamed)
         yield _seen(
             f"{prometheus.url}, metric_relabel_configs of job {pool}",
-            f"your relabelling steps {' and '.join(actions)}. The alert rules need these metrics",
+            f"the alert rules are missing metrics, because your relabelling steps {' and '.join(actions)}",
             names,
             facts,
-            "Change `metric_relabel_configs` so that these metrics are kept unchanged. Look at the `drop`, `keep` and `replace` actions.",
+            "Change `metric_relabel_configs` so that it does not drop or rename the listed metrics. Look at the"
+            " `drop`, `keep` and `replace` actions.",
         )
     explained = {name for names in relabelled.values() for name in names}
     missing = {name: targets for name, targets in _missing(prometheus, facts).items() if name not in explained}
@@ -98,12 +99,12 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     if strays:
         yield _seen(
             f"{prometheus.url}, job {_pools(missing[name] for name in strays)}",
-            f"the rules do not receive {some(strays)}, because the labels of these series match no target. The"
+            f"the alert rules ignore {some(strays)}, because the labels of the series match no scrape target. The"
             f" series are labelled {_labels(prometheus.strays[strays[0]], prometheus, facts)}",
             strays,
             facts,
             "Remove `honor_labels: true` from the scrape job. Also remove any `metric_relabel_configs` that "
-            "change these labels.",
+            "change the `cluster`, `region` or `instance` label.",
         )
     gone = [name for name in missing if name not in prometheus.strays]
     if gone:
@@ -111,7 +112,7 @@ def _received(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
         has, should = received.get(gone[0], 0), len(missing[gone[0]])
         yield _seen(
             f"{prometheus.url}, job {_pools(missing[name] for name in gone)}",
-            f"the rules receive {gone[0]} from {has} of the {should} agents that export this metric"
+            f"the alert rules receive {gone[0]} from {has} of the {should} agents that export it"
             + (f"; these metrics are also incomplete: {some(gone[1:])}" if gone[1:] else ""),
             [name for name in gone if not received.get(name)],
             facts,
@@ -126,7 +127,7 @@ def _seen(place: str, seen: str, lost: Iterable[str], facts: Facts, remedy: str)
     why = (
         f"Without these series, {some(silent)} cannot fire."
         if silent
-        else "The rules that use these series may give wrong results."
+        else "Alert rules may give wrong results while series are missing."
     )
     return Seen(Weight.ERROR if silent else Weight.WARNING, place, seen, why=why, remedy=remedy)
 
@@ -160,12 +161,11 @@ def _labels(stray: Mapping[str, str], prometheus: PrometheusFacts, facts: Facts)
 RECEIVED_CHECKS = (
     Check(
         name="series",
-        what="Prometheus must store all required series from every agent. Each series must have the labels of its"
-        " target.",
-        why="The rules join each series with its target's `up` series. The join uses the labels `cluster`, `region`"
-        " and `instance`.",
-        remedy="Remove `honor_labels`. Also make sure that `metric_relabel_configs` does not drop or change these"
-        " series.",
+        what="Prometheus must store the series that the alert rules need, from every agent. Each series must have"
+        " the labels of its scrape target.",
+        why="The alert rules match each series to its scrape target by the labels `cluster`, `region` and `instance`.",
+        remedy="Remove `honor_labels` from the scrape job. Also make sure that `metric_relabel_configs` does not"
+        " drop or change any series that the alert rules need.",
         subjects=with_settings,
         look=_received,
     ),

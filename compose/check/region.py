@@ -106,7 +106,7 @@ def _members(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
             Weight.ERROR if alive < expected.servers else Weight.WARNING,
             expected.place,
             f"expected {counted(expected.servers, 'server')}, but found {alive} alive",
-            why="The quorum alerts are right only if the expected number of servers is right.",
+            why="The quorum alerts depend on the number of servers in outrider.yaml.",
             remedy="Start the servers that are down. If the size of the cluster has changed, fix `servers` or "
             "`expected_servers` in outrider.yaml, then run `outrider build`.",
         )
@@ -120,7 +120,7 @@ def _autopilot(region: RegionFacts, _: Facts) -> Iterator[Seen]:
             yield Seen(
                 Weight.ERROR,
                 f"server {server.get('Name')}",
-                f"autopilot reports the server as unhealthy; the last contact was {contact} ago",
+                f"autopilot reports the server as unhealthy; its last contact with the leader was {contact} ago",
             )
     voters = len(health.get("Voters") or ())
     tolerance = health.get("FailureTolerance")
@@ -129,8 +129,8 @@ def _autopilot(region: RegionFacts, _: Facts) -> Iterator[Seen]:
         yield Seen(
             Weight.ERROR,
             _named(region),
-            f"the region tolerates {counted(tolerance, 'failure')}; with {voters} voters, it should tolerate"
-            f" {expected}",
+            f"the region tolerates {counted(tolerance, 'server failure')}, but a region with {voters} voters should"
+            f" tolerate {expected}",
         )
     others = [server.get("Name") for server in health.get("Servers") or () if not server.get("Voter", True)]
     if others:
@@ -139,7 +139,8 @@ def _autopilot(region: RegionFacts, _: Facts) -> Iterator[Seen]:
             _named(region),
             f"non-voting servers: {', '.join(map(str, others))}",
             why="A non-voter does not add to the failure tolerance.",
-            remedy="Wait until autopilot promotes the server. If the server is a read replica, ignore this warning.",
+            remedy="Wait until autopilot promotes the server to a voter. If the server is a read replica, ignore this"
+            " warning.",
         )
 
 
@@ -233,11 +234,11 @@ def _log(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
         yield Seen(
             Weight.ERROR,
             agent.place,
-            f"the server's Raft log covers only the last {age / 1000:.0f} s",
-            why="If a follower is down for longer than that, it must load a full snapshot. While the follower loads the snapshot, it may fall"
-            " too far behind again.",
-            remedy="Find out why there are so many Raft writes. Jobs in a crash loop are one possible cause. On Nomad,"
-            " you can also raise `server.raft_trailing_logs`.",
+            f"the oldest entry in the leader's Raft log is only {age / 1000:.0f} s old",
+            why="A follower must load a full snapshot if it needs entries that the leader no longer has. While the"
+            " follower loads the snapshot, it may fall too far behind again.",
+            remedy="Find out why there are so many Raft writes. Jobs in a crash loop can cause many writes. To keep"
+            " more entries on a Nomad server, raise `server.raft_trailing_logs`.",
             metric=raft.LEADER_OLDEST_LOG_AGE.name,
         )
 
@@ -250,7 +251,7 @@ def _snapshot(agent: AgentFacts, entries: int) -> Iterator[Seen]:
         yield Seen(
             Weight.WARNING,
             agent.place,
-            f"the last snapshot is {age / 3600:.1f} h old. Since then, {entries} entries have been written. The server"
+            f"the last snapshot is {age / 3600:.1f} h old and {entries} entries behind the Raft log. The server"
             f" should take a snapshot every {due} entries",
             metric=outrider.RAFT_SNAPSHOT_AGE_SECONDS.name,
         )
@@ -269,15 +270,16 @@ REGION_CHECKS = (
         name="members",
         what="All servers must be alive. The number of servers must match outrider.yaml.",
         why="While a server is down, the region tolerates fewer failures.",
-        remedy="Start the server. If you cannot, remove it with `server force-leave` and add a new server.",
+        remedy="Start the server that is down. If the server does not start, remove it with `server force-leave` and"
+        " add a new server.",
         subjects=_regions,
         look=_members,
     ),
     Check(
         name="autopilot",
-        what="Autopilot must report every server as healthy. The region must have its full failure"
-        " tolerance. For example, five voters must tolerate two failures.",
-        why="The region's failure tolerance is reduced.",
+        what="Autopilot must report every server as healthy. The region must tolerate as many server failures as its"
+        " size allows. For example, a region with five voters must tolerate two failures.",
+        why="While a server is unhealthy, the region tolerates fewer failures.",
         remedy="Run `operator autopilot health`, and read the log of the unhealthy server.",
         subjects=_regions,
         look=_autopilot,
@@ -311,15 +313,15 @@ REGION_CHECKS = (
     Check(
         name="disk",
         what="Writing to the Raft log should take at most 25 ms.",
-        why="Every write to the cluster waits for this disk.",
+        why="Every write to the cluster waits until the Raft log is on disk.",
         remedy="Put `data_dir` on a dedicated SSD that has power-loss protection.",
         subjects=_raft_servers,
         look=_disk,
     ),
     Check(
         name="raft-log",
-        what="Each server should take regular snapshots to keep its Raft log short. The leader's log must still"
-        " cover at least the last minute.",
+        what="Each server should take regular snapshots to keep its Raft log short. The leader must keep at"
+        " least the last minute of Raft log entries.",
         why="A long Raft log fills the disk and slows down restarts of the server.",
         remedy="Check the free space in `data_dir`, and look for snapshot errors in the server's log.",
         subjects=_raft_servers,

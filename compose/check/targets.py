@@ -133,10 +133,10 @@ def _selectors(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
     if Role.SERVER in lacking:
         also = (CLIENT_ROLE,) if Role.CLIENT in lacking else ()
         yield _matches_nothing(
-            (SERVER_ROLE, *also), "the rules see no Nomad server, so no alert can fire", prometheus, facts
+            (SERVER_ROLE, *also), "the alert rules find no Nomad server, so no alert can fire", prometheus, facts
         )
     elif lacking:
-        silent = "the rules see no Nomad client, so no alert about clients can fire"
+        silent = "the alert rules find no Nomad client, so no alert about clients can fire"
         yield _matches_nothing((CLIENT_ROLE,), silent, prometheus, facts)
     for role, shipped in SHIPPED_SELECTORS.items():
         is_chosen = selector_of(role, facts.dialect) != shipped
@@ -190,18 +190,22 @@ def _remedy(role: str, of_agents: Sequence[ScrapeTarget], facts: Facts) -> str:
         return f"Add the scrape jobs {from_build(facts)}."
     if role == CLIENT_ROLE and facts.has_http_discovery:
         return (
-            "Start `outrider serve`, because Prometheus gets the list of clients from it. If `http.url` in"
-            " outrider.yaml points to another service, start that service instead."
+            "Start `outrider serve`, which gives Prometheus the list of Nomad clients. If `http.url` in"
+            " outrider.yaml points to a service other than `outrider serve`, start that service instead."
         )
     jobs = sorted({target.labels.get("job", "") for target in of_agents} - {""})
     if role not in _ROLES or len(jobs) != 1:
-        return f"Set `selectors` in outrider.yaml to match the labels of these targets, or add the targets to Prometheus. {_RELOAD}"
+        return (
+            "Set `selectors` in outrider.yaml to match the labels of your scrape targets. If Prometheus does not have"
+            f" the targets yet, add them. {_RELOAD}"
+        )
     job = f"""'job="{jobs[0]}"'"""
     both = [agent.place for agent in facts.agents if agent.roles == Role.AGENT]
     return (
-        f"If this scrape job covers all agents, set `selectors: {{servers: {job}, clients: {job}}}` in outrider.yaml."
-        " Then list every server in outrider.yaml. Each server's name or address must match its `instance` label. "
-        + (f"These agents are both server and client, so list them under `clients` too: {some(both)}. " if both else "")
+        f"If the scrape job `{jobs[0]}` covers all agents, set `selectors: {{servers: {job}, clients: {job}}}` in"
+        " outrider.yaml. Then list every server in outrider.yaml. Each server's name or address must match its"
+        " `instance` label. "
+        + (f"Under `clients`, also list the servers that run as clients: {some(both)}. " if both else "")
         + _RELOAD
     )
 
@@ -220,9 +224,9 @@ def _same_targets(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             Weight.ERROR,
             f"outrider.yaml, selectors.servers ({selector_of(SERVER_ROLE, facts.dialect)}) and selectors.clients "
             f"({selector_of(CLIENT_ROLE, facts.dialect)})",
-            f"both selectors match the same targets of {prometheus.url}. These targets are counted"
-            f" as both servers and clients: {some([agent.name for agent in halves])}",
-            why="Clients are counted as servers, so a lost quorum is not detected.",
+            f"the server selector and the client selector match the same targets in {prometheus.url}. The alert rules"
+            f" count the following agents as both server and client: {some([agent.name for agent in halves])}",
+            why="The alert rules count clients as servers, so they cannot detect a lost quorum.",
             remedy=f"List all servers in outrider.yaml, or use selectors that separate servers from clients. {_RELOAD}",
         )
 
@@ -248,10 +252,10 @@ def _labels(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
         yield Seen(
             Weight.ERROR,
             f"{prometheus.url}, job {pool}",
-            f'the targets {some(agents)} {has}, but the rules select {label}="{value}"',
-            remedy=f"Give these targets the label `{label}: {value}`. If another label already holds the {name}, set"
-            f" `labels.{name}` in outrider.yaml to that label's name. If your targets have no such label"
-            f' because there is only one {name}, set `labels.{name}` to "". {_RELOAD}',
+            f'the targets {some(agents)} {has}, but the alert rules expect {label}="{value}"',
+            remedy=f"Give the listed targets the label `{label}: {value}`. If your targets use a different label for"
+            f" the {name}, set `labels.{name}` in outrider.yaml to that label's name. If you have only one {name} and"
+            f' no label for it, set `labels.{name}` to "". {_RELOAD}',
         )
 
 
@@ -338,15 +342,15 @@ def _role(target: ScrapeTarget, agent: AgentFacts, place: str, facts: Facts, rep
         yield Seen(
             Weight.WARNING,
             place,
-            f"the agent is both server and client, but the rules treat it only as a {word}",
-            why="The rules may ignore the agent's second role, or they may count the agent twice.",
+            f"the agent is both server and client, but the alert rules treat it only as a {word}",
+            why="The alert rules may ignore one of the agent's two roles, or count the agent twice.",
             remedy=f"List the agent under both `servers` and `clients` in outrider.yaml. {_RELOAD}",
         )
     else:
         yield Seen(
             Weight.ERROR,
             place,
-            f"the agent is not a {word}, but the rules treat it as a {word}",
+            f"the agent is a {other}, but the alert rules treat it as a {word}",
             why="The alerts count the wrong number of servers and clients.",
             remedy=f"In outrider.yaml, move the agent from `{word}s` to `{other}s`, or fix `selectors`. {_RELOAD}",
         )
@@ -362,7 +366,8 @@ def _not_asked(prometheus: PrometheusFacts, facts: Facts, asked: Sequence[Scrape
                 Weight.ERROR,
                 f"{prometheus.url}, target {target.shown}",
                 f"the target is down: {target.error}",
-                remedy="Start the program that should listen at this address, or remove the target from Prometheus.",
+                remedy="Start the program that should listen at the target's address, or remove the target from"
+                " Prometheus.",
             )
 
 
@@ -379,16 +384,16 @@ TARGET_CHECKS = (
     Check(
         name="labels",
         what="The `cluster` and `region` labels of each target must match outrider.yaml.",
-        why="The rules use these labels to count the servers of each region.",
-        remedy="Add these labels to the targets. If your labels have other names, enter those names under `labels` in"
-        " outrider.yaml.",
+        why="The alert rules use the `cluster` and `region` labels to count the servers of each region.",
+        remedy="Add the `cluster` and `region` labels to the targets. If your labels have other names, enter those"
+        " names under `labels` in outrider.yaml.",
         subjects=with_settings,
         look=_labels,
     ),
     Check(
         name="targets",
-        what="Prometheus must scrape every live server and every ready client. Each target must be up and have the"
-        " right role.",
+        what="Prometheus must scrape every live server and every ready client. Each target must be up. The alert"
+        " rules must count each server as a server and each client as a client.",
         why="No alert can fire for an agent that is not scraped.",
         remedy=f"Add the agent to outrider.yaml. {_RELOAD}",
         subjects=answering,

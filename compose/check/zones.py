@@ -26,11 +26,11 @@ ZONE_CHECKS = (
     Check(
         name="zone-labels",
         what="Targets in different Nomad datacenters should have different `datacenter` labels.",
-        why="NomadZoneDown uses this label to tell zones apart. If two datacenters share a label and one"
-        " of them fails, the alert does not fire.",
+        why="NomadZoneDown uses the `datacenter` label to tell zones apart. If two datacenters have the same"
+        " label value and only one datacenter fails, NomadZoneDown does not fire.",
         remedy=(
             'With Consul discovery, add `tags = ["datacenter=ZONE"]` to the `consul` block of each Nomad agent. '
-            "For agents that are listed in outrider.yaml, correct `datacenter` in that file."
+            "If outrider.yaml lists the agents, correct each agent's `datacenter` setting."
         ),
         subjects=answering,
         look=_merged_zones,

@@ -134,7 +134,7 @@ def _what_to_look_for(rules: RuleSettings, url: str, severity: str, labels: Mapp
     silent = [each.name for each in rules.receivers if each.name in names and not each.send_resolved]
     yield f"Within {over}, a resolved notification should follow{_but_for(silent)}."
     if any(each.mute for each in rules.receivers if each.name in names):
-        yield "A receiver is not notified during its `mute` times."
+        yield "If a receiver's `mute` schedule is active now, that receiver will not get the test alert."
     yield f"If a notification does not arrive, look at Alertmanager's log and at {url}/#/alerts."
 
 

@@ -50,35 +50,34 @@ _THEIRS = click.Path(path_type=Path, exists=True, dir_okay=False)
     show_default=True,
     help="Directory for the generated files.",
 )
-@click.option("--check", is_flag=True, help="Write nothing. Fail if a file is missing or out of date.")
+@click.option("--check", is_flag=True, help="Write nothing. Fail if a generated file is missing or out of date.")
 @click.option(
     "--merge-prometheus",
     "prometheus",
     metavar="YOURS.yml",
     type=_THEIRS,
     help=f"Your Prometheus configuration file. The command copies the file to OUT/{generate.MERGED_PROMETHEUS_FILE}."
-    " In the copy, it adds Outrider's rules and any scrape jobs that are missing.",
+    " Outrider's rules and any missing scrape jobs are added to the copy.",
 )
 @click.option(
     "--merge-alertmanager",
     "existing",
     metavar="YOURS.yml",
     type=_THEIRS,
-    help=f"Your Alertmanager configuration file. The command copies the file to OUT/{generate.MERGED_FILE}. It adds"
-    " Outrider's routes, receivers and inhibition rules to the copy.",
+    help=f"Your Alertmanager configuration file. The command copies the file to OUT/{generate.MERGED_FILE}."
+    " Outrider's routes, receivers and inhibition rules are added to the copy.",
 )
 @click.option(
     "--no-team-routes",
     is_flag=True,
-    help="Do not use your team routes for alerts about jobs. Team routes are the routes in your Alertmanager that"
-    " match on the `team` label.",
+    help="Do not send job alerts through your existing Alertmanager routes that match on the `team` label.",
 )
 @click.option(
     "--apply",
     "applies",
     is_flag=True,
-    help="Replace your files with the merged files, and reload Prometheus and Alertmanager. Without this option, your"
-    " files are not changed.",
+    help="Replace your configuration files with the merged copies, and reload Prometheus and Alertmanager. Without"
+    " this option, your configuration files are not changed.",
 )
 @click.option("-v", "--verbose", is_flag=True, help="List every file.")
 def build_command(
@@ -157,7 +156,7 @@ def _advice(settings: Settings, out: Path, merges: Sequence[Merged], *, applies:
         if not applies and not (mode := path.stat().st_mode) & stat.S_IROTH:
             yield (
                 f"note: {path} has mode {stat.S_IMODE(mode):04o}, because it contains the secrets from"
-                f" {merged.theirs}. Make sure that {merged.program}'s user can read the new file"
+                f" {merged.theirs}. Make sure that the user that runs {merged.program} can read the new file"
             )
         if lost_comments(read_text(merged.theirs), merged.text):
             yield (
@@ -166,7 +165,10 @@ def _advice(settings: Settings, out: Path, merges: Sequence[Merged], *, applies:
             )
         yield from (f"note: {note}" for note in merged.notes)
     for severity in generate.unrouted_severities(settings):
-        yield f"note: nobody is notified of {severity} alerts of cluster {settings.cluster}; add a receiver under `receivers`"
+        yield (
+            f"note: nobody is notified of {severity} alerts in cluster {settings.cluster}; add a receiver under"
+            " `receivers`"
+        )
     if settings.rules.has_existing_receivers and not any(merged.program == ALERTMANAGER for merged in merges):
         yield (
             "note: alertmanager.yml was not written, because the settings refer to receivers in your existing"
@@ -177,7 +179,7 @@ def _advice(settings: Settings, out: Path, merges: Sequence[Merged], *, applies:
 
 def _apply(settings: Settings, merges: Sequence[Merged]) -> None:
     if any(merged.dangers for merged in merges):
-        fail("Error: nothing was applied, because the rules would send false pages; see the warning above")
+        fail("Error: nothing was applied, because the rules would cause false pages; see the warning above")
     addresses = {PROMETHEUS: settings.description.prometheus_servers, ALERTMANAGER: settings.description.alertmanagers}
     loaded: list[Merged] = []
     try:
@@ -212,8 +214,9 @@ def _next_step(file: Path, out: Path, merges: Sequence[Merged], kind: Kind, *, a
         return check
     if merges:
         return (
-            f"run this command again with --apply to load the files from {out / FOLDER}. Alternatively, copy those"
-            f" files next to your own configuration and reload it yourself. Then run {check}"
+            f"run this command again with --apply to load the files from {out / FOLDER}. Alternatively, copy the"
+            f" files into your configuration directory and reload Prometheus and Alertmanager yourself."
+            f" Then run {check}"
         )
     return (
         "run this command again with --merge-prometheus YOURS.yml --merge-alertmanager YOURS.yml --apply. If you do"
@@ -227,15 +230,15 @@ def notes(settings: Settings) -> Iterator[str]:
         _leaves(receiver.channel) for receiver in settings.rules.receivers
     ):
         yield (
-            "notifications link to the Alerts page in Prometheus. Instead of a runbook link, they show the command"
-            " `outrider runbook`. To link to your Grafana and your published runbooks instead, add `links` to the"
-            " settings"
+            "notifications link to the Alerts page in Prometheus. Notifications show the command"
+            " `outrider runbook` instead of a runbook link. To link to your Grafana and your published runbooks, add"
+            " `links` to the settings"
         )
     instance = settings.rules.label_names.get(INSTANCE, INSTANCE)
     if are_known_by_instance(settings.rules.selectors, instance, settings.description.regions):
         yield (
             f"`selectors.servers` also matches clients, so the rules recognise servers by their `{instance}` label."
-            " Make sure that this label has each server's name or address, exactly as written in the settings"
+            f" Make sure that each server's `{instance}` label exactly matches its name or address in the settings"
         )
     for region in settings.rules.regions:
         where = f"region {region.name} of cluster {region.cluster or settings.cluster}"
@@ -243,9 +246,9 @@ def notes(settings: Settings) -> Iterator[str]:
         if expected <= _SMALL:
             page = rule_set(settings.rules).alert("NomadQuorumLost").promised_seconds(settings.rules.times)
             yield (
-                f"{where} expects only {expected} server{'s' if expected > 1 else ''}, so every restart is an outage."
-                f" If an outage occurs, you are paged within {round(page)} s. Use three servers to survive the loss of"
-                " one."
+                f"{where} expects only {expected} server{'s' if expected > 1 else ''}, so every server restart is an"
+                f" outage. If an outage occurs, you are paged within {round(page)} s. Use three servers to tolerate one"
+                " server failure."
             )
         elif expected % 2 == 0 or expected > _MOST:
             yield (

@@ -151,19 +151,22 @@ def _notes(facts: Facts, silent: Sequence[Silent], file: Path) -> Iterator[str]:
     yield from (each.text for each in silent)
     yield from unscraped_watchers(facts)
     if facts.backend.kind is Kind.GRAFANA:
-        yield "the rules in Grafana were not checked; look at them under Alerting > Alert rules"
+        yield "the alert rules in Grafana were not checked; review them in Grafana under Alerting > Alert rules"
     for prometheus in facts.prometheus:
         if prometheus.relabelling_error:
-            yield f"the metric relabelling of {prometheus.url} was not checked: {prometheus.relabelling_error}"
+            yield (
+                f"the metric relabelling of the Prometheus at {prometheus.url} was not checked:"
+                f" {prometheus.relabelling_error}"
+            )
     for alertmanager in facts.alertmanagers:
         if alertmanager.error:
-            yield f"the routes of {alertmanager.url} were not checked: {alertmanager.error}"
+            yield f"the routes of the Alertmanager at {alertmanager.url} were not checked: {alertmanager.error}"
     if not facts.prometheus:
         yield "Prometheus was not checked; pass its URL with --prometheus"
     if not facts.agents:
         yield (
-            f"{file} lists no agent, and Prometheus has no target in the configured clusters. Pass the address of an"
-            " agent with --address"
+            f"{file} lists no agent, and no agent of your clusters was found in Prometheus. Pass the address of a"
+            " Nomad agent with --address"
         )
 
 

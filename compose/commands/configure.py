@@ -97,8 +97,8 @@ def _keep_regions(file: Path, old: str, settings: Settings, found: Found) -> Non
         for region in parse_settings(old).description.regions if lost else ():
             if region.name in lost:
                 raise ConfigureError(
-                    f"{file} was not changed, because region {region.name} refuses your token; use a token that was"
-                    " created with -global"
+                    f"{file} was not changed, because region {region.name} refused your ACL token; use a global token"
+                    " (`nomad acl token create -global`)"
                 )
 
 

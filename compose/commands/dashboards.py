@@ -90,9 +90,9 @@ def import_command(file: Path, url: str, token_file: Path, folder: str, *, dry_r
         for uid, found in there.items():
             if found is not None and TAG not in (found["dashboard"].get("tags") or []):
                 raise GrafanaError(
-                    f"nothing was imported: Grafana at {url} already has a dashboard {uid!r}. That dashboard lacks the"
-                    f" tag {TAG!r}, so it may not belong to Outrider. To keep the dashboard, change its uid. To let"
-                    " Outrider replace the dashboard, add the tag"
+                    f"nothing was imported: Grafana at {url} already has a dashboard with the uid {uid!r}. The existing"
+                    f" dashboard lacks the tag {TAG!r}, so it may not belong to Outrider. To keep the dashboard, change"
+                    f" its uid. To let Outrider replace the dashboard, add the tag {TAG!r} to it"
                 )
         _place(grafana, folder, dry_run=dry_run)
         counts = {"new": 0, "changed": 0, "unchanged": 0}
@@ -132,7 +132,9 @@ def _differences(found: dict[str, Any] | None, document: dict[str, Any]) -> list
     if found is None:
         return ["is missing in Grafana"]
     if "newer_form" in found:
-        return [f"was saved in Grafana's newer format ({found['newer_form']}); `import` will replace the dashboard"]
+        return [
+            f"was saved in Grafana's newer format ({found['newer_form']}); `outrider dashboards import` replaces it"
+        ]
     return list(differences(_comparable(found["dashboard"]), document))
 
 
@@ -151,9 +153,9 @@ def differences(there: Any, ours: Any, place: str = "") -> Iterator[str]:
         for number, (one, other) in enumerate(zip(there, ours, strict=False)):
             yield from differences(one, other, f"{place}[{number}]")
         if len(there) != len(ours):
-            yield f"{place} has {len(there)} items in Grafana, and should have {len(ours)}"
+            yield f"the list {place} has {len(there)} items in Grafana, but should have {len(ours)}"
     elif there != ours:
-        yield f"{place} is {_short(there)} in Grafana, and should be {_short(ours)}"
+        yield f"the field {place} is {_short(there)} in Grafana, but should be {_short(ours)}"
 
 
 def _documents(file: Path) -> dict[str, dict[str, Any]]:

@@ -62,7 +62,11 @@ def _shared_options(command: Callable[..., None]) -> Callable[..., None]:
 @click.pass_context
 @click.option("--nomad", metavar="URL", help="HTTP address of any agent of the cluster. [env: NOMAD_ADDR]")
 @settings_file
-@click.option("--client", metavar="NAME", help="The client that runs the job. [default: the first suitable client]")
+@click.option(
+    "--client",
+    metavar="NAME",
+    help="The Nomad client that runs the monitoring job. [default: the first suitable client]",
+)
 @click.option("--namespace", metavar="NAME", help="The job's namespace. [default: default]")
 @click.option(
     "--driver",
@@ -78,13 +82,14 @@ def _shared_options(command: Callable[..., None]) -> Callable[..., None]:
 @click.option(
     "--volume",
     metavar="NAME",
-    help=f"The host volume for the data. Pass '' to use a sticky ephemeral disk instead. [default: {VOLUME}]",
+    help="The host volume that stores the metrics and silences. To use a sticky ephemeral disk instead, pass"
+    f" --volume ''. [default: {VOLUME}]",
 )
 @click.option("--grafana/--no-grafana", default=None, help="Whether the job includes Grafana. [default: grafana]")
 @click.option(
     "--destroy",
     is_flag=True,
-    help="Remove the job, its Nomad variable, its ACL policy and its token. The data is kept.",
+    help="Remove the monitoring job with its Nomad variable, ACL policy and token. Metrics and silences are kept.",
 )
 @click.option("--delete-data", is_flag=True, help="With --destroy: also delete the metrics and silences.")
 @click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")
@@ -190,7 +195,10 @@ def _connected(api: ApiSettings, settings: Settings, file: Path, *, has_address:
 
 def _refuse_second_job(earlier: Cluster) -> None:
     if earlier.deployed().job is not None:
-        raise DeployError(f"the job already runs in namespace {earlier.namespace}; remove the job first with --destroy")
+        raise DeployError(
+            f"the monitoring job already runs in namespace {earlier.namespace}; to change the namespace, first remove"
+            " the job with --destroy"
+        )
 
 
 def _deploy(
@@ -205,7 +213,11 @@ def _deploy(
         steps = [save, *steps]
     earlier = rollout.restarts_of(cluster.allocations())
     _carry_out(steps, plan.warnings, asks=asks)
-    say("Waiting for the job. The first start pulls the images." if plan.steps else "Checking the job.")
+    say(
+        "Waiting for the monitoring job to start. On the first start, Nomad pulls any images that the job needs."
+        if plan.steps
+        else "Checking the job."
+    )
     addresses = rollout.started(cluster, earlier, waiting)
     placed = deployment.with_addresses(plan.settings, addresses)
     if placed != text:
@@ -225,14 +237,22 @@ def _destroy(cluster: Cluster, settings: Settings, *, deletes_data: bool, asks: 
     deployed = cluster.deployed()
     volume = volume_of(deployed.job) if deployed.job else settings.deploy.volume or VOLUME
     steps = Planner(cluster, deployed, rollout.Waiting()).destroying(volume, deletes_data=deletes_data)
-    _carry_out(steps, ["Once the job is removed, the cluster is not monitored."] if deployed.job else [], asks=asks)
+    _carry_out(
+        steps,
+        ["After you remove the monitoring job, Outrider no longer monitors the cluster."] if deployed.job else [],
+        asks=asks,
+    )
     if any(each["Name"] == volume for each in deployed.volumes):
         if not deletes_data:
-            say(f"The data stays on the host volume {volume}. To delete the data, use --destroy --delete-data.")
+            say(
+                f"The metrics and silences stay on the host volume {volume}. To delete the metrics and silences, run"
+                " `outrider deploy --destroy --delete-data`."
+            )
     elif volume and deployed.job:
         say(
-            f"The data stays on the host volume {volume}. Outrider cannot delete that volume, because it is defined in"
-            " the client's configuration. To delete the data, remove the files on the client."
+            f"The metrics and silences stay on the host volume {volume}. Outrider cannot delete a volume that is"
+            " defined in a Nomad client's configuration. To delete the metrics and silences, remove the volume's files"
+            " on the client."
         )
     if deployed.operators.index:
         say(f"Your variable {OPERATORS_VARIABLE} is kept.")
@@ -250,7 +270,9 @@ def _carry_out(steps: Sequence[Step], warnings: Sequence[str], *, asks: bool) ->
         try:
             is_accepted = click.confirm("Apply this plan?")
         except click.Abort:
-            raise DeployError("the plan was not confirmed, so nothing was changed; in a script, add --yes") from None
+            raise DeployError(
+                "the plan was not confirmed, so nothing was changed; to skip the prompt, add --yes"
+            ) from None
         if not is_accepted:
             fail("Cancelled. Nothing was changed.")
     for step in steps:

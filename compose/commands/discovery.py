@@ -33,7 +33,7 @@ DEFAULT_LISTEN = "127.0.0.1:4651"
 def _not_too_often(_context: click.Context, option: click.Parameter, seconds: float) -> float:
     if seconds < 1:
         raise click.BadParameter(
-            f"the interval {format_duration(seconds)} is too short; write 1s or more", param=option
+            f"the interval {format_duration(seconds)} is too short; the minimum is 1s", param=option
         )
     return seconds
 
@@ -105,7 +105,7 @@ def serve_command(file: Path, listen: str, interval: float) -> None:
 @click.option(
     "--once",
     is_flag=True,
-    help="Query the clusters once, then exit. The exit code is 1 if an answer is missing or incomplete.",
+    help="Query the clusters once, then exit. The exit code is 1 if a cluster does not answer or answers only in part.",
 )
 def write_command(file: Path, out: Path, interval: float, *, once: bool) -> None:
     """Write the list of agents to files for Prometheus, for `discovery: file`.

@@ -68,7 +68,7 @@ _INTERRUPTED = 130
 
 @click.command("drill")
 @click.argument("names", metavar="[FAULT]...", nargs=-1)
-@click.option("--list", "lists", is_flag=True, help="List each fault with the alerts that it must trigger.")
+@click.option("--list", "lists", is_flag=True, help="List the faults, and the alerts that should fire for each fault.")
 @click.option(
     "--servers",
     type=click.Choice([str(size) for size in SIZES]),
@@ -81,7 +81,7 @@ _INTERRUPTED = 130
     "--fast/--shipped",
     default=False,
     help="--fast shortens the scrape, evaluation and notification intervals to a few seconds. --shipped uses the"
-    " default intervals. The alert thresholds are the same in both cases.",
+    " default intervals. --fast does not change the alert thresholds.",
     show_default="shipped",
 )
 @click.option("--repeat", type=click.IntRange(1), default=1, help="How many times to run each fault.")
@@ -96,8 +96,8 @@ _INTERRUPTED = 130
     "random_seed",
     type=int,
     metavar="SEED",
-    help="Run random jobs, and apply random changes and faults to them. The drill checks that alerts about jobs fire when"
-    " they should.",
+    help="Run random Nomad jobs while making random changes and causing random faults. The drill checks that the"
+    " expected job alerts fire.",
 )
 @click.option(
     "--minutes",
@@ -110,7 +110,7 @@ _INTERRUPTED = 130
     "--judge",
     "record",
     type=click.Path(path_type=Path, dir_okay=False, exists=True),
-    help="Evaluate an earlier --random drill again. Give the record.json of that drill.",
+    help="The record.json of an earlier --random drill. Evaluates the recorded results again.",
 )
 @click.option(
     "--seed",
@@ -135,14 +135,14 @@ _INTERRUPTED = 130
     "--into",
     "earlier",
     type=click.Path(path_type=Path, dir_okay=False, exists=True),
-    help="An earlier scoreboard.json to update. This drill replaces the results of the faults that it runs, and keeps"
-    " all other results.",
+    help="An earlier scoreboard.json to update. New results replace the earlier results of the same test. All"
+    " other results are kept.",
 )
 @click.option(
     "--add",
     "adds",
     is_flag=True,
-    help="Keep the earlier results in the --into file, and add the new results to them.",
+    help="With --into: add the new results to the scoreboard without replacing earlier results.",
 )
 @click.option("--json", "as_json", is_flag=True, help="Print the results as JSON. Progress messages go to stderr.")
 @click.option(
@@ -158,7 +158,7 @@ _INTERRUPTED = 130
 @click.option(
     "--nomad",
     type=click.Path(path_type=Path, dir_okay=False, exists=True, resolve_path=True),
-    help="Test with this Nomad binary instead of Outrider's agent.",
+    help="A Nomad binary to run the test clusters with. By default, the clusters run Outrider's built-in agent.",
 )
 @click.option(
     "--upgrade-from",
@@ -172,7 +172,7 @@ _INTERRUPTED = 130
     type=click.Choice(list(STACKS)),
     multiple=True,
     callback=lambda _context, _option, names: tuple(STACKS[name] for name in dict.fromkeys(names)),
-    help="The monitoring stack to test. Can be repeated. Each stack gets its own results.",
+    help="The monitoring stack to test. Can be repeated. Results are reported per stack.",
 )
 @click.option("--keep", is_flag=True, help="Keep each cluster's directory, which contains the logs and notifications.")
 @click.option("--port-base", default=PORT_BASE, show_default=True, help="First port to use.")
@@ -226,11 +226,11 @@ def drill_command(
     jobs = jobs_of(faults, sizes, options["repeat"])
     if not jobs:
         raise click.UsageError(
-            f"none of these faults can be tested in a cluster of {sizes[0]} servers: see outrider drill --list"
+            f"none of the selected faults can run in a cluster of {sizes[0]} servers; see `outrider drill --list`"
         )
     say = _printer(to_stderr=as_json)
     agents = f" on Nomad {options['version']}" if options["version"] else ""
-    say(f"{len(jobs)} faults{agents}, seed {seed}; the results will be in {options['out']}")
+    say(f"Testing {len(jobs)} faults{agents} with seed {seed}. The results will be in {options['out']}")
     say(text.header())
     board, failure = _run(jobs, say, options)
     whole = board if kept is None else _joined(kept, board, earlier, adds=adds)
@@ -280,13 +280,15 @@ def _faults(names: Sequence[str], *, via: str) -> tuple[Fault, ...]:
     try:
         chosen = tuple(find(name) for name in names)
     except KeyError as error:
-        raise click.UsageError(f"there is no fault {error.args[0]!r}: see outrider drill --list") from None
+        raise click.UsageError(
+            f"unknown fault name {error.args[0]!r}; `outrider drill --list` shows the valid names"
+        ) from None
     known = tuple(fault for fault in FAULTS if via != COMPOSE or fault.in_containers)
     unknown = [fault.name for fault in chosen if fault not in known]
     if unknown:
         core = ", ".join(fault.name for fault in known)
         raise click.UsageError(
-            f"{unknown[0]} cannot run in containers; the faults that can run in containers are: {core}"
+            f"the fault {unknown[0]} cannot run in containers; the faults that can run in containers are: {core}"
         )
     return chosen or known
 
@@ -305,7 +307,7 @@ def _version(nomad: Path | None, *, via: str) -> str:
     if nomad is None:
         return ""
     if via == COMPOSE:
-        raise click.UsageError("--nomad works only with local processes: leave --via out")
+        raise click.UsageError("--nomad cannot be combined with --via compose: leave one of them out")
     try:
         return version_of(nomad)
     except Unable as error:
@@ -400,8 +402,8 @@ def _random(options: dict[str, Any]) -> int:
     folder = options["out"].absolute() / f"random-{seed}"
     seconds = options["minutes"] * 60
     click.echo(
-        f"{options['minutes']:g} minutes, seed {seed}; record.json, the logs and the Prometheus data will be in"
-        f" {folder}"
+        f"Running a random drill for {options['minutes']:g} minutes with seed {seed}. The logs, the Prometheus data"
+        f" and record.json will be in {folder}"
     )
     with _interruptible(pause, click.echo), _explained():
         ports = PortBlocks(options["port_base"])

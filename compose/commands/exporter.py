@@ -103,9 +103,9 @@ class _Choice:
         names = ", ".join(f"{region.cluster}/{region.name}" for region in regions)
         which = "no" if not found else "more than one"
         raise click.ClickException(
-            f"{self.file}: {which} region matches cluster {self.cluster or 'any'!r} and region"
-            f" {self.region or 'any'!r}. The file has these regions: {names}. An exporter watches exactly one region."
-            " Choose the region with -cluster and -region"
+            f"{self.file}: {which} region matches your selection (cluster: {self.cluster or 'any'},"
+            f" region: {self.region or 'any'}). The file has these regions: {names}. An exporter watches exactly one"
+            " region. Choose the region with -cluster and -region"
         )
 
 
@@ -133,9 +133,15 @@ class _Choice:
     type=Duration(),
     default="30s",
     show_default=True,
-    help="Minimum time between two reads of the same Nomad list, such as the node list or the job list.",
+    help="Minimum interval for refreshing each list from the Nomad API, such as the node list or the job list.",
 )
-@click.option("--timeout", type=Duration(), default="2s", show_default=True, help="How long to wait for an answer.")
+@click.option(
+    "--timeout",
+    type=Duration(),
+    default="2s",
+    show_default=True,
+    help="How long to wait for Nomad or Consul to answer a request.",
+)
 @click.option(
     "--checks-per-second",
     type=float,
@@ -146,8 +152,8 @@ class _Choice:
 @click.option(
     "--state-file",
     type=click.Path(path_type=Path, dir_okay=False),
-    help="File for the exporter's state. The file records which task groups and checks were healthy in the past. Without"
-    " this file, a restarted exporter can miss an outage.",
+    help="File in which the exporter records which task groups and checks have been healthy. Without --state-file,"
+    " the exporter can miss an outage after a restart.",
 )
 @click.option(
     "--tls",
@@ -268,10 +274,10 @@ def given_api(
         raise click.ClickException(str(error)) from None
     for path in (api.ca_cert, api.client_cert, api.client_key):
         if path and not Path(path).is_file():
-            raise click.ClickException(f"{path}: there is no such file; correct the path of this TLS file")
+            raise click.ClickException(f"the TLS file {path} was not found; correct the path")
     if api.ca_path and not Path(api.ca_path).is_dir():
         raise click.ClickException(
-            f"{api.ca_path}: there is no such directory; give the directory of CA certificates with -ca-path"
+            f"the directory {api.ca_path} was not found; give the directory of CA certificates with -ca-path"
         )
     return api
 

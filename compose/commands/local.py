@@ -59,7 +59,7 @@ def _interval(name: str, seconds: float, text: str) -> Callable[[_F], _F]:
 @click.option(
     "--exporter-port",
     type=int,
-    help="Port of `outrider serve`, which watches the jobs. If the port is 0, `outrider serve` is not started."
+    help="Port of `outrider serve`, which monitors Nomad jobs. Use 0 to run the cluster without `outrider serve`."
     "  [default: --port-base plus 4]",
 )
 @click.option("--tls", is_flag=True, help="Use mutual TLS between agents. The command creates the certificates.")
@@ -109,7 +109,7 @@ def up_command(
         try:
             run_demo_jobs(settings)
         except ApiFailure as error:
-            click.echo(f"the cluster is running, but it refused the two example jobs: {error}")
+            click.echo(f"the cluster is running, but the two example jobs could not be started: {error}")
     click.echo(screen(cluster))
 
 
@@ -131,7 +131,7 @@ def _start(cluster: LocalCluster) -> None:
     if not started:
         click.echo("everything is already running")
         return
-    click.echo(f"started {', '.join(started)}; waiting for a leader, clients, scrapes and Alertmanager")
+    click.echo(f"started {', '.join(started)}; waiting until the cluster and its monitoring are ready")
     try:
         cluster.wait_ready(READY_SECONDS)
     except BaseException:
@@ -158,11 +158,12 @@ def screen(cluster: LocalCluster) -> str:
             ),
             *_attempt(
                 f"{outrider} ps{elsewhere}",
-                "shows the new leader. If you kill that server too, NomadQuorumLost pages you.",
+                "shows the new leader. If you kill the new leader too, NomadQuorumLost pages you.",
             ),
             *_attempt(
                 f"{outrider} up{elsewhere}",
-                "restarts the killed servers. Give the same options as the first time. The alerts then resolve.",
+                "restarts the killed servers. Use the options that you started the cluster with.",
+                "The alerts resolve once the servers are back.",
             ),
             *_attempt(
                 f"{outrider} alert test -f {_relative(settings.directory / 'outrider.yaml')}",
@@ -208,7 +209,7 @@ def _asking(settings: LocalSettings, outrider: str) -> list[str]:
         "NOMAD_CLIENT_KEY": shlex.quote(_relative(files.key(files.command_line))),
     }
     return [
-        "  the agents require a TLS client certificate; use this certificate:",
+        "  the agents require a TLS client certificate; set these variables first:",
         *(f"                  export {name}={value}" for name, value in named.items()),
         '  metrics         curl --cacert "$NOMAD_CACERT" --cert "$NOMAD_CLIENT_CERT" --key "$NOMAD_CLIENT_KEY" \\',
         '                       "$NOMAD_ADDR/v1/metrics?format=prometheus"',

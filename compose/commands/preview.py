@@ -46,7 +46,8 @@ def _prometheus(_context: click.Context, option: click.Parameter, url: str) -> P
     "--dir",
     "folder",
     type=click.Path(path_type=Path, file_okay=False),
-    help=f"Directory of dashboards (*.json). [default: the first of {', '.join(str(each) for each in _FOLDERS)}]",
+    help="Directory of dashboards (*.json). By default, the command looks in these directories, in order:"
+    f" {', '.join(str(each) for each in _FOLDERS)}.",
 )
 @click.option(
     "--port",
@@ -64,7 +65,7 @@ def _prometheus(_context: click.Context, option: click.Parameter, url: str) -> P
     type=Duration(),
     default="15s",
     show_default=True,
-    help="How often Prometheus scrapes. This limits the resolution of the graphs.",
+    help="How often Prometheus scrapes. Graphs cannot show more detail than this interval.",
 )
 @click.option("--open", "opens", is_flag=True, help="Open the page in a browser.")
 def preview_command(
@@ -83,7 +84,7 @@ def preview_command(
     Uses the same files and queries as Grafana. Needs only a Prometheus, and loads nothing from other hosts.
     """
     if last is not None and (start is not None or end is not None):
-        raise click.UsageError("--last cannot be combined with --from and --to: leave one of them out")
+        raise click.UsageError("--last cannot be combined with --from or --to: use either --last or --from/--to")
     if scrape_seconds <= 0:
         raise click.BadParameter("the interval must be longer than 0s: write 5s or 15s", param_hint="--scrape-interval")
     begin = _before(last) if last is not None else start or ""
@@ -122,7 +123,7 @@ def _folder() -> Path:
     found = next((folder for folder in _FOLDERS if any(folder.glob("*.json"))), None)
     if found is None:
         listed = ", ".join(str(folder) for folder in _FOLDERS)
-        fail(f"Error: there are no dashboards in {listed}: run `outrider build`, or give their directory with --dir")
+        fail(f"Error: there are no dashboards in {listed}: run `outrider build`, or choose a directory with --dir")
     return found
 
 

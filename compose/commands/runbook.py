@@ -36,7 +36,7 @@ OTHERS_MAX = 10
     "labels",
     multiple=True,
     metavar="NAME=VALUE",
-    help="Selects one of several firing alerts by a label. Can be repeated.",
+    help="If several alerts are firing, choose the alert that has this label. Can be repeated.",
 )
 def runbook_command(
     alert: str, file: Path = DEFAULT_FILE, prometheus: str | None = None, labels: tuple[str, ...] = ()
@@ -87,7 +87,8 @@ def _settings(file: Path, notes: list[str]) -> Settings | None:
     """Return the settings, or None. A missing or broken file must not keep anyone from a runbook."""
     if file == DEFAULT_FILE and not file.exists():
         notes.append(
-            f"There is no {file} here, so this runbook shows the default thresholds. Give your settings file with -f."
+            f"There is no {file} in the current directory, so this runbook shows the default thresholds. Give your"
+            " settings file with -f."
         )
         return None
     try:

@@ -40,15 +40,16 @@ log = logging.getLogger("outrider.serve")
 @click.option(
     "--listen",
     metavar="HOST:PORT",
-    help="Address to listen on. By default, the command takes the port from the setting `serve.address` and listens on all interfaces."
-    " If `serve.address` is a loopback address, the command listens only on that address.",
+    help="Address to listen on. By default, the command listens on all interfaces, on the port in the setting"
+    " `serve.address`. If `serve.address` is a loopback address, the command listens only on that address.",
 )
 @click.option(
     "--state-dir",
     type=click.Path(path_type=Path, file_okay=False),
-    help="Directory for the state of `outrider serve`. The state records which agents exist, and which services have"
-    " passed their checks. Without this state, a restart can lose alerts. The directory also holds the history for"
-    " `outrider why`.  [default: the folder that systemd or Nomad provides, otherwise ~/.local/state/outrider/PORT]",
+    help="Directory where `outrider serve` records which agents exist and which services have passed their checks."
+    " If the directory is lost, alerts can be missed after `outrider serve` restarts. The directory also holds the"
+    " past job failures that `outrider why` shows."
+    "  [default: the folder that systemd or Nomad provides, otherwise ~/.local/state/outrider/PORT]",
 )
 @click.option(
     "--token-file",
@@ -62,7 +63,7 @@ log = logging.getLogger("outrider.serve")
     type=click.FloatRange(1, 500),
     default=CHECKS_PER_SECOND,
     show_default=True,
-    help="Rate limit for reading Nomad service checks, in allocations per second. Each region has its own limit.",
+    help="Rate limit for reading Nomad service checks, in allocations per second. The limit applies per region.",
 )
 @click.option(
     "--log-level", type=click.Choice(["DEBUG", "INFO", "WARNING", "ERROR"]), default="INFO", show_default=True
@@ -104,8 +105,8 @@ def serve_command(
             signal.signal(number, lambda received, _: signals.put(received))
         if serve is None:
             log.warning(
-                "%s has no section `serve`, so Prometheus does not use `outrider serve`; add that section and run"
-                " `outrider build`",
+                "%s has no `serve` section, so Prometheus does not use `outrider serve`; add a `serve` section and"
+                " run `outrider build`",
                 file,
             )
         host, port = server.server_address[:2]

@@ -58,5 +58,5 @@ def given_labels(texts: tuple[str, ...]) -> dict[str, str]:
     """Return the labels in the NAME=VALUE texts of `--label`; raises UsageError for another text."""
     for text in texts:
         if not re.fullmatch(r"[a-zA-Z_][a-zA-Z0-9_]*=.+", text):
-            raise click.UsageError(f"--label is {text!r}; write NAME=VALUE, such as team=platform")
+            raise click.UsageError(f"--label {text!r} is not valid; write NAME=VALUE, such as team=platform")
     return {name: value for name, _, value in (text.partition("=") for text in texts)}

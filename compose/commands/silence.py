@@ -82,7 +82,7 @@ def silence_group() -> None:
     "--region",
     help="The region that the server or client is in. Without the NAME argument, the whole region is silenced.",
 )
-@click.option("--cluster", help="The cluster, if the settings have several clusters.")
+@click.option("--cluster", help="The cluster to silence alerts in, if the settings list several clusters.")
 @click.option("--with-risk", is_flag=True, help="Also silence NomadQuorumAtRisk in the server's region.")
 @click.option("--comment", help="The reason, shown in Alertmanager.")
 @click.option("--yes", is_flag=True, help="Allow a silence longer than 24 hours.")
@@ -139,8 +139,8 @@ def end_command(silence_id: str, file: Path, alertmanager: str | None) -> None:
         held = {silence.id for silence in alertmanagers.silences()}
         if silence_id not in held:
             raise MaintenanceError(
-                f"there is no silence {silence_id!r} at {alertmanagers.last}; `outrider silence list` shows the "
-                "active silences"
+                f"Alertmanager at {alertmanagers.last} has no silence with the ID {silence_id!r}; "
+                "`outrider silence list` shows the active silences"
             )
         alertmanagers.end_silence(silence_id)
         say(f"Ended {silence_id}.")
@@ -159,7 +159,7 @@ def add(alertmanagers: Alertmanagers, plan: Plan, seconds: float, comment: str |
         )
         silence_id = alertmanagers.add_silence(silence)
         yield f"Silenced {subject} until {_shown(silence.ends_at)}: {_matchers(silence)}"
-        yield f"  id {silence_id}; end it sooner with `outrider silence end {silence_id}`"
+        yield f"  id {silence_id}; to end the silence early, run `outrider silence end {silence_id}`"
     yield from plan.notes
 
 
@@ -179,7 +179,7 @@ def _plan(settings: Settings, name: str | None, where: Where, clock: Clock, *, w
                 ) from None
             return plan
     if where.region is None:
-        raise MaintenanceError("give the name of a server or client, or --region")
+        raise MaintenanceError("give the name of a server or client, or use --region to silence a region")
     if with_risk:
         raise MaintenanceError(
             "--with-risk applies only to a single server; --region already silences all warnings of the region"
@@ -197,7 +197,7 @@ def _target_matches(settings: Settings, plan: Plan, clock: Clock) -> Iterator[st
         case None:
             yield (
                 f"Prometheus at {url} does not answer, so Outrider cannot check whether this silence matches a target."
-                f" To check, run the query {selector}."
+                f" To see the matching targets, run the query {selector}."
             )
         case 0:
             yield (
@@ -224,13 +224,13 @@ def _seconds(duration: str, *, is_confirmed: bool) -> float:
     try:
         seconds = parse_duration(duration)
     except ValueError:
-        raise MaintenanceError(f'--for is {duration!r}; write a duration such as "30m" or "2h"') from None
+        raise MaintenanceError(f'--for {duration!r} is not valid; write a duration such as "30m" or "2h"') from None
     if seconds <= 0:
-        raise MaintenanceError(f"--for is {duration!r}; it must be longer than 0s")
+        raise MaintenanceError(f"--for {duration!r} is too short; a silence must last longer than 0s")
     if seconds > LONGEST_SECONDS and not is_confirmed:
         raise MaintenanceError(
-            f"--for is {duration}, longer than {format_duration(LONGEST_SECONDS)}. A long silence is easily forgotten"
-            " and can hide the next fault. Shorten the silence, or add --yes"
+            f"--for {duration} is longer than {format_duration(LONGEST_SECONDS)}. A long silence is easily forgotten"
+            " and can hide a real outage. Shorten the silence, or add --yes"
         )
     return seconds
 

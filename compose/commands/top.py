@@ -58,7 +58,7 @@ def _prometheus(context: click.Context, option: click.Parameter, url: str | None
 @click.option(
     "--prometheus", metavar="URL", callback=_prometheus, help="Also show firing alerts and the leader's uptime."
 )
-@click.option("--cluster", default="", help="The cluster to show alerts for, if Prometheus monitors several clusters.")
+@click.option("--cluster", default="", help="If Prometheus monitors several clusters, show only this cluster's alerts.")
 @click.option("--region", default="", metavar="NAME", help="The region to show. [env: NOMAD_REGION]")
 @click.option(
     "--watch",

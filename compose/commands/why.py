@@ -35,7 +35,8 @@ def _url(_context: click.Context, option: click.Parameter, text: str | None) -> 
     except ValueError:
         shown = (text or "").rpartition("@")[2]
         raise click.BadParameter(
-            f"{shown!r} cannot be used; write a URL without a password, such as http://10.0.0.5:4650", param=option
+            f"{shown!r} is not an accepted URL; write a URL without a password, such as http://10.0.0.5:4650",
+            param=option,
         ) from None
 
 
@@ -63,13 +64,13 @@ def _url(_context: click.Context, option: click.Parameter, text: str | None) -> 
     "--alertmanager",
     metavar="URL",
     callback=_url,
-    help="Where to read the firing alerts. Used only without the JOB argument.",
+    help="Read the firing alerts from this Alertmanager. Ignored if you give a JOB.",
 )
 @click.option(
     "--prometheus",
     metavar="URL",
     callback=_url,
-    help="Where to read the firing alerts. Used only without the JOB argument.",
+    help="Read the firing alerts from this Prometheus. Ignored if you give a JOB.",
 )
 @click.option(
     "--cluster", default="", metavar="NAME", help="The cluster to explain. Needed only if you monitor several clusters."
@@ -79,8 +80,8 @@ def _url(_context: click.Context, option: click.Parameter, text: str | None) -> 
     "--file",
     "file",
     type=click.Path(path_type=Path),
-    help="The settings file. It gives the addresses of `outrider serve`, Alertmanager and Prometheus. [default:"
-    " outrider.yaml, if it exists]",
+    help="The settings file. The command reads the addresses of `outrider serve`, Alertmanager and Prometheus from"
+    " this file. [default: outrider.yaml, if it exists]",
 )
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @with_credentials
@@ -141,8 +142,8 @@ def _settings(file: Path | None, address: str, notes: list[str]) -> "Settings | 
     listed = {agent.address for each in settings.description.regions for agent in (*each.servers, *each.clients)}
     if file is None and urlsplit(address).netloc not in listed:
         notes.append(
-            f"{_DEFAULT_FILE} is not used, because it does not list {address}. To use the file anyway, add `-f"
-            f" {_DEFAULT_FILE}`."
+            f"{_DEFAULT_FILE} is ignored, because it does not list the Nomad agent at {address}. To use the file"
+            f" anyway, add `-f {_DEFAULT_FILE}`."
         )
         return None
     return settings

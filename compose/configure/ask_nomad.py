@@ -110,8 +110,8 @@ def _access(api: ApiSettings, agent: AgentFacts) -> Access:
         return Access()
     if api.tls_skip_verify or api.ca_path:
         raise ConfigureError(
-            f"you connect to {api.address} with {'--tls-skip-verify' if api.tls_skip_verify else '--ca-path'}, but the"
-            " generated Prometheus configuration needs a CA file. Pass the CA file with --ca-cert"
+            f"Prometheus needs a CA file to verify the agent at {api.address}. Replace the option"
+            f" {'--tls-skip-verify' if api.tls_skip_verify else '--ca-path'} with --ca-cert FILE"
         )
     role = "server" if Role.SERVER in agent.roles else "client"
     usual = Access(is_https=True, server_name=_USUAL_NAME).server_name_of(role, agent.region)

@@ -132,8 +132,8 @@ def ask_alertmanager(url: str, cluster: str, regions: Sequence[str], receiver: s
     theirs = tuple(name for name in routing.notifying if not name.startswith(PREFIX))
     if receiver and receiver not in theirs:
         raise ConfigureError(
-            f"--receiver is {receiver!r}, but that receiver does not exist or notifies nobody. The usable receivers at"
-            f" {url} are: {', '.join(theirs) or 'none'}"
+            f"the receiver {receiver!r} does not exist or notifies nobody. The Alertmanager at {url} has these"
+            f" choices for --receiver: {', '.join(theirs) or 'none'}"
         )
     routes = [each for each in routing.route.get("routes") or () if not str(each.get("receiver")).startswith(PREFIX)]
     unmerged = replace(routing, route={**routing.route, "routes": routes})
@@ -168,12 +168,10 @@ def ask_grafana(url: str) -> str:
             body = None
         except requests.RequestException as error:
             raise ConfigureError(
-                f"Grafana does not answer at {place} ({type(error).__name__}); check that Grafana is running there"
+                f"Grafana does not answer at {place} ({type(error).__name__}); check that Grafana is running"
             ) from None
     if not isinstance(body, Mapping) or "database" not in body:
-        raise ConfigureError(
-            f"{place} is not Grafana; give the URL at which you open Grafana in a browser, including any path"
-        )
+        raise ConfigureError(f"{place} is not Grafana; give Grafana's base URL, including any path prefix")
     return place
 
 

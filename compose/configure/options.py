@@ -28,11 +28,11 @@ _OF_NOMAD = (*_FILES, "tls_server_name")
 _WATCHERS = ("prometheus", "alertmanager", "grafana")
 _CHOICES = ("receiver", "create_token")
 _OF_LOGIN = {
-    "tenant": "The tenant in Mimir. It is sent as X-Scope-OrgID.",
+    "tenant": "The Mimir tenant ID, sent in the X-Scope-OrgID header.",
     "username": "The user for basic authentication.",
     "password_file": "The file with the password for basic authentication.",
     "token_file": "The file with a bearer token.",
-    "ca_file": "The CA certificate that is used to verify the --prometheus server.",
+    "ca_file": "The CA certificate file for verifying your Prometheus server.",
 }
 """Fields of `Login`. Each has an option that begins with `--prometheus-`."""
 
@@ -50,7 +50,7 @@ _OPTIONS = (
     click.option(
         "--alertmanager",
         metavar="URL",
-        help="URL of your Alertmanager. Outrider uses the receivers that are already configured there.",
+        help="URL of your Alertmanager. Outrider uses your Alertmanager's existing receivers.",
     ),
     click.option(
         "--receiver",
@@ -61,8 +61,8 @@ _OPTIONS = (
     click.option(
         "--create-token",
         metavar="FILE",
-        help="If ACLs are enabled, create a read-only policy and a token for `outrider serve`. This option needs a "
-        "management token.",
+        help="If ACLs are enabled, create a read-only policy and a token for `outrider serve`. The new token "
+        "is saved in FILE. Creating a token needs a management token.",
     ),
     click.option(
         "-f",

@@ -70,7 +70,7 @@ def _remedy(error: ApiError) -> str:
     if HTTPStatus.MULTIPLE_CHOICES <= error.status < HTTPStatus.BAD_REQUEST:
         return "a proxy in front of Nomad redirects the request; give the agent's own address"
     known = {int(status): remedy for status, remedy in _OF_STATUS.items()}
-    return known.get(error.status, "look at the log of that agent")
+    return known.get(error.status, "check the Nomad agent's log")
 
 
 def _shown(text: str) -> str:

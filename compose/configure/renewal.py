@@ -15,8 +15,8 @@ from compose.settings.yaml_loader import YamlError, load_nodes
 
 _HEAD = (
     "# Written by `{command}`.\n"
-    "# You may edit this file. Run `outrider configure` to update it. The command keeps your edits and refreshes\n"
-    "# the other settings. It prints what it kept and what it changed."
+    "# You may edit this file. To update the file, run `outrider configure` again.\n"
+    "# An update keeps your edits, refreshes the other settings and prints the changes."
 )
 _COMMAND = re.compile(r"(?<=^# Written by `)outrider configure.*(?=`\.$)", re.MULTILINE)
 _LINE = re.compile(r"^# Fingerprints, .*?: *(?P<pairs>.*)\n?", re.MULTILINE)
@@ -51,7 +51,7 @@ def renewed(old: str, found: Mapping[str, str], command: str) -> Renewal:
     """Return *old* with the blocks *found* in the places of those that nobody edited. Raises NotOurs."""
     line = _LINE.search(old)
     if line is None:
-        raise NotOurs("was not written by this command")
+        raise NotOurs("was not written by `outrider configure`")
     before = dict(pair.split("=", 1) for pair in line["pairs"].split() if "=" in pair)
     head, current = _parts(_LINE.sub("", old))
     kept: dict[str, str] = {}
@@ -92,7 +92,7 @@ def _parts(text: str) -> tuple[str, dict[str, str]]:
     except YamlError as error:
         raise NotOurs(f"cannot be read ({error})") from None
     if not isinstance(node, yaml.MappingNode) or node.flow_style or not node.value:
-        raise NotOurs("does not contain YAML settings with one key per line")
+        raise NotOurs("is not a YAML mapping with each key on its own line")
     lines = text.splitlines()
     keys = {str(key.value): key.start_mark.line for key, _ in node.value}
     starts = [_first_line(lines, line) for line in keys.values()]

@@ -25,7 +25,7 @@ def changes(file: Path, old: str, new: Renewal) -> Iterator[str]:
     yield f"changed {file}:" if lines else f"{file} is up to date"
     yield from (f"  {line}" for line in lines if not line.startswith("@@"))
     for key, text in new.kept.items():
-        yield f"kept your value of `{key}`; the detected value is"
+        yield f"kept your edit of `{key}`; Outrider detected this value:"
         yield from (f"  {line}" for line in text.splitlines() if not line.startswith("#"))
 
 
@@ -35,11 +35,14 @@ def notes(found: Found, *, has_receivers: bool = False) -> Iterator[str]:
     numbers = tuple(int(part) for part in version.split(".")[:2] if part.isdecimal())
     if numbers < OLDEST_NOMAD and not found.cluster.is_outrider:
         oldest = ".".join(map(str, OLDEST_NOMAD))
-        yield f"note: this is Nomad {version}, but the alerts were tested only on {oldest} and later; upgrade Nomad"
+        yield (
+            f"note: the cluster runs Nomad {version}, but Outrider's alerts were tested only on {oldest} and later;"
+            " upgrade Nomad"
+        )
     for region in found.cluster.denied:
         yield (
-            f"note: the region {region} is not monitored, because it refused the token. To add the region, run this"
-            " command again with a global token (`nomad acl token create -global`)"
+            f"note: the region {region} is not monitored, because it refused your ACL token. To add the region, run"
+            " `outrider configure` again with a global token (`nomad acl token create -global`)"
         )
     for server in found.cluster.servers:
         if server.problem:
@@ -49,7 +52,7 @@ def notes(found: Found, *, has_receivers: bool = False) -> Iterator[str]:
         return
     if found.alertmanager and found.alertmanager.receivers:
         yield (
-            "note: nobody is notified yet; choose one of these receivers with --receiver: "
+            "note: nobody is notified yet; use --receiver to choose one of these receivers: "
             f"{', '.join(found.alertmanager.receivers)}"
         )
     else:
@@ -63,7 +66,10 @@ def token_notes(files: Mapping[str, str]) -> Iterator[str]:
     """Yield a note for each of Prometheus's token *files* that has a problem."""
     for path, problem in files.items():
         if problem:
-            yield f"note: Prometheus cannot use {path}: {problem}; save only the token in the file, as UTF-8 without a byte order mark"
+            yield (
+                f"note: Prometheus cannot use the token file {path}: {problem}; the file must contain only the token,"
+                " in UTF-8 without a byte order mark"
+            )
 
 
 def _about_prometheus(found: Found) -> Iterator[str]:
@@ -74,12 +80,15 @@ def _about_prometheus(found: Found) -> Iterator[str]:
     jobs = ", ".join(scraping.jobs)
     for server in found.cluster.servers:
         if server.address not in scraping.names:
-            yield f"note: server {server.name} is not a target of {prometheus.url}; add {server.address} to the scrape job {jobs}"
+            yield (
+                f"note: Prometheus at {prometheus.url} does not scrape the server {server.name}; add {server.address}"
+                f" to the scrape job {jobs}"
+            )
     if scraping.interval_seconds > LONGEST_INTERVAL_SECONDS:
         most = format_duration(LONGEST_INTERVAL_SECONDS)
         yield (
-            f"note: {prometheus.url} scrapes Nomad every {format_duration(scraping.interval_seconds)}; set "
-            f"`scrape_interval: {most}` or less in the scrape job {jobs}"
+            f"note: Prometheus at {prometheus.url} scrapes Nomad every {format_duration(scraping.interval_seconds)};"
+            f" set `scrape_interval: {most}` or less in the scrape job {jobs}"
         )
     if not scraping.interval_seconds:
         yield (
@@ -92,7 +101,7 @@ def _about_prometheus(found: Found) -> Iterator[str]:
         else "generated/fragments/scrape_configs.yml contains"
     )
     for name in prometheus.unscraped:
-        yield f"note: {prometheus.url} does not scrape {name.capitalize()}; {adds} the scrape job"
+        yield f"note: Prometheus at {prometheus.url} does not scrape {name.capitalize()}; {adds} the missing scrape job"
 
 
 def next_steps(found: Found, file: Path) -> Iterator[str]:
@@ -103,8 +112,8 @@ def next_steps(found: Found, file: Path) -> Iterator[str]:
     named = shlex.quote(str(file))
     if found.cluster.has_acl and not found.token_file:
         yield (
-            "note: `outrider serve` needs a token. To create the token, run this command again with --create-token"
-            " FILE. That option needs a management token"
+            "note: `outrider serve` needs a token. To create the token, run `outrider configure` again with"
+            " --create-token FILE. Creating a token needs a management token"
         )
     if found.prometheus and found.prometheus.backend.get("kind") == Kind.VICTORIAMETRICS.value:
         yield f"note: {RESEND_ADVICE}"

@@ -97,7 +97,7 @@ def _cluster_label(agents: Sequence[_Agent], others: Sequence[ScrapeTarget]) -> 
     if same_job:
         raise ConfigureError(
             f"the Prometheus job {same_job[0].labels.get('job')!r} scrapes {same_job[0].shown}, which is not an agent"
-            " of this cluster. Without a label, Outrider cannot tell which targets belong to this cluster. Add a"
+            " of this cluster. Outrider needs a label to tell your clusters apart. Add a"
             " `cluster` label to the targets of each cluster"
         )
     return ""
@@ -111,8 +111,8 @@ def _region_label(agents: Sequence[_Agent]) -> str:
     regions = sorted({agent.region for agent in agents})
     if len(regions) > 1:
         raise ConfigureError(
-            f"the Prometheus job {_jobs(agents)[0]!r} scrapes the regions {', '.join(regions)}, but its targets have"
-            " no label for the region. Add a `region` label to each target"
+            f"the Prometheus job {_jobs(agents)[0]!r} scrapes several Nomad regions ({', '.join(regions)}), but no"
+            " target label identifies the region. Add a `region` label to each target"
         )
     return ""
 

@@ -65,13 +65,13 @@ def blocks(found: Found) -> Iterator[Block]:
         yield Block(
             "selectors",
             selectors,
-            "Outrider uses these label matchers to find the servers and clients among your Prometheus targets.",
+            "The label matchers that Outrider uses to find its targets in your Prometheus.",
         )
     yield from _watchers(found)
     yield _receivers(found.alertmanager)
     if found.grafana:
         link = {"dashboard": f"{found.grafana}/d/outrider-cluster"}
-        yield Block("links", link, "The links in notifications. Runbook links point to `outrider serve`.")
+        yield Block("links", link, "The dashboard link in notifications. Runbook links point to `outrider serve`.")
 
 
 def cluster_name(found: Found) -> str:
@@ -100,7 +100,9 @@ def _topology(cluster: FoundCluster, scraping: Scraping | None) -> Iterator[Bloc
         else ""
     )
     program = "Outrider's agent" if cluster.is_outrider else "Nomad"
-    about = f"{program} {cluster.version}. Outrider alerts you if one of these servers is down.{token}"
+    about = (
+        f"The cluster runs {program} {cluster.version}. Outrider alerts you if a server listed below is down.{token}"
+    )
     if len(cluster.regions) > 1:
         regions = [{"name": region.name, **_agents(region, scraping)} for region in cluster.regions]
         yield Block("regions", regions, about)
@@ -136,8 +138,8 @@ def _serve(found: Found) -> Block:
     return Block(
         "serve",
         {"address": address, **token},
-        "`outrider serve` watches the jobs and serves the runbooks. Prometheus connects to it at `address`. If"
-        " you open the runbooks at a different address, enter that address as `url`.",
+        "`outrider serve` watches your Nomad jobs and serves the runbooks. Prometheus connects to `outrider serve` at"
+        " `address`. If your browser needs a different address to open the runbooks, also set `url`.",
     )
 
 
@@ -154,7 +156,7 @@ def _discovery(scraping: Scraping | None) -> Block:
         "discovery",
         "http",
         "Clients are not listed here, because they change often. Prometheus gets the list of clients from `outrider"
-        " serve`. This method works with every Prometheus and does not need Consul. For other discovery methods, see"
+        " serve`. HTTP discovery does not need Consul. For other discovery methods, see"
         " telemetry/scrape/SCRAPING.md.",
     )
 
@@ -165,7 +167,7 @@ def _access(access: Access) -> Block:
     return Block(
         "scrape",
         {"scheme": "https", **files},
-        "The agents use TLS. These files must exist at the same paths on the Prometheus machine.",
+        "The agents use TLS. The TLS files below must exist at the same paths on the Prometheus machine.",
     )
 
 
@@ -174,17 +176,17 @@ def _words_of(scraping: Scraping) -> Iterator[Block]:
         yield Block(
             "labels",
             dict(scraping.labels),
-            "Outrider's label names are on the left. The names that your targets use are on the right. An empty"
+            "Each line below maps one of Outrider's label names to the label name on your targets. An empty"
             " value means that your targets do not have the label.",
         )
     if not scraping.interval_seconds:
         return
     seconds = min(scraping.interval_seconds, LONGEST_INTERVAL_SECONDS)
-    about = "How often your Prometheus scrapes Nomad. The rules depend on this interval."
+    about = "How often your Prometheus scrapes Nomad. The alert rules depend on the scrape interval."
     if scraping.interval_seconds > seconds:
         about = (
-            f"Your Prometheus scrapes Nomad every {format_duration(scraping.interval_seconds)}, but the rules "
-            f"need {format_duration(seconds)} or less. Lower scrape_interval in the scrape job for Nomad."
+            f"Your Prometheus scrapes Nomad every {format_duration(scraping.interval_seconds)}, but the alert rules "
+            f"need an interval of {format_duration(seconds)} or less. Lower scrape_interval in the Nomad scrape job."
         )
     yield Block("scrape_interval", format_duration(seconds), about)
 
@@ -195,7 +197,7 @@ def _watchers(found: Found) -> Iterator[Block]:
         if found.prometheus.backend:
             about = (
                 "The back end that evaluates the rules, such as Prometheus or Mimir. Outrider builds different rules"
-                " for different back ends. If the back end needs a login, the login is also set here."
+                " for different back ends. If the back end needs a login, set the login under `backend`."
             )
             yield Block("backend", dict(found.prometheus.backend), about)
     if found.alertmanager is not None:
@@ -238,11 +240,14 @@ def _receivers(alertmanager: FoundAlertmanager | None) -> Block:
     chosen = [_existing(name, severities) for name, severities in alertmanager.notified.items()]
     others = tuple(_existing(name) for name in alertmanager.receivers if name not in alertmanager.notified)
     if not chosen:
-        about = "Nobody is notified yet. Your Alertmanager's receivers are listed below. Replace the [] with one or more of them."
+        about = (
+            "Nobody is notified yet. Your Alertmanager's receivers are listed below. Replace the [] with the receivers"
+            " that you want to notify."
+        )
         return Block("receivers", [], about, others)
     about = (
-        "The receivers to notify in your Alertmanager. If your Alertmanager has routes for teams, alerts about a team's"
-        " jobs use those routes too."
+        "The receivers to notify in your Alertmanager. Alerts about a team's jobs also follow the team's existing"
+        " Alertmanager routes, if any."
     ) + (" Alertmanager's other receivers are listed below. Uncomment a receiver to notify it too." if others else "")
     return Block("receivers", chosen, about, others)
 

@@ -43,12 +43,12 @@ def create_token(api: ApiSettings, file: Path, serve: ServeSettings | None = Non
 
 def _check_token(api: ApiSettings, file: Path) -> None:
     """Raise ConfigureError unless *file* holds a token with our policy. Any other file is somebody's, and stays."""
-    remedy = "remove the file, or give another file with --create-token"
+    remedy = "remove the file, or pass a different path to --create-token"
     try:
         with NomadApi(replace(api, token=read_token(file))) as session:
             policies = session.get("/v1/acl/token/self").value.get("Policies") or ()
     except (OSError, TokenError):
-        raise ConfigureError(f"{file} exists, but no token can be read from it; {remedy}") from None
+        raise ConfigureError(f"{file} exists, but Outrider cannot read a token from it; {remedy}") from None
     except ApiError as error:
         if not is_denied(error):
             raise

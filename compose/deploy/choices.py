@@ -95,7 +95,7 @@ def candidates(nodes: Sequence[Body], servers: Collection[str], driver: str, cli
     if client and not named:
         known = ", ".join(sorted({node["Name"] for node in nodes})[:10]) or "none"
         raise DeployError(
-            f"there is no client {client!r}; pass the name of an existing client to --client (clients: {known})"
+            f"client {client!r} was not found; pass an existing client to --client (known clients: {known})"
         )
     found = [
         (node, each)
@@ -107,7 +107,7 @@ def candidates(nodes: Sequence[Body], servers: Collection[str], driver: str, cli
     if not found:
         who = f"client {client} is not" if client else "no client is"
         raise DeployError(
-            f"{who} able to run the job. The job needs a client that is ready, is eligible and has a healthy"
+            f"{who} able to run the job. The job needs a ready, eligible client with a healthy"
             f" {' or '.join(each.value for each in drivers)} driver. Check the clients with `nomad node status"
             " -verbose`. To choose another client or driver, use --client or --driver"
         )

@@ -76,7 +76,7 @@ class Cluster:
         """Return what an earlier deployment left; refuses a job of the same name that is not ours."""
         has_acl = bool((((self.get("/v1/agent/self") or {}).get("config") or {}).get("ACL") or {}).get("Enabled"))
         if self.get(f"/v1/namespace/{self.namespace}") is None:
-            raise DeployError(f"there is no namespace {self.namespace!r}; create it with `nomad namespace apply`")
+            raise DeployError(f"namespace {self.namespace!r} does not exist; create it with `nomad namespace apply`")
         job = self.get(f"/v1/job/{JOB}")
         if job is not None and not MARK.items() <= (job.get("Meta") or {}).items():
             raise DeployError(

@@ -102,9 +102,17 @@ def _wish(settings: Settings, node: Body, deployed: Deployed) -> Wish:
 def _warnings(settings: Settings, *, is_on_server: bool) -> Iterator[str]:
     client = settings.deploy.client
     if Severity.CRITICAL.value in unrouted_severities(settings):
-        yield "Nobody is paged. Add --webhook, --slack or --pagerduty, or add `receivers` to the settings."
+        yield (
+            "Critical alerts will not page anyone. Add --webhook, --slack or --pagerduty, or add `receivers` to the"
+            " settings."
+        )
     if not any(each.watchdog for each in settings.rules.receivers):
-        yield f"If {client} is lost, the monitoring stops and nobody is notified. Add --dead-mans-switch URL."
+        yield (
+            f"If client {client} goes down, monitoring stops and nobody is notified. To be alerted when monitoring"
+            " stops, add --dead-mans-switch URL."
+        )
     if is_on_server:
-        yield (f"{client} is also a server. If this server fails, the monitoring fails with it, and nobody is paged.")
-    yield "These ports require no login. Anyone with access to the ports can read all metrics and can silence alerts."
+        yield (
+            f"The job's client, {client}, is also a server. If this server fails, monitoring stops and nobody is paged."
+        )
+    yield "The job's ports require no login. Anyone who can reach the ports can read all metrics and silence alerts."

@@ -119,8 +119,8 @@ def _instructions(name: str, inside: Carried, deploy: DeploySettings) -> Iterato
     yield f"  nomad job run -var client=NAME {name}.nomad.hcl"
     yield ""
     yield (
-        "Do not add any service, check or template that needs the Nomad servers. If you do, Nomad can block or kill"
-        " the tasks while the cluster has no leader."
+        "Do not add any service, check or template that needs the Nomad servers. With such a block, Nomad can stall or"
+        " kill this job's tasks while the cluster has no leader."
     )
 
 
@@ -129,7 +129,7 @@ def _variables(deploy: DeploySettings) -> Iterator[Block]:
     yield _variable(
         "volume",
         deploy.volume,
-        "A host volume that the user `nobody` can write to. If you name no volume, the job uses a sticky ephemeral"
+        "A host volume that the user `nobody` can write to. If this value is empty, the job uses a sticky ephemeral"
         " disk.",
     )
     yield _variable(
@@ -178,7 +178,8 @@ def _group(deploy: DeploySettings, tasks: tuple[Block, ...]) -> Block:
             Block(
                 "restart",
                 restart,
-                comment="The tasks restart without limit, because Nomad cannot replace a failed allocation while it has no leader.",
+                comment="The tasks restart without limit, because Nomad cannot replace a failed allocation while the"
+                " cluster has no leader.",
             ),
             Block("update", update),
             *tasks,
@@ -232,7 +233,7 @@ def _prepare(job: str, inside: Carried, deploy: DeploySettings) -> Block:
         values = {"destination": f"secrets/{RENDERED}", "change_mode": "noop", "data": items}
         why = (
             "On a Nomad client, the task reads its variables from the Task API, and this template renders"
-            " an empty file. Outrider's own agent has no Task API. On that agent, this template passes"
+            " an empty file. Outrider's own agent has no Task API. On Outrider's agent, this template passes"
             " the variables to the task."
         )
         blocks += [Block("identity", {"file": True}), Block("template", values, comment=why)]
@@ -315,5 +316,5 @@ def _grafana(deploy: DeploySettings) -> Block:
     script = _GRAFANA_SCRIPT if deploy.driver is Driver.EXEC else ""
     task = _task(GRAFANA.name, deploy, GRAFANA, [], Block("env", env), script=script)
     return replace(
-        task, comment="Anyone can view the dashboards. Nobody can sign in, and the admin's password is random."
+        task, comment="Anyone can view the dashboards. Sign-in is disabled, and the admin password is random."
     )

@@ -42,7 +42,8 @@ class Task:
     def __getitem__(self, name: str) -> str:
         if not self.env.get(name):
             raise DeployError(
-                f"{name} is not set; this command runs only inside the Nomad job that `outrider deploy` creates"
+                f"the environment variable {name} is not set; this command runs only inside the Nomad job that"
+                " `outrider deploy` creates"
             )
         return self.env[name]
 
@@ -68,7 +69,7 @@ def prepare(task: Task, data: Path, items: Sequence[str]) -> None:
         own.mkdir(0o700, parents=True)
     except OSError as error:
         raise DeployError(
-            f"the volume cannot be written: {error.strerror}; make the user `nobody` (65534) the owner of the volume"
+            f"cannot write to the volume: {error.strerror}; change the volume's owner to the user `nobody` (UID 65534)"
         ) from None
     write_files(
         [File(own / name, text, mode=0o600) for name, text in values.items()]
@@ -113,7 +114,7 @@ def _values(task: Task, items: Sequence[str]) -> dict[str, str]:
     values = {name: found.get(name, "").removeprefix("\ufeff").strip() for name in items}
     if missing := [name for name, text in values.items() if not text]:
         raise DeployError(
-            f"these items are missing from the variable {paths[1]}: {', '.join(missing)}; add each missing item with"
+            f"the Nomad variable {paths[1]} is missing these items: {', '.join(missing)}; add each item with"
             " `nomad var put`"
         )
     return values
@@ -147,13 +148,15 @@ def _read(folder: Path, path: str, namespace: str) -> Mapping[str, str]:
             " has 40 characters or more"
         ) from None
     except (OSError, http.client.HTTPException) as error:
-        raise DeployError(f"the variable {path} cannot be read: {error}; the task will retry") from None
+        raise DeployError(f"cannot read the Nomad variable {path}: {error}; the task will retry") from None
     finally:
         connection.close()
     if answer.status == HTTPStatus.NOT_FOUND:
         return {}
     if answer.status != HTTPStatus.OK:
         message = body.decode(errors="replace").strip()
-        raise DeployError(f"the variable {path} cannot be read: {answer.status} ({message}); the task will retry")
+        raise DeployError(
+            f"cannot read the Nomad variable {path}: status {answer.status} ({message}); the task will retry"
+        )
     items: Mapping[str, str] = json.loads(body)["Items"]
     return items

@@ -76,7 +76,7 @@ def started(cluster: Cluster, earlier: Mapping[tuple[str, str], int], waiting: W
         # Old deployments are garbage collected, so a healthy job may have none.
         status = cluster.deployment(version).get("Status", "successful")
         if status in {"failed", "cancelled"}:
-            raise DeployError(f"the deployment has the status {status}; see `nomad job status {JOB}`")
+            raise DeployError(f"the deployment ended with status `{status}`; see `nomad job status {JOB}`")
         running[:] = [each for each in current if each["ClientStatus"] == "running"]
         return "" if running and status == "successful" else f"the job is not healthy; see `nomad job status {JOB}`"
 
@@ -135,7 +135,7 @@ def ready(addresses: Mapping[str, str], client: str, waiting: Waiting) -> Iterat
 def unscraped(targets: list[Body], addresses: Mapping[str, str], client: str) -> str:
     """Return what Prometheus still lacks. An agent may be down, but no program of the job."""
     if not targets or (client and not any(each["labels"].get("instance") == client for each in targets)):
-        return f"Prometheus has not found {client or 'its targets'}; run `outrider check` to find out why"
+        return f"Prometheus has not discovered {client or 'its targets'}; run `outrider check` to find out why"
     for each in targets:
         is_own = each["discoveredLabels"]["__address__"] in addresses.values()
         if each["health"] == "unknown" or (is_own and each["health"] != "up"):

@@ -53,13 +53,13 @@ def uploads(inside: Carried, given: Mapping[str, str], deployed: Deployed) -> di
         option = f"--{name.replace('_', '-')}"
         if name in deployed.operators.items:
             raise DeployError(
-                f"{option} would have no effect, because the Nomad variable {OPERATORS_VARIABLE} overrides it. Change"
-                f" the item {name} in that variable instead"
+                f"{option} would have no effect, because the Nomad variable {OPERATORS_VARIABLE} takes precedence."
+                f" Change the item {name} in {OPERATORS_VARIABLE} instead"
             )
         if name not in inside.items:
             raise DeployError(
                 f"{option} would have no effect, because the settings already have a different receiver named"
-                f" {option.removeprefix('--')}. Rename that receiver"
+                f" {option.removeprefix('--')}. Rename the receiver in the settings"
             )
     found = {}
     for name, path in inside.items.items():
@@ -91,7 +91,7 @@ def _saved(path: str) -> str | None:
     except (OSError, NoText) as error:
         why = f"cannot be read: {error.strerror}" if isinstance(error, OSError) else str(error)
         raise DeployError(
-            f"{path} {why}; correct the file, or put its content into the variable {OPERATORS_VARIABLE}"
+            f"{path} {why}; fix the file, or store the secret in the Nomad variable {OPERATORS_VARIABLE}"
         ) from None
     if not text:
         raise DeployError(f"{path} is empty; write the secret into it")
@@ -167,15 +167,15 @@ class Planner:
             return
         if not deployed.has_acl:
             raise DeployError(
-                "with `deploy.identity: false`, the job needs an ACL token, but ACLs are disabled in this cluster;"
-                " remove the setting"
+                "`deploy.identity: false` requires an ACL token, but ACLs are disabled in this cluster;"
+                " remove `deploy.identity` from the settings"
             )
 
         def create() -> None:
             body = {"Name": name, "Type": "client", "Policies": [name], "Global": is_global}
             self._write({TOKEN_ITEM: self._cluster.put("/v1/acl/token", body)["SecretID"]})
 
-        yield Step(f"+ ACL token {name}, stored in the variable {OWN_VARIABLE}", create)
+        yield Step(f"+ ACL token {name}, stored in the Nomad variable {OWN_VARIABLE}", create)
 
     def _items(self, items: Mapping[str, tuple[str, str]]) -> Iterator[Step]:
         if items:

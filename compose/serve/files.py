@@ -128,16 +128,16 @@ def build_warnings(settings: Settings) -> Iterator[str]:
         elif closed := _closed_to_prometheus(Path(path)):
             yield (
                 f"Prometheus probably cannot read {path}: {closed}. Make the file readable by Prometheus's user or"
-                " group. Alternatively, move the token setting to serve.token_file. Prometheus does not need a token"
-                " to scrape Nomad"
+                " group. Alternatively, name the token file only in serve.token_file, because Prometheus does not need"
+                " a token to scrape Nomad"
             )
     links = settings.rules.links
     if links.runbook_takes_labels and is_loopback(urlsplit(links.runbook_base_url).hostname or ""):
         channels = (receiver.channel for receiver in settings.rules.receivers)
         if not all(isinstance(each, Webhook) for each in channels):
             yield (
-                f"the runbook links point to {links.runbook_base_url}, which works only on this machine. Set"
-                " serve.address or serve.url to an address that people can reach"
+                f"the runbook links point to {links.runbook_base_url}, an address that works only on this"
+                " machine. Set serve.address or serve.url to an address that people can reach"
             )
 
 

@@ -63,7 +63,9 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
     if not chosen.enabled:
         raise _Refused(HTTPStatus.NOT_FOUND, "the job history is disabled; see serve.history.enabled in outrider.yaml")
     if not namespace or not job or not can_be_sent(token):
-        raise _Refused(HTTPStatus.BAD_REQUEST, "ask for /history?namespace=NAME&job=ID, with a token in X-Nomad-Token")
+        raise _Refused(
+            HTTPStatus.BAD_REQUEST, "request /history?namespace=NAME&job=ID, with a token in the X-Nomad-Token header"
+        )
     keeper, own = _region(service, query)
     # Also an empty token replaces that of `serve`.
     theirs = replace(own, api=replace(own.api, token=token))
@@ -73,8 +75,8 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
     if (own.api.client_cert or own.api.http_auth) and not chosen.anonymous and not ask(theirs, _token_type):
         raise _Refused(
             HTTPStatus.FORBIDDEN,
-            "This cluster is protected by client certificates or a proxy login, which `outrider serve` cannot verify. Use"
-            " an ACL token, or set serve.history.anonymous in outrider.yaml",
+            "This cluster requires a client certificate or a proxy login, but `outrider serve` can verify only ACL"
+            " tokens. Use an ACL token, or set serve.history.anonymous in outrider.yaml",
         )
     history = keeper.read(namespace, job)
     if history.logs and (note := _why_no_logs(theirs, namespace)):
@@ -94,7 +96,8 @@ def _region(service: Service, query: Mapping[str, str]) -> tuple[Keeper, Exporte
     if len(found) != 1:
         names = ", ".join("/".join(key) for key in plan.regions)
         raise _Refused(
-            HTTPStatus.BAD_REQUEST, f"`outrider serve` watches {names}; choose one region with --cluster and --region"
+            HTTPStatus.BAD_REQUEST,
+            f"`outrider serve` watches these regions: {names}; choose one region with --cluster and --region",
         )
     return regions[found[0]].history, plan.regions[found[0]].exporter
 
@@ -115,11 +118,14 @@ def _why_no_logs(theirs: ExporterSettings, namespace: str) -> str:
             return ""
     except ApiFailure as error:
         if is_refusal(error):
-            return f'The history has log lines, but your token does not have `read-logs` in namespace "{namespace}".'
+            return (
+                "The log lines in the job history are hidden, because your token does not have `read-logs` in"
+                f' namespace "{namespace}".'
+            )
     return (
-        "The log lines in the history are hidden, because Outrider cannot check whether your token has `read-logs`."
-        f' That check needs an existing log, and no task in namespace "{namespace}" has a log. To see the lines, use a'
-        " management token."
+        "The log lines in the job history are hidden, because Outrider cannot check whether your token has `read-logs`."
+        f' Outrider tests your token by reading a task log, but no task in namespace "{namespace}" has a log.'
+        " To see the hidden log lines, use a management token."
     )
 
 

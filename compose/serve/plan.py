@@ -104,8 +104,8 @@ def token_from(path: Path) -> str:
         raise SettingsError(str(error)) from None
     except OSError as error:
         raise SettingsError(
-            f"{shown_path(path)}: the token cannot be read: {error.strerror}. Save the token in that file, pass"
-            " another file with --token-file, or set NOMAD_TOKEN"
+            f"{shown_path(path)}: the token cannot be read: {error.strerror}. Save the token in"
+            f" {shown_path(path)}, pass another file with --token-file, or set NOMAD_TOKEN"
         ) from None
 
 

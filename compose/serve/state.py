@@ -54,7 +54,7 @@ class RegionState:
         try:
             return read_memory(self.checks_file)
         except ValueError:
-            log.warning("the state cannot be read, starting without it file=%s", self.checks_file)
+            log.warning("cannot read the saved job health data, starting without the data file=%s", self.checks_file)
             return Memory()
 
     def agents(self) -> dict[Place, Known]:
@@ -65,7 +65,11 @@ class RegionState:
         except FileNotFoundError:
             return {}
         except (OSError, ValueError, msgspec.MsgspecError, RecursionError) as error:
-            log.warning("the state cannot be read, starting without it file=%s error=%r", self._file("agents"), error)
+            log.warning(
+                "cannot read the saved list of agents, starting without the list file=%s error=%r",
+                self._file("agents"),
+                error,
+            )
             return {}
         return {Place(self.cluster, self.region, role): Known.of(targets) for role, targets in saved.items()}
 

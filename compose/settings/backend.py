@@ -105,7 +105,7 @@ def read_backend(top: Section) -> tuple[Backend, Times, Login]:
     if backend.form is Form.STANDARD and times.scrape_interval_seconds > FAST_SECONDS:
         raise section.error(
             "form",
-            f"is standard, which needs a `scrape_interval` of {FAST_SECONDS:g}s or less; remove this setting",
+            f"is standard, which needs a `scrape_interval` of {FAST_SECONDS:g}s or less; remove `backend.form`",
         )
     login = _login(section)
     section.finish()
@@ -129,8 +129,8 @@ def _times(top: Section, backend: Backend, delay_seconds: float) -> Times:
         raise top.error(
             "scrape_interval",
             f"is {format_duration(times.scrape_interval_seconds)}; the rules need {format_duration(SLOWEST_SECONDS)}"
-            " or less. This setting applies only to Outrider's scrape jobs. You do not have to change the global"
-            " interval of your Prometheus",
+            " or less. `scrape_interval` in outrider.yaml applies only to Outrider's scrape jobs. You do not have to"
+            " change the global interval of your Prometheus",
         )
     if is_grafana and times.evaluation_interval_seconds % GRAFANA_STEP_SECONDS:
         raise top.error(
@@ -150,7 +150,9 @@ def _times(top: Section, backend: Backend, delay_seconds: float) -> Times:
 def _login(section: Section) -> Login:
     for name in ("password", "token"):
         if section.has(name):
-            raise section.error(name, f"does not belong here; put the secret into a file and set {name}_file")
+            raise section.error(
+                name, f"must not be in outrider.yaml; put the secret into a file and set {name}_file to the file's path"
+            )
     given = {each.name: text for each in fields(Login) if (text := section.optional_text(each.name))}
     for one, other in (*_PAIRS, *(pair[::-1] for pair in _PAIRS), ("tenant_header", "tenant")):
         if one in given and other not in given:

@@ -155,7 +155,9 @@ def _addresses(top: Section, name: str, default: str) -> tuple[str, ...]:
 def _replica_label(top: Section, external_labels: dict[str, str]) -> str:
     name = top.optional_text("replica_label") or ""
     if name and name not in external_labels:
-        raise top.error("replica_label", f"is {name!r}, which is not in `external_labels`; add it there")
+        raise top.error(
+            "replica_label", f"is {name!r}, which is not in `external_labels`; add the label to `external_labels`"
+        )
     return name
 
 

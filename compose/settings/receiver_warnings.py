@@ -33,5 +33,5 @@ def _problems(receiver: Receiver, version: AlertmanagerVersion) -> Iterator[str]
         if is_implicit and config.get("require_tls", True) and version < _IMPLICIT_TLS:
             yield (
                 f"set `require_tls` to false. Otherwise, Alertmanager versions before {_IMPLICIT_TLS} cannot send"
-                " email on port 465. Port 465 always uses TLS, so the email is still encrypted"
+                " email on port 465. Port 465 always uses TLS, so email is encrypted even without `require_tls`"
             )

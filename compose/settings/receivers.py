@@ -75,7 +75,7 @@ def read_receivers(
             raise section.error("name", f"is {receiver.name!r}, which is already used; choose another name")
         for name in receiver.mute:
             if name not in known:
-                raise section.error("mute", f"names {name!r}, which is not in `mute_times`{_nearest(name, known)}")
+                raise section.error("mute", f"refers to {name!r}, which is not in `mute_times`{_nearest(name, known)}")
         receivers.append(receiver)
     return tuple(receivers)
 
@@ -156,7 +156,7 @@ def _refuse_secrets(section: Section, options: tuple[OptionField, ...]) -> None:
     for name in section.names():
         if name not in keys and f"{name}_file" in keys:
             raise section.error(
-                name, f"does not belong here; put the secret into a file and set {name}_file to the file's path"
+                name, f"must not be in outrider.yaml; put the secret into a file and set {name}_file to the file's path"
             )
 
 
@@ -218,7 +218,7 @@ def _interval(section: Section) -> MuteInterval:
     if location is not None and location not in {"UTC", "Local"} and zones and location not in zones:
         raise section.error("location", f"is {location!r}; write a time zone such as Europe/Berlin")
     if not times and not any(ranges.values()):
-        raise section.error("location", "is not enough on its own; add `weekdays`, `times` or another time condition")
+        raise section.error("location", "only sets the time zone; add `weekdays`, `times` or another time condition")
     return MuteInterval(times=times, location=location, **ranges)
 
 
@@ -244,7 +244,7 @@ def _ranges(section: Section, name: str) -> tuple[str, ...]:
     for value in values:
         ends = value.lower().split(":")
         if len(ends) > 2 or not set(ends) <= set(order):
-            raise section.error(name, f"has {value!r}; write entries such as {examples}")
+            raise section.error(name, f"has the invalid entry {value!r}; write entries such as {examples}")
         first, last = order[ends[0]], order[ends[-1]]
         # A negative day counts from the end of the month, so that it may follow a positive one.
         if first > last and (first > 0) == (last > 0):
@@ -256,4 +256,4 @@ def _ranges(section: Section, name: str) -> tuple[str, ...]:
 
 def _nearest(name: str, known: list[str]) -> str:
     near = get_close_matches(name, known, n=1, cutoff=0.0)
-    return f"; did you mean {near[0]!r}?" if near else "; add it there"
+    return f"; did you mean {near[0]!r}?" if near else "; add it to `mute_times`"

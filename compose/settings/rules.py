@@ -197,13 +197,15 @@ def label_names(top: Section) -> dict[str, str]:
             _check_label(section, label, name)
         elif label == INSTANCE:
             raise section.error(
-                label, "cannot be empty, because every Prometheus target has this label; write the name of the label"
+                label,
+                "cannot be empty, because every Prometheus target has an instance label; write the name that your"
+                " targets use for it",
             )
         names[label] = name
     section.finish()
     used = [name for name in names.values() if name]
     if len(set(used)) != len(used):
-        raise top.error("labels", f"has the same label name twice: {', '.join(used)}; the names must differ")
+        raise top.error("labels", f"has a duplicate among the label names {', '.join(used)}; use each name only once")
     return names
 
 

@@ -133,9 +133,9 @@ def read_scrape(top: Section, interval_seconds: float) -> ScrapeSettings:
         since = ".".join(map(str, HTTP_HEADERS_SINCE))
         raise section.error(
             "token_header",
-            f"is {access.token_header!r}. That header needs Prometheus {since} or newer, but prometheus_version is"
-            f" {'.'.join(map(str, newest))}. Raise prometheus_version, or remove this setting. Nomad also accepts the"
-            " default header, `Authorization: Bearer`",
+            f"is {access.token_header!r}. A custom header needs Prometheus {since} or newer, but prometheus_version"
+            f" is {'.'.join(map(str, newest))}. Raise prometheus_version, or remove token_header. Without"
+            " token_header, Prometheus sends the token as `Authorization: Bearer`, which Nomad also accepts",
         )
     limits = _limits(section.section("size"))
     section.finish()
@@ -234,7 +234,7 @@ def _access(section: Section, *, is_https: bool | None = None, token_header: str
     for name in ("token", "password"):
         if section.has(name):
             raise section.error(
-                name, f"does not belong here; put the secret into a file and set {name}_file to the file's path"
+                name, f"must not be in outrider.yaml; put the secret into a file and set {name}_file to the file's path"
             )
     if is_https is None:
         is_https = section.choice("scheme", _SCHEMES, default=False)

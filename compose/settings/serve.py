@@ -103,7 +103,7 @@ def read_serve(top: Section) -> ServeSettings | None:
     )
     if section.has("token"):
         raise section.error(
-            "token", "does not belong here; put the token into a file and set token_file to the file's path"
+            "token", "must not be in outrider.yaml; put the token into a file and set token_file to the file's path"
         )
     section.finish()
     return serve
@@ -120,7 +120,9 @@ def _history(serve: Section) -> HistorySettings:
     )
     if history.logs and not history.enabled:
         raise section.error(
-            "logs", "is true, but `serve.history.enabled` is false; enable the history, or set `logs: false`"
+            "logs",
+            "is true, but `serve.history.enabled` is false, so no task logs are kept for `outrider why`; set"
+            " `enabled: true` or `logs: false`",
         )
     section.finish()
     return history
@@ -181,7 +183,7 @@ def served(top: Section, regions: tuple[Region, ...], serve: ServeSettings | Non
     found = []
     for region in regions:
         if not region.servers:
-            raise top.error("serve", f"needs to know the servers of region {region.name}; list them under `servers`")
+            raise top.error("serve", f"is set, but region {region.name} lists no servers; list them under `servers`")
         others = tuple(target for target in region.exporters if target.address not in serve.addresses)
         try:
             found.append(replace(region, exporters=(*others, *serve.targets)))

@@ -38,7 +38,8 @@ def refuse_same_labels(top: Section, names: Mapping[str, str], cluster: str, reg
                 ("labels", lacking),
                 f"is empty, so the rules cannot tell whether a target belongs to {'/'.join(other)} or to"
                 f" {'/'.join(place)}. Add a label to the targets, such as `{lacking}:"
-                f" {place[0] if lacking == CLUSTER else place[1]}`. Then put the name of that label in this setting",
+                f" {place[0] if lacking == CLUSTER else place[1]}`. Then set `labels.{lacking}` to the name of the"
+                " new label",
             )
 
 
@@ -95,9 +96,10 @@ def _require_listed(top: Section, servers: str, clients: str, instance: str, reg
             raise top.error_at(
                 ("selectors", "servers"),
                 f"also matches all clients, so the rules need a complete list of the servers. Region {region.name}"
-                f" lists only {len(region.servers)} of {region.expected_servers} servers. Without the complete list,"
-                f" clients would be counted as servers. List all servers, or use the {instance} label in the"
-                f" selectors. For example, servers: '{servers}, {some}', clients: '{clients},"
+                f" lists only {len(region.servers)} of {region.expected_servers} servers. Without a complete server"
+                " list, the rules would count clients as servers. List all servers, or use the"
+                f" {instance} label in the selectors, as in this example: servers: '{servers}, {some}',"
+                f" clients: '{clients},"
                 f" {some.replace('=~', '!~')}'",
             )
 

@@ -25,7 +25,7 @@ def read_text(path: Path) -> str:
     except OSError as error:
         raise SettingsError(f"{path}: cannot be read: {error.strerror}") from None
     except NoText as error:
-        raise SettingsError(f"{path}: cannot be read: it {error}; check that it is the right file") from None
+        raise SettingsError(f"{path}: the file {error}; check that the path is correct") from None
 
 
 def load_regions(path: Path) -> tuple[tuple[Region, ...], Access]:
@@ -69,7 +69,7 @@ def read_clusters(top: Section, lookups: Lookups) -> tuple[str, tuple[Region, ..
         regions += _regions(section, names[-1], read_lookups(section, lookups))
         section.finish()
     if not names or len(set(names)) != len(names):
-        raise top.error("clusters", f"are {names}; list each cluster only once")
+        raise top.error("clusters", f"has the names {names}; list each cluster only once")
     _refuse_same_agents(top, lookups, names[0], regions)
     return names[0], tuple(regions)
 
@@ -89,7 +89,7 @@ def _refuse_same_agents(top: Section, lookups: Lookups, cluster: str, regions: S
                     way if top.has(way) else "discovery",
                     f"finds the same {role.value}s for the regions {_named(other, cluster)} and"
                     f" {_named(region, cluster)}. Each agent would be counted in both regions. Give each region its"
-                    f" own `{way}` section, limited to the agents of that region",
+                    f" own `{way}` section, which finds only the region's own agents",
                 )
 
 
@@ -112,7 +112,7 @@ def _regions(top: Section, cluster: str, lookups: Lookups) -> tuple[Region, ...]
         section.finish()
     names = [region.name for region in regions]
     if not regions or len(set(names)) != len(names):
-        raise top.error("regions", f"are {names}; list each region only once")
+        raise top.error("regions", f"has the names {names}; list each region only once")
     return tuple(regions)
 
 

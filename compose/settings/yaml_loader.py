@@ -70,7 +70,7 @@ def load_nodes(text: str) -> yaml.Node | None:
         found = yaml.reader.Reader.NON_PRINTABLE.search(text)
         line = text.count("\n", 0, found.start() if found else 0) + 1
         raise YamlError(
-            line, "this is not YAML: the file has a control character or an invalid character; remove that character"
+            line, "the YAML has a control character or an invalid character; remove the character"
         ) from None
 
 

@@ -234,5 +234,5 @@ def read_sections(text: str, file: str) -> Section:
     """Return the top section of a YAML *text*; *file* names it in errors."""
     node = read_nodes(text, file)
     if not isinstance(node, yaml.MappingNode):
-        raise SettingsError(f"{file}:1: there are no settings; start with `cluster: NAME`")
+        raise SettingsError(f"{file}:1: the file has no settings; start the file with `cluster: NAME`")
     return Section(file, "", node)

@@ -26,8 +26,8 @@ LIST_SECONDS = 45.0
 
 _Key = tuple[str, str]
 _NOT_WATCHED = (
-    "This answer is based only on Nomad's API, because no alerts were read. The answer does not cover failing health checks"
-    " or slow servers."
+    "This answer is based only on Nomad's API, because Outrider did not read any alerts. Without alerts, Outrider"
+    " cannot see failing health checks or slow servers."
 )
 
 
@@ -65,7 +65,7 @@ def explain_cluster(reader: Reader, sources: AlertSources) -> Answer:
             f"Other jobs that may be in trouble: {_some([f'{key[0]}/{key[1]}' for key in keys[len(chosen) :]])}."
         )
     if alerts is None:
-        notes.append(f"{_NOT_WATCHED} Add --alertmanager URL or --prometheus URL.")
+        notes.append(f"{_NOT_WATCHED} To include alerts, add --alertmanager URL or --prometheus URL.")
     is_whole = leader is not None and (alerts is not None or None not in (members, nodes, stubs))
     answer = _answer(problems, region, reader.now(), is_whole=is_whole and len(keys) == len(chosen))
     changed = answer.changed or tuple(_submitted(stubs or [], reader.now()))
@@ -193,7 +193,7 @@ def _ranked(
             firing.setdefault(alert.job, of_job(alert.job, troubled[alert.job], alert.since))
         elif alert.name not in firing:
             more = sum(each.name == alert.name and each.job not in troubled for each in alerts) - 1
-            text = alert.summary + (f" Other firing alerts with the same name: {more}." if more else "")
+            text = alert.summary + (f" Number of other {alert.name} alerts firing: {more}." if more else "")
             runbook = (command("outrider", "runbook", alert.name),)
             firing[alert.name] = Problem(kind=alert.name, text=text, next=runbook, since=alert.since)
     others = (of_job(key, answer) for key, answer in troubled.items() if key not in firing)
@@ -208,7 +208,7 @@ def _answer(problems: list[Problem], region: str, now: float, *, is_whole: bool)
     if not problems and is_whole:
         return Answer(state=f"{name} shows no problem.", is_well=True)
     if not problems:
-        cause = "No problem was found, but some data could not be read. See the notes."
+        cause = "Outrider found no problem, but could not read all data. The notes list what is missing."
         return Answer(state=f"{name} is in an unknown state.", is_well=False, kind=Kind.UNKNOWN.value, cause=cause)
     first, *others = problems
     since = f"has been in trouble since {moment(first.since, now)}" if first.since else "is in trouble"

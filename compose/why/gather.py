@@ -86,7 +86,9 @@ class Reader:
         # An outrider.yaml that happens to be in the directory must not decide where the token goes.
         self._history = history if history and (history.is_named or not api.token) else None
         self._to_read_history = (
-            f"add `-f outrider.yaml`. Your token is then sent to {history.url}" if history else "add --history URL"
+            f"add `-f outrider.yaml`. With `-f`, Outrider sends your token to {history.url}"
+            if history
+            else "add --history URL"
         )
 
     def get(self, path: str, kind: type[T], params: Mapping[str, str] | None = None, seconds: float = 0.0) -> T | None:
@@ -186,7 +188,7 @@ class Reader:
         if self._history is None and _has_lost_evidence(summary, evidence):
             notes.append(
                 "Nomad has garbage-collected failed allocations of this job. `outrider serve` still has their events. "
-                f"To read those events, {self._to_read_history}."
+                f"To read the events of the removed allocations, {self._to_read_history}."
             )
         planned, problem = plan.result() if plan else ({}, "")
         notes += _about_old_reason(evidence, planned, problem) if plan else ()
@@ -202,8 +204,8 @@ class Reader:
                 return msgspec.convert(api.put(f"{path}/plan", body, params).value, _Plan).tried, ""
         except (ApiFailure, msgspec.ValidationError) as error:
             if isinstance(error, ApiFailure) and is_refusal(error):
-                return {}, "To see the current reason, use a token that has `submit-job`."
-            return {}, f"Cannot ask Nomad for the current reason: {error}"
+                return {}, "To see why placement fails now, use a token that has `submit-job`."
+            return {}, f"Cannot ask Nomad why placement fails now: {error}"
 
     def _kept(self, namespace: str, name: str) -> History:
         return self._history.read(self.api, self.region(), namespace, name) if self._history else noted()
@@ -287,8 +289,8 @@ class Reader:
             )
         elif self._history is None:
             text += (
-                ". If the job was purged, `outrider serve` may still have a record of its failures. To read that"
-                " record, "
+                ". If the job was purged, `outrider serve` may still have a record of its failures. To read the"
+                " job's history, "
             ) + self._to_read_history
         return "\n".join(map(printable, (text, *history.notes)))
 
@@ -300,7 +302,7 @@ def _about_old_reason(evidence: Evidence, planned: Mapping[str, object], problem
     if not times:
         return []
     when = moment(max(times) / NANOSECONDS, evidence.now)
-    return [f"The scheduler reported this reason at {when}, so the reason may be outdated. {problem}".strip()]
+    return [f"The reason for the placement failure dates from {when} and may be outdated. {problem}".strip()]
 
 
 def _has_failed(run: JobStub) -> bool:

@@ -194,7 +194,7 @@ class GroupCase:
     def _partial_checks(self) -> Iterator[str]:
         for service, results in sorted(self._results().items()):
             if failing := sum(result is not None for _, result in results):
-                yield f'Service "{service}" fails a check on {failing} of {len(results)} allocations.'
+                yield f'A health check of service "{service}" is failing on {failing} of {len(results)} allocations.'
 
     def _placement(self, past: list[Fault]) -> tuple[Fault | None, bool]:
         """Return the last failure to find a client, and whether an allocation still waits."""
@@ -301,7 +301,7 @@ def unplaced(group: str, failure: PlacementFailure) -> Fault:
     if filtered := sorted(failure.ConstraintFiltered or failure.ClassFiltered or ()):
         return Fault(
             kind=Kind.CONSTRAINT,
-            text=f'No client matches group "{group}". These filters exclude the clients: {"; ".join(filtered)}.',
+            text=f'No client matches group "{group}". Clients were filtered out by: {"; ".join(filtered)}.',
         )
     text = f'Group "{group}" has no ready and eligible client in its datacenters and node pool.'
     return Fault(kind=Kind.CONSTRAINT, text=text)

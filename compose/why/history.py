@@ -25,8 +25,8 @@ class HistorySource:
         """Return why the caller's token must not be sent there; "" if it may."""
         if self._is_clear_text(nomad) and nomad.address.startswith("https:") and not self.allows_http:
             return (
-                f"The history at {self.url} was not read, because your token would be sent unencrypted. Use an HTTPS"
-                " proxy or an SSH tunnel, or add --history-over-http."
+                f"The job history at {self.url} was not read, because your token would be sent unencrypted. Use an"
+                " HTTPS proxy or an SSH tunnel, or add --history-over-http."
             )
         return ""
 
@@ -41,15 +41,15 @@ class HistorySource:
                 params = {name: value for name, value in place.items() if value}
                 history: History = api.get("/history", params, decode=msgspec.json.Decoder(History).decode).value
         except ApiError as error:
-            history = noted(f"The history at {self.url} was not read: {error.body.strip()[:300]} ({error.status}).")
+            history = noted(f"The job history at {self.url} was not read: {error.body.strip()[:300]} ({error.status}).")
         except ApiUnreachable as error:
-            history = noted(f"The history was not read: {error}")
+            history = noted(f"The job history was not read: {error}")
         except ApiFailure:
             history = noted(
-                f"The history was not read: the response from {self.url} is not a job history. Check that `outrider"
-                " serve` listens at that address."
+                f"The job history was not read: {self.url} sent an unexpected response. Check that `outrider serve`"
+                " listens at that address."
             )
-        history = history or noted(f"The history was not read: {self.url} sent an empty answer.")
+        history = history or noted(f"The job history was not read: {self.url} sent an empty answer.")
         if self._is_clear_text(nomad):
             history.notes.append(f"Your token was sent unencrypted to {self.url}.")
         return history

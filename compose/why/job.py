@@ -79,17 +79,19 @@ def _state(evidence: Evidence, verdicts: list[Verdict]) -> Answer:
     if job is None:
         return Answer(state=f"{name} is not in Nomad. It was purged, or removed by garbage collection.", is_well=False)
     if versions_as_intended(evidence.versions)[-1].is_stopped_by_revert:
-        cause = "A deployment failed, and `auto_revert` went back to a stopped version. Run the job again."
+        cause = (
+            "A deployment failed, and `auto_revert` restored a version in which the job was stopped. Run the job again."
+        )
         return Answer(state=f"{name} is stopped.", is_well=False, kind=Kind.STOPPED.value, cause=cause)
     if job.Stop or not verdicts:
         cause = "Somebody stopped the job." if job.Stop else "All groups of the job are scaled to 0."
         state = f"{name} has been stopped since {moment(job.SubmitTime / NANOSECONDS, now)}."
         return Answer(state=state, is_well=False, kind=Kind.STOPPED.value, cause=cause)
     if (job.Periodic or job.ParameterizedJob) and not evidence.run:
-        return Answer(state=f"{name} has no runs in Nomad or in Outrider's history.", is_well=True)
+        return Answer(state=f"{name} has no runs in Nomad or in Outrider's job history.", is_well=True)
     if evidence.later_runs:
         state = (
-            f'{name} is healthy. The last failed run was "{evidence.run}". Runs finished since then:'
+            f'{name} is healthy. The last failed run was "{evidence.run}". Number of successful runs after the failure:'
             f" {evidence.later_runs}."
         )
         return Answer(state=state, is_well=True)
@@ -163,8 +165,8 @@ def _with_cause(answer: Answer, evidence: Evidence, verdict: Verdict) -> Answer:
         cause = f"No scheduler has processed the job's evaluation yet. {_NOT_SCHEDULING}"
     else:
         cause = (
-            "Outrider cannot explain the job's state, because it found no failed allocation. Garbage collection may have removed"
-            " the failed allocations."
+            "Outrider found no failed allocation that explains the job's status. Nomad may have garbage-collected"
+            " the job's failed allocations."
         )
     return replace(answer, kind=Kind.UNKNOWN.value, cause=cause)
 
@@ -229,8 +231,8 @@ def _stderr(
         text, note = (
             "",
             (
-                "Garbage collection has removed the task's logs. Outrider's history has no copy of the logs (see"
-                " `serve.history.logs`)."
+                "Garbage collection has removed the task's logs. Outrider's job history has no copy of the logs (see"
+                " the setting `serve.history.logs`)."
             ),
         )
     else:

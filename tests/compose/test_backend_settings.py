@@ -69,7 +69,7 @@ def test_default_windows_grow_with_slow_scrapes():
             "backend.form is standard, which needs a `scrape_inter",
         ),
         ("evaluation_interval: 15s\nbackend: grafana", "evaluation_interval is 15s; Grafana needs a multiple of 10s"),
-        ("backend: {password: hunter2}", "backend.password does not belong here"),
+        ("backend: {password: hunter2}", "backend.password must not be in outrider.yaml"),
         ("backend: {username: me}", "backend.username is set without `password_file`"),
         ("backend: {key_file: k}", "backend.key_file is set without `cert_file`"),
         ("backend: {username: 'me:hunter2', password_file: p}", "backend.username contains a colon"),

@@ -131,7 +131,7 @@ def test_what_was_saved_in_the_newer_form_is_brought_back(run, grafana):
     again = run("import")
 
     assert 1 == told.exit_code
-    assert "outrider-raft: was saved in Grafana's newer format (dashboard.grafana.app/v2); `import`" in told.output
+    assert "outrider-raft: was saved in Grafana's newer format (dashboard.grafana.app/v2);" in told.output
     assert "1 of 9 dashboards differ" in told.output
     assert "changed: outrider-raft, now version 2" in again.output
     assert "0 of 9 dashboards differ\n" == run("diff").output
@@ -231,8 +231,10 @@ def test_diff_says_what_differs_and_fails(run, grafana):
 
     assert (0, "0 of 9 dashboards differ\n") == (same.exit_code, same.output)
     assert 1 == other.exit_code
-    assert 'outrider-raft: title is "Mine" in Grafana, and should be "Outrider: Raft & quorum"' in other.output
-    assert "outrider-fleet: panels has " in other.output
+    assert (
+        'outrider-raft: the field title is "Mine" in Grafana, but should be "Outrider: Raft & quorum"' in other.output
+    )
+    assert "outrider-fleet: the list panels has " in other.output
     assert "outrider-review: is missing in Grafana" in other.output
     assert "3 of 9 dashboards differ" in other.output
 
@@ -243,8 +245,8 @@ def test_a_difference_is_told_with_its_place():
     ours = {"a": {"b": [1, {"c": "y"}, 3]}, "new": 1}
 
     assert [
-        f'a.b[1].c is "{"x" * 76}... in Grafana, and should be "y"',
-        "a.b has 2 items in Grafana, and should have 3",
+        f'the field a.b[1].c is "{"x" * 76}... in Grafana, but should be "y"',
+        "the list a.b has 2 items in Grafana, but should have 3",
         "new is missing in Grafana",
         "only is only in Grafana",
     ] == list(differences(there, ours))

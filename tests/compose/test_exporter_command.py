@@ -88,10 +88,10 @@ def test_a_file_that_is_not_there_is_one_sentence(tmp_path):
         (["-server", "s1=h:1", "-poll", "soon"], "'soon' is not a duration"),
         (["-server", "s1=h:1", "-poll", "10ms"], "poll is 0.01s; write 1s to 600s"),
         (["-server", "s1=h:1", "-listen", "4650"], "-listen '4650': write HOST:PORT, such as 127.0.0.1:4650"),
-        (["-server", "s1=h:1", "-ca-cert", "absent.pem"], "absent.pem: there is no such file"),
+        (["-server", "s1=h:1", "-ca-cert", "absent.pem"], "the TLS file absent.pem was not found"),
         (
             ["-server", "s1=h:1", "-ca-path", "absent.d"],
-            "absent.d: there is no such directory; give the directory of CA",
+            "absent.d was not found; give the directory of CA",
         ),
         (["-server", "s1=h:1", "-client-cert", "a.pem"], "set both or neither"),
         (["-server", "s1=h:1", "-token", "x", "-token-file", "f"], "-token and -token-file cannot be combined"),

@@ -213,7 +213,7 @@ def test_a_severity_that_nobody_hears_is_said(file, tmp_path):
 
     assert 0 == result.exit_code, result.output
     assert (
-        "note: nobody is notified of critical alerts of cluster demo; add a receiver under `receivers`" in result.output
+        "note: nobody is notified of critical alerts in cluster demo; add a receiver under `receivers`" in result.output
     )
     assert "takes warning alerts" not in result.output
 
@@ -258,7 +258,7 @@ def test_a_test_alert_needs_labels_that_are_some(file):
     result = CliRunner().invoke(alert_group, ["test", "-f", str(file), "--label", "team"])
 
     assert 2 == result.exit_code
-    assert "--label is 'team'; write NAME=VALUE, such as team=platform" in result.output
+    assert "--label 'team' is not valid; write NAME=VALUE, such as team=platform" in result.output
 
 
 def test_a_runbook_is_printed_by_the_name_of_its_alert():
@@ -314,8 +314,8 @@ def test_an_amtool_that_is_older_than_the_alertmanager_does_not_judge(file, tmp_
 @pytest.mark.parametrize(
     ("expected", "said"),
     [
-        (1, "every restart is an outage. If an outage occurs, you are paged within"),
-        (2, "every restart is an outage"),
+        (1, "every server restart is an outage. If an outage occurs, you are paged within"),
+        (2, "every server restart is an outage"),
         (4, "An even number of servers does not improve fault tolerance"),
         (9, "With more than 7 servers, writes are slower"),
         (3, None),

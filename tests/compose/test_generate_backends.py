@@ -99,7 +99,7 @@ def test_a_job_that_scrapes_every_minute_is_used_once_the_settings_say_so(tmp_pa
     """Until then, the warning names both remedies."""
     [danger] = merged(tmp_path, "").dangers
 
-    assert danger.endswith("in that job, or set `scrape_interval: 1m` in outrider.yaml and add `serve`")
+    assert danger.endswith("in the job nomad, or set `scrape_interval: 1m` in outrider.yaml and add `serve`")
     assert () == merged(tmp_path, SERVE + "scrape_interval: 1m").dangers
 
 

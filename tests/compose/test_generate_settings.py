@@ -74,7 +74,7 @@ regions:
 @pytest.mark.parametrize(
     ("text", "error"),
     [
-        ("", "o.yaml:1: there are no settings; start with `cluster: NAME`"),
+        ("", "o.yaml:1: the file has no settings; start the file with `cluster: NAME`"),
         ("cluster: [\n", "o.yaml:2: this is not YAML"),
         ("servers: []\n", "o.yaml:1: cluster is missing; write it here"),
         ("cluster: a\n", "o.yaml:1: servers is missing or empty; list each server with `name` and `address`"),
@@ -118,7 +118,7 @@ regions:
         ),
         (
             MINIMAL + 'receivers:\n  - name: x\n    email: {to: a, from: b, smarthost: "c:25", password: hunter2}\n',
-            "password does not belong here; put the secret into a file and set password_file",
+            "password must not be in outrider.yaml; put the secret into a file and set password_file",
         ),
         (
             MINIMAL + 'clients: [{name: c, address: "https://10.0.0.9:4646/"}]\n',

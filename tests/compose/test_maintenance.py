@@ -252,10 +252,10 @@ def test_a_region_that_alerts_do_not_name_cannot_be_silenced_alone():
 @pytest.mark.parametrize(
     ("arguments", "error"),
     [
-        (["server-2", "--for", "25h"], "--for is 25h, longer than 1d. A long silence is easily forgotten"),
-        (["server-2", "--for", "soon"], '--for is \'soon\'; write a duration such as "30m" or "2h"'),
-        (["server-2", "--for", "0s"], "--for is '0s'; it must be longer than 0s"),
-        (["--for", "1h"], "give the name of a server or client, or --region"),
+        (["server-2", "--for", "25h"], "--for 25h is longer than 1d. A long silence is easily forgotten"),
+        (["server-2", "--for", "soon"], '--for \'soon\' is not valid; write a duration such as "30m" or "2h"'),
+        (["server-2", "--for", "0s"], "--for '0s' is too short; a silence must last longer than 0s"),
+        (["--for", "1h"], "give the name of a server or client, or use --region"),
         (["--region", "global", "--with-risk", "--for", "1h"], "--with-risk applies only to a single server"),
         (["server-9", "--for", "1h"], "there is no server or client 'server-9'; did you mean"),
         (["server-2", "--for", "1h"], "no Alertmanager answered (http://127.0.0.1:1: Connection refused)"),

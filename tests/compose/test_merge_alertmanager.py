@@ -343,5 +343,5 @@ def test_the_command_names_the_receivers_that_it_replaces(tmp_path):
     assert ([], []) == (first, again)
     assert 1 == len(other)
     assert (
-        "demo: outrider/demo/pages, outrider/demo/log. This also happens if two of your outrider.yaml files" in other[0]
+        "demo: outrider/demo/pages, outrider/demo/log. Two outrider.yaml files with the same cluster name" in other[0]
     )

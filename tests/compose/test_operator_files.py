@@ -115,7 +115,9 @@ def test_check_and_configure_say_which_token_files_prometheus_cannot_use(nomad):
     }
     findings = json.loads(checked.stdout)["findings"]
     assert expected == {each["place"]: each["seen"] for each in findings if each["check"] == "token-files"}
-    assert all(f"note: Prometheus cannot use {name}: {why};" in configured.output for name, why in expected.items())
+    assert all(
+        f"Prometheus cannot use the token file {name}: {why};" in configured.output for name, why in expected.items()
+    )
     assert SECRET not in configured.output + checked.output
 
 

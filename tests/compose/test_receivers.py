@@ -118,8 +118,8 @@ mute_times:
         ('{name: x, webhook: {url: "ftp://a"}}', "o.yaml:5: receivers[0].webhook.url is 'ftp://a'; write an http://"),
         ('{name: x, webhook: {url: "http://u:hunter2@a/"}}', "url holds a secret; put the URL into a file and set url_file"),
         ('{name: x, webhook: {url: "https://a/?token=hunter2"}}', "url holds a secret; put the URL into a file"),
-        ('{name: x, webhook: {url: "http://a/", token: hunter2}}', "token does not belong here; put the secret into a file and set token_file"),
-        ("{name: x, slack: {api_url: https://hooks/hunter2}}", "slack.api_url does not belong here; put the secret into a file and set api_url_file"),
+        ('{name: x, webhook: {url: "http://a/", token: hunter2}}', "token must not be in outrider.yaml; put the secret into a file and set token_file"),
+        ("{name: x, slack: {api_url: https://hooks/hunter2}}", "slack.api_url must not be in outrider.yaml; put the secret into a file and set api_url_file"),
         ("{name: x, pagerduty: {routing_key: hunter2}}", "into a file and set routing_key_file"),
         ("{name: x, opsgenie: {api_key: hunter2}}", "into a file and set api_key_file"),
         ("{name: x, msteamsv2: {webhook_url: https://a/hunter2}}", "into a file and set webhook_url_file"),
@@ -137,7 +137,7 @@ mute_times:
         ('{name: nobody, webhook: {url: "http://a/"}}', "receivers[0].name is 'nobody', which is reserved; choose another"),
         ('{name: x, webhook: {url: "http://a/"}, severities: [loud]}', "severities is 'loud'; choose one of critical, warning"),
         ('{name: x, webhook: {url: "http://a/"}, severities: []}', "severities is empty and watchdog is not set"),
-        ('{name: x, webhook: {url: "http://a/"}, mute: [nights]}', "mute names 'nights', which is not in `mute_times`; add it there"),
+        ('{name: x, webhook: {url: "http://a/"}, mute: [nights]}', "mute refers to 'nights', which is not in `mute_times`; add it to `mute_times`"),
         ('{name: x, webhook: {url: "http://a/"}, teams: {a: b}}', "teams is not a single value; write it on one line"),
         ('{name: x, webhook: {url: "http://a/"}, teams: [""]}', "teams must be a list of strings"),
         ('{name: x, webhook: {url: "http://a/", password_file: /p}}', "webhook.password_file is set without username; add username"),
@@ -183,17 +183,20 @@ def test_what_is_newer_than_the_alertmanager_is_refused_with_its_version(text, v
         ("alertmanager_version: 0.24\n", "alertmanager_version is 0.24; the oldest supported version is 0.25"),
         (
             "mute_times: {a: {}}\n",
-            "mute_times.a.location is not enough on its own; add `weekdays`, `times` or another time condition",
+            "mute_times.a.location only sets the time zone; add `weekdays`, `times` or another time condition",
         ),
         ("mute_times: {a: []}\n", "mute_times.a is empty; give it `weekdays`, `times` or another time condition"),
-        ("mute_times: {a: {weekdays: [funday]}}\n", "a.weekdays has 'funday'; write entries such as \"monday:friday\""),
+        (
+            "mute_times: {a: {weekdays: [funday]}}\n",
+            "a.weekdays has the invalid entry 'funday'; write entries such as \"monday:friday\"",
+        ),
         (
             'mute_times: {a: {weekdays: ["saturday:sunday"]}}\n',
             "ends before it begins; split the range into two entries",
         ),
         ('mute_times: {a: {months: ["12:1"]}}\n', "a.months has the range '12:1', which ends before it begins"),
-        ("mute_times: {a: {days_of_month: [32]}}\n", "a.days_of_month has '32'"),
-        ("mute_times: {a: {years: [27]}}\n", "a.years has '27'"),
+        ("mute_times: {a: {days_of_month: [32]}}\n", "a.days_of_month has the invalid entry '32'"),
+        ("mute_times: {a: {years: [27]}}\n", "a.years has the invalid entry '27'"),
         ("mute_times: {a: {weekdays: [monday], location: Berlin}}\n", "a.location is 'Berlin'; write a time zone"),
         ("mute_times: {a: {times: [{start_time: 7:00, end_time: 08:00}]}}\n", "start_time is '7:00'; write hours and"),
         (
@@ -221,7 +224,7 @@ def test_a_name_that_is_nearly_right_is_suggested():
     """A mute time that is misspelt leads to the one that is there."""
     text = 'mute_times: {nights: {weekdays: [monday]}}\nreceivers: [{name: x, mute: [nihts], webhook: {url: "http://a"}}]\n'
 
-    with pytest.raises(SettingsError, match="names 'nihts', which is not in `mute_times`; did you mean 'nights'"):
+    with pytest.raises(SettingsError, match="refers to 'nihts', which is not in `mute_times`; did you mean 'nights'"):
         receivers(text)
 
 

@@ -75,11 +75,14 @@ rules:
         (
             "labels: {instance: ''}",
             (
-                "labels.instance cannot be empty, because every Prometheus target has this label; write the name of the"
-                " label"
+                "labels.instance cannot be empty, because every Prometheus target has an instance label; write the name"
+                " that your targets use for it"
             ),
         ),
-        ("labels: {cluster: x, region: x}", "labels has the same label name twice: x, x; the names must differ"),
+        (
+            "labels: {cluster: x, region: x}",
+            "labels has a duplicate among the label names x, x; use each name only once",
+        ),
         (
             "selectors: {servers: job=nomad}",
             "selectors.servers is 'job=nomad'; write PromQL label matchers without the braces",
@@ -90,7 +93,10 @@ rules:
         ),
         ("prometheus: [a]", "prometheus is 'a'; write host:port"),
         ("alertmanager: ['a:1', 'a:1']", "alertmanager is ['a:1', 'a:1']; list each address only once"),
-        ("replica_label: replica", "replica_label is 'replica', which is not in `external_labels`; add it there"),
+        (
+            "replica_label: replica",
+            "replica_label is 'replica', which is not in `external_labels`; add the label to `external_labels`",
+        ),
         ("clusters: []", "cluster is at the same level as `clusters`; move it into one of the clusters"),
     ],
 )

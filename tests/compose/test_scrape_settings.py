@@ -206,7 +206,9 @@ def test_two_regions_that_would_find_the_same_agents_are_refused(discovery, what
 
     way = discovery.split()[1]
     assert f"{what} for the regions demo/eu and demo/us. Each agent would be counted in both regions" in str(said.value)
-    assert str(said.value).endswith(f"Give each region its own `{way}` section, limited to the agents of that region")
+    assert str(said.value).endswith(
+        f"Give each region its own `{way}` section, which finds only the region's own agents"
+    )
     for apart in ("discovery: http\n", "discovery: nomad\nnomad: {servers: nomad}\n"):
         parse_settings(TWO_REGIONS + apart)
 
@@ -284,7 +286,7 @@ def test_the_timeout_can_be_shorter_than_the_interval():
         ("discovery: consul\nconsul: {sever: a}\n", "o.yaml:8: consul.sever is not a known setting; did you mean"),
         (
             "discovery: consul\nconsul: {token: hunter2}\n",
-            "o.yaml:8: consul.token does not belong here; put the secret into a file and set token_file",
+            "o.yaml:8: consul.token must not be in outrider.yaml; put the secret into a file and set token_file",
         ),
         (
             "scrape: {timeout: 6s}\n",

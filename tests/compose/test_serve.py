@@ -249,7 +249,7 @@ def test_a_new_token_in_the_file_is_used_and_a_broken_one_is_not(running):
         ("cluster: c\ndiscovery: consul\nexpected_servers: 3\n", "region global: no server to watch"),
         (
             "cluster: c\ndiscovery: consul\nexpected_servers: 3\nserve: {}",
-            "serve needs to know the servers of region global",
+            "serve is set, but region global lists no servers",
         ),
     ],
 )

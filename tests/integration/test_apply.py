@@ -75,11 +75,11 @@ def test_both_load_the_merge_and_check_notices_later_settings(running):
         assert "# mine" in (folder / f"{name}.yml").read_text()
         assert {0o640} == {stat.S_IMODE(path.stat().st_mode) for path in folder.glob(f"{name}.yml*")}
     assert [] == outdated(settings + "# a comment\n")
-    assert ["the loaded rules are older than outrider.yaml: NomadVersionSkew"] == outdated(
+    assert ["the loaded rules are older than outrider.yaml. Outdated alerts: NomadVersionSkew"] == outdated(
         settings + "rules: {NomadVersionSkew: {enabled: false}}\n"
     )[:1]
     rules, routes = outdated(settings.replace("/old", "/new") + "rules: {NomadCommitSlow: {for: 30m}}\n")
-    assert rules.startswith("the loaded rules are older than outrider.yaml: NomadCommitSlow")
+    assert rules.startswith("the loaded rules are older than outrider.yaml. Outdated alerts: NomadCommitSlow")
     assert "the loaded routes and receivers are older than outrider.yaml" == routes
 
 

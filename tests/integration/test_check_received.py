@@ -146,9 +146,12 @@ def test_a_healthy_cluster_brings_no_finding(check, name):
         (
             "honoured",
             "series",
-            'the rules do not receive nomad_raft_appliedIndex, because the labels of these series match no target. The series are labelled instance="elsewhere"',
+            (
+                "the alert rules ignore nomad_raft_appliedIndex, because the labels of the series match no scrape target."
+                ' The series are labelled instance="elsewhere"'
+            ),
         ),
-        ("slow", "scrape-intervals", "the scrape interval is 6s, but the rules were built for 3s"),
+        ("slow", "scrape-intervals", "the scrape interval is 6s, but the rules were built for an interval of 3s"),
     ],
 )
 def test_what_keeps_series_from_the_rules_is_one_finding(check, name, check_name, said):

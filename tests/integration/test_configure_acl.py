@@ -67,13 +67,13 @@ def test_a_local_token_configures_its_region_and_never_drops_another(api, local_
     """The other region is named, and a file that has it stays as it is."""
     local = configure(api, tmp_path, local_token)
     assert ["global"] == regions(tmp_path), local.output
-    assert "note: the region far is not monitored, because it refused the token" in local.output
+    assert "note: the region far is not monitored, because it refused your ACL token" in local.output
 
     configure(api, tmp_path, api.settings.token)
     again = configure(api, tmp_path, local_token)
 
     assert ["far", "global"] == regions(tmp_path)
-    assert (1, True) == (again.exit_code, "region far refuses your token" in again.output)
+    assert (1, True) == (again.exit_code, "region far refused your ACL token" in again.output)
 
 
 def test_the_created_token_is_private_global_and_made_once(api, local_token, tmp_path):

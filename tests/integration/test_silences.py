@@ -127,7 +127,7 @@ def test_a_server_is_silenced_for_maintenance(single):
     assert "Nothing is silenced" in single.outrider("silence", "list").stdout
     again = single.outrider("silence", "end", silence_id)
     assert 1 == again.returncode
-    assert f"there is no silence '{silence_id}'" in again.stderr
+    assert f"has no silence with the ID '{silence_id}'" in again.stderr
 
 
 def test_the_risk_is_silenced_too_when_asked_for(single):

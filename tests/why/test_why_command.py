@@ -54,8 +54,8 @@ def logs_of(name):
         ("var", 'Missing variable or secret: Task "t" waits for the Nomad variable "nomad/jobs/var",'),
         ("art", 'Failed download: Task "t" cannot download its artifact: '),
         ("room", 'No room: No client has room for group "g". Exhausted resources: memory.'),
-        ("con", 'No matching client: No client matches group "g". These filters exclude the clients: ${meta.x} = y.'),
-        ("sys", 'No matching client: No client matches group "g". These filters exclude the clients: ${meta.x} = y.'),
+        ("con", 'No matching client: No client matches group "g". Clients were filtered out by: ${meta.x} = y.'),
+        ("sys", 'No matching client: No client matches group "g". Clients were filtered out by: ${meta.x} = y.'),
         ("dc", 'No matching client: Group "g" has no ready and eligible client in its datacenters'),
         ("nobin", 'Failed start: Task "t" could not be started: '),
         ("chr", 'Failing check: Task "t" was restarted by `check_restart`: check "c" unhealthy'),
@@ -83,7 +83,7 @@ def test_it_names_the_cause_of_a_recorded_failure(nomad, why, name, cause):
         ({"Annotations": {"DesiredTGUpdates": {"g": {"Ignore": 1}}}}, "No matching client", True),
         (DENIED, "use a token that has `submit-job`", True),
         ((500, b"No cluster leader"), "No cluster leader", True),
-        ([], "Cannot ask Nomad for the current reason", True),
+        ([], "Cannot ask Nomad why placement fails now", True),
     ],
 )
 def test_a_plan_replaces_the_reason_of_an_old_evaluation(nomad, why, plan, words, is_old):
@@ -172,7 +172,7 @@ def test_the_token_goes_only_to_a_history_that_the_caller_named(nomad, other, wh
 
     assert "history" not in why("bad").output
     show(nomad, "collected bad")
-    assert f"add `-f outrider.yaml`. Your token is then sent to {other.url}." in why("bad").output
+    assert f"add `-f outrider.yaml`. With `-f`, Outrider sends your token to {other.url}." in why("bad").output
     assert [] == other.seen
     why("bad", "-f", "outrider.yaml")
     assert {"/history"} == other.asked_with("mine")

@@ -152,7 +152,7 @@ def test_rules_are_read_from_vmalert_if_the_settings_name_it(stack, tmp_path):
     made.file.write_text(made.file.read_text().replace("backend: victoriametrics", backend))
     after = made.check()
 
-    assert Says("vmalert has not loaded", "backend.ruler") == before.stdout
+    assert Says("vmalert is missing", "backend.ruler") == before.stdout
     assert 0 == after.exit_code, after.output
 
 

@@ -318,7 +318,7 @@ def test_a_client_that_is_scraped_as_a_server_is_an_error(facts):
     wrong = with_target(facts, "c1", labels={**labels, "role": "server"})
 
     assert ("targets", Weight.ERROR) == found(wrong)[0][:2]
-    assert Says("not a server", "treat it as a server") == found(wrong)[0][3]
+    assert Says("is a client", "treat it as a server") == found(wrong)[0][3]
 
 
 @pytest.mark.parametrize(
@@ -355,7 +355,7 @@ def test_rules_that_are_not_loaded_or_fail_are_errors(facts):
     )
 
     many = len(facts.rules)
-    assert [("rules", "http://prometheus:9090", Says("not loaded", f"1 of {many}", "NomadQuorumLost"))] == [
+    assert [("rules", "http://prometheus:9090", Says("is missing", f"1 of {many}", "NomadQuorumLost"))] == [
         (each[0], *each[2:]) for each in found(lacking)
     ]
     assert [

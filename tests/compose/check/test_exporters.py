@@ -36,7 +36,7 @@ SEEN = series(workload.NAMESPACE_SEEN, 1.7e9, namespace="shop")
 DENIED = series(SOURCE_DENIED, source="workload")
 UNWATCHED = {"namespace": "shop", "exported_job": "pay", "task_group": "g", "service": "api", "reason": "no consul"}
 GAPS = {
-    "released exporter": ([DENIED], Weight.ERROR, "is not allowed to read workload", 'namespace "*"', "cannot fire"),
+    "released exporter": ([DENIED], Weight.ERROR, "is not allowed to read this Nomad data: workload", 'namespace "*"', "cannot fire"),
     "denied": ([DENIED, series(workload.BLIND, reason="denied")], Weight.ERROR, "is not allowed to read", "token", "cannot fire"),
     "no leader": ([series(workload.BLIND, reason="no leader")], Weight.ERROR, "no leader", "NomadNoLeader", "cannot fire"),
     "a new reason": ([series(workload.BLIND, reason="new")], Weight.ERROR, "jobs (new)", "log", "cannot fire"),
@@ -44,7 +44,7 @@ GAPS = {
     "partial": ([SEEN, series(workload.PARTIAL)], Weight.WARNING, "some namespaces: shop", 'namespace "*"', "limited"),
     "services": (
         [SEEN, series(workload.SERVICES_UNWATCHED, 3, reason="no consul"), series(workload.SERVICE_UNWATCHED, **UNWATCHED)],
-        Weight.WARNING, "Consul is not configured in outrider.yaml: api (job pay, group g, namespace shop) and 2 more", "consul_checks", "limited",
+        Weight.WARNING, "Consul is not configured in outrider.yaml. Affected services: api (job pay, group g, namespace shop) and 2 more", "consul_checks", "limited",
     ),
     "slow": ([SEEN, series(workload.CHECKS_ROUND_SECONDS, 10.5)], Weight.WARNING, "10.5 s", "-checks-per-second", "limited"),
 }  # fmt: skip
@@ -64,7 +64,7 @@ def test_state_that_is_not_saved_is_a_warning():
 
     [finding] = looked_at(CHECKS, facts)[0]
 
-    assert (Weight.WARNING, "the exporter cannot save its state") == (finding.weight, finding.seen)
+    assert (Weight.WARNING, "the exporter cannot write its state file") == (finding.weight, finding.seen)
 
 
 @pytest.mark.parametrize("case", GAPS)
@@ -87,7 +87,7 @@ def test_a_denied_source_silences_only_its_alerts():
     """Without the right to read nodes, drains are not watched, and jobs still are."""
     lines = said(world(SEEN, series(SOURCE_DENIED, source="nodes")))
 
-    assert "cannot fire: the exporter is not allowed to read nodes" == lines["NomadDrainStuck"]
+    assert "cannot fire: the exporter is not allowed to read this Nomad data: nodes" == lines["NomadDrainStuck"]
     assert "works" == lines["NomadJobDown"]
 
 
@@ -105,7 +105,7 @@ def test_one_exporter_that_sees_is_enough_for_alerts():
     ("changes", "seen"),
     [
         ({"exporters": [replace(EXPORTER, health="down", error="refused")]}, "the target is down: refused"),
-        ({"exporters": []}, "lists an exporter for demo/global"),
+        ({"exporters": []}, "lists an exporter for region demo/global"),
         ({"exporter_views_error": "403"}, "failed: 403"),
     ],
 )

@@ -125,7 +125,7 @@ def test_a_series_that_arrives_from_fewer_targets_names_the_alerts_that_it_silen
 
     [finding] = looked_at(CHECKS, silencing)[0]
     assert (
-        "the rules receive nomad_nomad_heartbeat_active from 0 of the 3 agents that export this metric"
+        "the alert rules receive nomad_nomad_heartbeat_active from 0 of the 3 agents that export it"
     ) == finding.seen
     assert Says("NomadHeartbeatsStretched cannot fire") == finding.why
     assert [("series", Weight.WARNING)] == [each[:2] for each in found(harmless)]
@@ -143,7 +143,7 @@ def test_relabelling_is_told_before_its_first_event(facts):
             "series",
             Weight.ERROR,
             place,
-            "your relabelling steps drop nomad_nomad_plan_node_rejected. The alert rules need these metrics",
+            "the alert rules are missing metrics, because your relabelling steps drop nomad_nomad_plan_node_rejected",
         )
     ] == found(dropped)
 

@@ -194,7 +194,7 @@ def test_an_old_nomad_is_told_of(nomad, tmp_path):
     """The file is written, and the note says what to do."""
     done = configure(tmp_path, "--nomad", nomad(Version={"Version": "1.2.6"}))
 
-    assert "note: this is Nomad 1.2.6, but the alerts were tested only on 1.3 and later; upgrade Nomad" in done.output
+    assert "runs Nomad 1.2.6, but Outrider's alerts were tested only on 1.3 and later; upgrade Nomad" in done.output
 
 
 def test_our_own_agent_is_no_old_nomad(tmp_path):
@@ -208,7 +208,7 @@ def test_our_own_agent_is_no_old_nomad(tmp_path):
         done = configure(tmp_path, "--nomad", url)
 
     assert "upgrade Nomad" not in done.output
-    assert "# Outrider's agent 0.1.0." in (tmp_path / "outrider.yaml").read_text()
+    assert "# The cluster runs Outrider's agent 0.1.0." in (tmp_path / "outrider.yaml").read_text()
 
 
 def test_a_receiver_in_the_file_is_seen(nomad, tmp_path):
@@ -228,7 +228,7 @@ def test_a_receiver_can_be_chosen_without_an_edit(nomad, tmp_path):
         configure(tmp_path, "--nomad", nomad(), "--alertmanager", alertmanager, "--receiver", "chat: #1")
         configure(tmp_path)
 
-    assert "are: pager, chat: #1" in wrong.output
+    assert "choices for --receiver: pager, chat: #1" in wrong.output
     assert ["chat: #1"] == [each.name for each in load_settings(tmp_path / "outrider.yaml").rules.receivers]
 
 

@@ -81,7 +81,7 @@ def test_another_cluster_in_the_same_job_needs_a_label():
     """Else its servers would count as ours; nothing is written that would be wrong."""
     targets = [target(address) for address in [*SERVER_URLS, "10.9.9.9:4646"]]
 
-    with pytest.raises(ConfigureError, match=r"10\.9\.9\.9.* belong to this cluster\. Add a `cluster` label"):
+    with pytest.raises(ConfigureError, match=r"10\.9\.9\.9.* tell your clusters apart\. Add a `cluster` label"):
         scraping_of(CLUSTER, targets)
 
 

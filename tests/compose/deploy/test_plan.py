@@ -92,7 +92,7 @@ def test_the_job_goes_to_a_client_with_room_that_is_no_server():
     assert "t2" == planned(nomad).settings.deploy.client
 
     nomad.full = {"t1", "t2"}
-    assert any("s1 is also a server" in each for each in planned(nomad).warnings)
+    assert any("s1, is also a server" in each for each in planned(nomad).warnings)
 
     nomad.full = {"t1", "t2", "s1", "a"}
     with pytest.raises(DeployError, match="cannot place the job: on t1, memory is exhausted"):
@@ -156,7 +156,7 @@ def test_the_dead_mans_switch_gets_only_the_heartbeat():
 @pytest.mark.parametrize(
     ("more", "version", "said"),
     [
-        ("deploy: {client: nope}", "1.11.3", "there is no client 'nope'"),
+        ("deploy: {client: nope}", "1.11.3", "client 'nope' was not found"),
         ("deploy: {namespace: default, volume: big}", "1.9.7", "has no host volume 'big'"),
         ("receivers: [{name: a, existing: {receiver: b}}]", "1.11.3", "your existing Alertmanager"),
         ("", "1.5.0", "needs 1.6 or newer"),

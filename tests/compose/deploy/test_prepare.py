@@ -83,7 +83,8 @@ def test_our_agent_renders_the_items(folder):
 
 
 @pytest.mark.parametrize(
-    ("status", "said"), [(200, "are missing from the variable nomad/jobs/j: b"), (500, "cannot be read: 500")]
+    ("status", "said"),
+    [(200, "nomad/jobs/j is missing these items: b"), (500, "cannot read the Nomad variable .*: status 500")],
 )
 def test_no_task_starts_without_its_secrets(folder, status, said):
     """Alertmanager would run and never notify."""
