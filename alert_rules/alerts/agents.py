@@ -100,8 +100,8 @@ FROZEN = AlertSpec(
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} reports frozen metrics.",
     description="""
     Look for a proxy or cache in front of this server, or restart its agent. Prometheus can scrape this server in region
-    {{ $labels.region }} (`up` is {{ $value }}), but every scrape returns the same values. Alerts about this server
-    cannot fire.
+    {{ $labels.region }} (`up` is {{ $value }}), but every scrape returns the same values. While the metrics are
+    frozen, other alerts about this server cannot fire.
     """,
     dashboard=TELEMETRY,
     panels=("Metric updates",),

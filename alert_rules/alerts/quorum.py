@@ -528,8 +528,8 @@ COUNT_UNWISE = AlertSpec(
     severity=Severity.INFO,
     summary="Nomad is configured for an even number of servers, or for too many (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
-    Run three or five servers. Region {{ $labels.region }} is configured for {{ $value }} servers. With an even number,
-    one server adds no fault tolerance. For example, four servers tolerate no more failures than three. With more than
+    Run three or five servers. Region {{ $labels.region }} is configured for {{ $value }} servers. An even number of
+    servers does not improve fault tolerance. For example, four servers tolerate no more failures than three. With more than
     $most servers, writes are slower.
     """,
     dashboard=FLEET,

@@ -237,7 +237,8 @@ def notes(settings: Settings) -> Iterator[str]:
     instance = settings.rules.label_names.get(INSTANCE, INSTANCE)
     if are_known_by_instance(settings.rules.selectors, instance, settings.description.regions):
         yield (
-            f"`selectors.servers` also matches clients, so the rules recognise servers by their `{instance}` label."
+            "`selectors.servers` matches both servers and clients. To tell them apart, the rules use the list of"
+            " servers in the settings."
             f" Make sure that each server's `{instance}` label exactly matches its name or address in the settings"
         )
     for region in settings.rules.regions:

@@ -89,7 +89,7 @@ def _shared_options(command: Callable[..., None]) -> Callable[..., None]:
 @click.option(
     "--destroy",
     is_flag=True,
-    help="Remove the monitoring job with its Nomad variable, ACL policy and token. Metrics and silences are kept.",
+    help="Remove the monitoring job and its Nomad variable, ACL policy and token. Metrics and silences are kept.",
 )
 @click.option("--delete-data", is_flag=True, help="With --destroy: also delete the metrics and silences.")
 @click.option("-y", "--yes", is_flag=True, help="Do not ask for confirmation.")

@@ -15,8 +15,8 @@ from compose.settings.yaml_loader import YamlError, load_nodes
 
 _HEAD = (
     "# Written by `{command}`.\n"
-    "# You may edit this file. To update the file, run `outrider configure` again.\n"
-    "# An update keeps your edits, refreshes the other settings and prints the changes."
+    "# You may edit this file. To detect the settings again, run `outrider configure`.\n"
+    "# That command keeps your edits, and prints what it changed."
 )
 _COMMAND = re.compile(r"(?<=^# Written by `)outrider configure.*(?=`\.$)", re.MULTILINE)
 _LINE = re.compile(r"^# Fingerprints, .*?: *(?P<pairs>.*)\n?", re.MULTILINE)

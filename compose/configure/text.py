@@ -71,7 +71,7 @@ def blocks(found: Found) -> Iterator[Block]:
     yield _receivers(found.alertmanager)
     if found.grafana:
         link = {"dashboard": f"{found.grafana}/d/outrider-cluster"}
-        yield Block("links", link, "The dashboard link in notifications. Runbook links point to `outrider serve`.")
+        yield Block("links", link, "The dashboard link in notifications.")
 
 
 def cluster_name(found: Found) -> str:

@@ -147,8 +147,7 @@ def _addresses(top: Section, name: str, default: str) -> tuple[str, ...]:
                 name,
                 f"is {shown!r}; write host:port, such as {default!r}, or a URL without a password, such as {url!r}",
             ) from None
-    if not texts or len(set(texts)) != len(texts):
-        raise top.error(name, f"is {list(texts)}; list each address only once")
+    top.refuse_none_or_repeated(name, texts, "address")
     return tuple(texts)
 
 

@@ -91,8 +91,7 @@ def read_serve(top: Section) -> ServeSettings | None:
             raise section.error(
                 "address", f"is {address!r}; write an address at which Prometheus can reach `outrider serve`"
             )
-    if not addresses or len(set(addresses)) != len(addresses):
-        raise section.error("address", f"is {list(addresses)}; list each address only once")
+    section.refuse_none_or_repeated("address", addresses, "address")
     serve = ServeSettings(
         addresses=addresses,
         url=_url(section),

@@ -68,8 +68,7 @@ def read_clusters(top: Section, lookups: Lookups) -> tuple[str, tuple[Region, ..
         names.append(section.text("name"))
         regions += _regions(section, names[-1], read_lookups(section, lookups))
         section.finish()
-    if not names or len(set(names)) != len(names):
-        raise top.error("clusters", f"has the names {names}; list each cluster only once")
+    top.refuse_none_or_repeated("clusters", names, "cluster")
     _refuse_same_agents(top, lookups, names[0], regions)
     return names[0], tuple(regions)
 
@@ -110,9 +109,7 @@ def _regions(top: Section, cluster: str, lookups: Lookups) -> tuple[Region, ...]
     for section in top.sections("regions"):
         regions.append(_region(section, section.text("name"), cluster, read_lookups(section, lookups)))
         section.finish()
-    names = [region.name for region in regions]
-    if not regions or len(set(names)) != len(names):
-        raise top.error("regions", f"has the names {names}; list each region only once")
+    top.refuse_none_or_repeated("regions", [region.name for region in regions], "region")
     return tuple(regions)
 
 

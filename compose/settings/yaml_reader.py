@@ -4,6 +4,7 @@ A `Section` is one mapping of the file. Reading a key marks it as known; `finish
 names the nearest known one. Every mistake raises `SettingsError` with one sentence.
 """
 
+from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from difflib import get_close_matches
 from typing import TypeVar
@@ -53,6 +54,14 @@ class Section:
     def error(self, name: str, problem: str) -> SettingsError:
         """Make the error that says *problem* of field *name*."""
         return SettingsError(f"{self._file}:{self._lines.get(name, self._line)}: {self.field(name)} {problem}")
+
+    def refuse_none_or_repeated(self, name: str, values: Sequence[str], noun: str) -> None:
+        """Raise unless the list *name* has at least one of *values*, and none twice. *noun* says what one value is."""
+        if not values:
+            raise self.error(name, f"is empty; list at least one {noun}")
+        for value, count in Counter(values).items():
+            if count > 1:
+                raise self.error(name, f"contains {value!r} more than once; list each {noun} only once")
 
     def has(self, name: str) -> bool:
         """Say whether *name* is given, and mark it as known."""

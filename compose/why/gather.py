@@ -187,7 +187,7 @@ class Reader:
         checks = self._checks(evidence, threads, notes)
         if self._history is None and _has_lost_evidence(summary, evidence):
             notes.append(
-                "Nomad has garbage-collected failed allocations of this job. `outrider serve` still has their events. "
+                "Nomad's garbage collector has removed failed allocations of this job. `outrider serve` still has their events. "
                 f"To read the events of the removed allocations, {self._to_read_history}."
             )
         planned, problem = plan.result() if plan else ({}, "")

@@ -205,7 +205,7 @@ def test_what_is_newer_than_the_alertmanager_is_refused_with_its_version(text, v
         ),
         ("alertmanager: [a]\n", "alertmanager is 'a'; write host:port"),
         ('alertmanager: ["a:1", "a:1"]\n', "list each address only once"),
-        ("alertmanager: []\n", "list each address only once"),
+        ("alertmanager: []\n", "is empty; list at least one address"),
         (
             'receivers: [{name: x, webhook: {url: "http://a"}}, {name: x, webhook: {url: "http://b"}}]\n',
             "receivers[1].name is 'x', which is already used; choose another name",

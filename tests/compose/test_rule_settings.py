@@ -92,7 +92,7 @@ rules:
             "windows.mean is 10s; it must be at least 22s, so that the window covers four scrapes",
         ),
         ("prometheus: [a]", "prometheus is 'a'; write host:port"),
-        ("alertmanager: ['a:1', 'a:1']", "alertmanager is ['a:1', 'a:1']; list each address only once"),
+        ("alertmanager: ['a:1', 'a:1']", "alertmanager contains 'a:1' more than once; list each address only once"),
         (
             "replica_label: replica",
             "replica_label is 'replica', which is not in `external_labels`; add the label to `external_labels`",

@@ -104,7 +104,7 @@ def test_links_open_its_runbooks_with_the_labels_of_the_alert():
         ("serve: {address: 'http://a:4650'}", "serve.address is 'http://a:4650'; write host:port, \"a:4650\""),
         ("serve: {address: '0.0.0.0:4650'}", "write an address at which Prometheus can reach `outrider serve`"),
         ("serve: {address: ['a:1', 'a:1']}", "list each address only once"),
-        ("serve: {address: []}", "list each address only once"),
+        ("serve: {address: []}", "is empty; list at least one address"),
         ("serve: {url: 'a:4650'}", "serve.url is 'a:4650'; write a URL"),
         ("serve: {url: 'https://me:secret@a'}", "serve.url is 'a'; write a URL without a password"),
         ("serve: {url: 'https://a/{{.}}'}", "write a URL"),

@@ -1280,9 +1280,9 @@ groups:
     annotations:
       summary: Nomad is configured for an even number of servers, or for too many (cluster {{ $labels.cluster }}, region {{
         $labels.region }}).
-      description: Run three or five servers. Region {{ $labels.region }} is configured for {{ $value }} servers. With an
-        even number, one server adds no fault tolerance. For example, four servers tolerate no more failures than three. With
-        more than 7 servers, writes are slower. `outrider why` shows an overview of the cluster's problems.
+      description: Run three or five servers. Region {{ $labels.region }} is configured for {{ $value }} servers. An even
+        number of servers does not improve fault tolerance. For example, four servers tolerate no more failures than three.
+        With more than 7 servers, writes are slower. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerCountUnwise.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -2644,8 +2644,8 @@ groups:
     annotations:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} reports frozen metrics.
       description: Look for a proxy or cache in front of this server, or restart its agent. Prometheus can scrape this server
-        in region {{ $labels.region }} (`up` is {{ $value }}), but every scrape returns the same values. Alerts about this
-        server cannot fire. `outrider why` shows an overview of the cluster's problems.
+        in region {{ $labels.region }} (`up` is {{ $value }}), but every scrape returns the same values. While the metrics
+        are frozen, other alerts about this server cannot fire. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMetricsFrozen.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
