@@ -107,6 +107,8 @@ class Group:
     is_stopped_by_revert: bool = False
     _forgiven_at: float = 0.0
     """Failures before this were the cause of a page, and are no news once that has ended."""
+    _rechecked_at: float = 0.0
+    """Allocations that were healthy by then say nothing about the checks that the group has now."""
     _index: int = 0
     _judged_index: int = 0
     """The Raft index of the job's version, now and at the last verdict. Only a stop after that verdict ends its page."""
@@ -177,6 +179,9 @@ class Group:
         """Take in the group as the job has it at Raft *index*."""
         if not spec.Count or not self.wanted:
             self.begin(index)
+        if _health_tests(spec) - _health_tests(self.spec):
+            healthy = (each.healthy_at for each in self.members.values() if each.was_healthy)
+            self._rechecked_at = max(healthy, default=0.0)
         self.spec, self.wanted, self._index = spec, spec.Count, index
         self.roles = {name: role for name, role in self.roles.items() if name not in spec.main_tasks} | spec.roles
         self.checks.specify(spec.checked_services)
@@ -252,6 +257,13 @@ class Group:
             self.past.read_at = now
             checks.settle(provider, self.members, was_healthy=was_healthy and self.spec.is_judged_by_checks)
             return True
+        if self.spec.is_judged_by_checks and any(each and False in each.values() for each in results.values()):
+            healthy = [
+                name
+                for name, each in self.members.items()
+                if self._rechecked_at < each.healthy_at < OPEN and each.created_index >= self.past.floor
+            ]
+            is_news |= checks.vouch(provider, healthy, self.members, now)
         return is_news
 
     def look(self, now: float) -> None:
@@ -364,6 +376,11 @@ class Group:
         for name in collected:
             del self.members[name]
         self.checks.keep_only(self.members)
+
+
+def _health_tests(spec: TaskGroup) -> set[str]:
+    """Return the services that must pass before Nomad calls an allocation healthy."""
+    return {each.Name for each in spec.checked_services if each.decides_health and spec.is_judged_by_checks}
 
 
 def _wanted_since(members: Sequence[Member], now: float) -> float:

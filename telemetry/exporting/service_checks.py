@@ -6,7 +6,7 @@ whose checks were not read counts as passing: only a result can make a service f
 
 import math
 from collections import Counter
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 
 from telemetry.exporting.job_bodies import Service
@@ -139,6 +139,20 @@ class Checks:
             self.inherited |= self.failing(members).keys() - self.passed
             self.passed |= {service for service in self.inherited if was_healthy and self._decides_health(service)}
             self.passed |= self.inherited & self.passed_before
+
+    def vouch(self, provider: str, healthy: Collection[str], members: Mapping[str, Member], now: float) -> bool:
+        """Take in that Nomad found the allocations *healthy* by their checks; return whether that is news.
+
+        That proves that a failing service has passed, although no read saw it. Its outage counts from *now*.
+        """
+        unseen = self.failing(members).keys() - self.passed if healthy and provider not in self.unread else set()
+        proven = set(filter(self._decides_health, unseen))
+        self.passed |= proven
+        self.inherited -= proven
+        for results in (each for name in healthy for each in self._of(name)):
+            for service in proven:
+                results.failing[service] = without(results.failing.get(service, ()), [Span(-OPEN, now)])
+        return bool(proven)
 
     def dark(self, members: Mapping[str, Member]) -> dict[str, list[Span]]:
         """Return, for each service that once passed, when it failed on every allocation that ran."""

@@ -395,6 +395,7 @@ class Workload:
                 return
             known = Known(job.JobModifyIndex, Owner(), job.Type, runs=None if job.Type in _SERVICES else Runs())
         self._forget(key)
+        known_groups = set(known.groups)
         known.register(job, now, is_followed=is_followed)
         known.choose(key, self._defaults)
         self._jobs[key] = known
@@ -407,8 +408,8 @@ class Workload:
                 group.inherit(self._providers)
                 group.checks.passed_before, group.checks.failing_before = passed_before, failing_before
                 group.past.served_before = group.past.served_index = served_before
-            # Also a job that is started again: its last page may have ended while no exporter ran.
-            if is_new and not group.is_system:
+            # Also a group that comes back, alone or with its job: its last page may have ended while no exporter ran.
+            if name not in known_groups and not group.is_system:
                 self._pages.inherit((*key, name), known.owner)
             if group.checks.services:
                 self._checked[*key, name] = group
