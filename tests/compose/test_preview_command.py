@@ -26,7 +26,7 @@ def preview(*arguments):
     [
         (["--prometheus", "localhost:9090"], 2, "write a URL such as http://127.0.0.1:9090"),
         (["--last", "soon"], 2, "'soon' is not a duration"),
-        (["--last", "1h", "--from", "now-2h"], 2, "--last cannot be combined with --from and --to"),
+        (["--last", "1h", "--from", "now-2h"], 2, "--last cannot be combined with --from or --to"),
         (["--scrape-interval", "0s"], 2, "write 5s or 15s"),
         (["--from", "monday"], 1, "'monday' is not a time: write now-1h"),
         (["--from", "now", "--to", "now-1h"], 1, "is empty: choose an end after its start"),

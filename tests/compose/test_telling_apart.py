@@ -126,7 +126,7 @@ def test_build_says_that_servers_are_known_by_their_instance(text, many):
     said = [
         note
         for note in notes(parse_settings(text))
-        if "by their `instance` label. Make sure that each server's" in note
+        if "servers in the settings. Make sure that each server's `instance` label" in note
     ]
 
     assert many == len(said)

@@ -148,7 +148,7 @@ def test_a_drain_is_a_cause_only_if_the_allocation_has_no_new_place(is_draining,
     assert stuck.cause.startswith(f'Client "client-1" {words}.')
 
 
-@pytest.mark.parametrize(("status", "words"), [("pending", "No scheduler has"), ("complete", "Garbage collection")])
+@pytest.mark.parametrize(("status", "words"), [("pending", "No scheduler has"), ("complete", "garbage-collected")])
 def test_a_job_that_no_scheduler_has_seen_has_lost_no_evidence(status, words):
     """While the broker is paused, a new job has no allocation and none is queued."""
     answer = why([OLD], evaluations=(Evaluation("prod", "web", status, TriggeredBy="job-register"),))

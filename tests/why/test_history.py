@@ -180,7 +180,7 @@ def test_log_lines_need_the_setting_and_the_callers_right(serving):
     serving.nomad.lists["/v1/allocations"] = [running]
     for answer, said in (
         ((500, b"Permission denied"), "does not have `read-logs`"),
-        ((404, b""), "needs an existing log"),
+        ((404, b""), "tests your token by reading a task log"),
         ((200, b""), "hunter2"),
     ):
         serving.nomad.answers[f"/v1/client/fs/logs/{running['ID']}"] = answer
