@@ -234,14 +234,14 @@ class Board:
             voters=next((view.own.voters for view in views if view.own is not None and view.leads), 0),
             autopilot=found if isinstance(found, Autopilot) else None,
         )
-        told = {
+        by_text = {
             "the quorum is lost": self._verdicts.quorum_lost,
             "there is no leader": self._verdicts.no_leader,
             "cannot tell whether there is a leader: no server or client gives a usable answer": self._verdicts.unknown,
         }
-        before = {text for text, verdict in told.items() if verdict.state is State.YES}
+        before = {text for text, verdict in by_text.items() if verdict.state is State.YES}
         self._verdicts.judge_servers(evidence, now)
-        for text, verdict in told.items():
+        for text, verdict in by_text.items():
             if verdict.state is State.YES and text not in before:
                 log.warning("%s servers=%r", text, {name: each.value for name, each in evidence.servers.items()})
 

@@ -63,7 +63,7 @@ def lacks_secrets(group: Group) -> bool:
 
 def cause_of(group: Group) -> str:
     """Return in a sentence or two what broke, and what keeps the group from serving now."""
-    sentences = [_what_ended(group)]
+    sentences = [_last_end(group)]
     failing = sorted(group.checks.failing(group.members).keys() & group.checks.passed)
     waiting = sorted(each.waiting for each in group.members.values() if each.is_wanted and each.waiting)
     if group.is_stopped_by_revert:
@@ -81,7 +81,7 @@ def cause_of(group: Group) -> str:
     return " ".join(filter(None, sentences))[:LETTERS_MAX] or "No allocation runs."
 
 
-def _what_ended(group: Group) -> str:
+def _last_end(group: Group) -> str:
     """Return the last thing that ended a task or an allocation in this outage."""
     ends = []
     for member in group.counted():

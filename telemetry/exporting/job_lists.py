@@ -50,7 +50,7 @@ class JobLists:
         self._api = api
         self._is_over = is_over
         self._explained: dict[JobKey, int] = {}
-        self._filled: dict[str, set[str]] = {}
+        self._nonempty_namespaces: dict[str, set[str]] = {}
         """The namespaces that had items in each list."""
 
     def close(self) -> None:
@@ -144,16 +144,16 @@ class JobLists:
 
     def _pages(self, path: str, kind: type[T]) -> Iterator[T]:
         """Yield a whole list. Nomad leaves out what the token may no longer read, which must not look as if it were gone."""
-        filled = set()
+        nonempty = set()
         params = {**_ALL, "stale": ""}
         for item in self._api.pages(path, params, per_page=PAGE_ITEMS, decode=partial(decode_list, kind)):
             self._check_is_wanted()
-            filled.add(item.Namespace)
+            nonempty.add(item.Namespace)
             self._show(item)
             yield item
         self._check_is_wanted()
-        before, self._filled[path] = self._filled.get(path, set()), filled
-        if not all(self.allows(namespace) for namespace in before - filled):
+        before, self._nonempty_namespaces[path] = self._nonempty_namespaces.get(path, set()), nonempty
+        if not all(self.allows(namespace) for namespace in before - nonempty):
             raise ApiError(DENIED, "the token has lost access to a namespace")
 
     def _show(self, item: object) -> None:

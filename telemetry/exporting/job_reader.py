@@ -70,7 +70,7 @@ class JobsReader:
         self._failed_at: dict[str, float] = {}
         self._started = reading.clock.monotonic()
         self._listed_at = dict.fromkeys(self._sight.watched | self._sight.denied, self._started)
-        self._told = ""
+        self._logged = ""
 
     def close(self) -> None:
         """Let go of the server."""
@@ -145,7 +145,7 @@ class JobsReader:
         if not self._reading.is_over:
             self._sight.is_partial = is_partial
             self._reading.board.workload = self._workload
-            self._tell(connection, is_partial=is_partial)
+            self._log_mode(connection, is_partial=is_partial)
         self._confirm(connection)
 
     def _open(self, namespace: str, index: int) -> Stream | None:
@@ -222,7 +222,7 @@ class JobsReader:
             ) & self._listed_at.keys() - connection.allowed
             self._sight.confirm(connection.allowed, self._reading.clock.wall())
 
-    def _tell(self, connection: _Connection, *, is_partial: bool) -> None:
+    def _log_mode(self, connection: _Connection, *, is_partial: bool) -> None:
         """Log how the jobs are watched, when that changes."""
         text = ""
         if is_partial:
@@ -230,9 +230,9 @@ class JobsReader:
             text = f"the token allows only some namespaces, so jobs in the others are not watched watched={names}"
         elif connection.stream is None:
             text = "the server sends no event stream, so the lists are read after every change; set enable_event_broker = true"
-        if text and text != self._told:
+        if text and text != self._logged:
             log.warning("%s", text)
-        self._told = text
+        self._logged = text
 
 
 def _blindness(trouble: Trouble) -> Blindness:
