@@ -18,8 +18,8 @@ from agent.errors import OutriderError
 from agent.shared.wakeups import wakeups_of
 from telemetry.catalogue import raft
 
-GATHER_SECONDS = 0.001
-"""How long a leader waits for more writes when several come together. Eight callers get a fifth more done."""
+GATHER_SECONDS, GATHER_SECONDS_MAX = 0.001, 0.004
+"""When several writes come together, a leader waits this long after each for the next one, and at most this long in all."""
 
 _SATURATION_SECONDS = 1.0
 """Source: hashicorp/raft saturation.go."""
@@ -98,7 +98,9 @@ class RaftThread:
         engine = self.engine
         if engine.writes.queue:
             if self._together > 1 and engine.storage.commit_index == engine.log.last_index:
-                self.stopping.wait(GATHER_SECONDS)
+                end = self._context.now() + GATHER_SECONDS_MAX
+                while (left := min(end, engine.writes.queued_at + GATHER_SECONDS) - self._context.now()) > 0:
+                    self.stopping.wait(left)
             self._together = len(engine.writes.queue)
 
     def _deliver(self) -> None:

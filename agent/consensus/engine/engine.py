@@ -85,6 +85,7 @@ class Engine:
     def submit(self, proposal: Proposal) -> None:
         """Queue a write; from any thread."""
         was_empty = not self.writes.queue
+        self.writes.queued_at = self.context.now()
         self.writes.queue.append(proposal)
         if was_empty:
             self._links.wake()

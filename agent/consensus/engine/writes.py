@@ -28,11 +28,13 @@ class Proposal:
 
 
 class Writes:
-    """Any thread may append to `queue`; the rest belongs to the Raft thread."""
+    """Any thread may append to `queue` and set `queued_at`; the rest belongs to the Raft thread."""
 
     def __init__(self, context: Context, storage: Storage) -> None:
         self._context, self._storage = context, storage
         self.queue: deque[Proposal] = deque()
+        self.queued_at = 0.0
+        """When the last proposal was queued."""
         self._waiting: dict[int, Finish] = {}
         self._appended_at: deque[tuple[int, float]] = deque()
 

@@ -137,6 +137,7 @@ async def test_only_those_who_write_together_are_gathered(made, tmp_path, monkey
     waits = []
 
     replicator, machine, _ = made(data_dir=tmp_path)
+    monkeypatch.setattr(raft_thread, "GATHER_SECONDS", 60)
     monkeypatch.setattr(replicator._raft.stopping, "wait", waits.append)
     await until(leads(replicator))
     for _ in range(40):
@@ -148,7 +149,7 @@ async def test_only_those_who_write_together_are_gathered(made, tmp_path, monkey
 
     assert 0 == alone
     assert together > 0
-    assert {raft_thread.GATHER_SECONDS} == set(waits)
+    assert max(waits) <= raft_thread.GATHER_SECONDS_MAX
     assert 360 == written
 
 
