@@ -31,7 +31,7 @@ def main() -> None:
     """Print the figures."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--jobs", type=int, default=2_000)
-    parser.add_argument("--runs", type=int, default=5)
+    parser.add_argument("--runs", type=int, default=3)
     options = parser.parse_args()
     for name, schedulers in (("register.", 0), ("register.evaluated_", 2)):
         for role in ("leader", "follower"):
