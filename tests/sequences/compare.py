@@ -21,7 +21,7 @@ import psutil
 from tests.jobs.stage import stage
 from tests.sequences import listed
 from tests.sequences.generator import sequence
-from tests.sequences.side import Side, Unsettled
+from tests.sequences.side import Side, Unanswered, Unsettled
 
 SEQUENCES_OF_A_PAIR = 100
 """Then new agents start, because ended allocations slow both down."""
@@ -92,7 +92,7 @@ class Comparison:
                     states = self._agreed(lambda: [side.state() for side in self._sides], before)
             if "job0/job/Status" in states[0]:
                 self._agreed(self._metrics)
-        except Differs as difference:
+        except (Differs, Unanswered) as difference:
             text, *found = difference.args
             reason = next(
                 (reason for reason, applies in listed.ENDS.items() if found and applies(self.done, states[0], *found)),

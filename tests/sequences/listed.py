@@ -37,6 +37,11 @@ KEYS = {
     "A service job whose counts are all 0 stays `running`": lambda key, state: (
         key == "job0/job/Status" and not any(_counts(state))
     ),
+    "A deployment that has ended keeps its counts": lambda key, state: (
+        (found := re.fullmatch(r"(job0/deployments/\d+)/2/.", key))
+        and state.get(f"{found[1]}/1") == "successful"
+        and _has_too_many_healthy(state.get(key))
+    ),
     "A daemon of a `raw_exec` task also ends when the task restarts": lambda key, state: (
         key.endswith("/workers") and state.get(key, 0) > 1
     ),
@@ -107,6 +112,11 @@ def _outdated(state):
 
 def _awaits_promotion(state):
     return any(re.fullmatch(r"\[\d+, 1, \d+, False\]", str(each)) for each in state.values())
+
+
+def _has_too_many_healthy(progress):
+    found = re.match(r"\[(\d+), \d+, (\d+),", str(progress))
+    return found and int(found[2]) > int(found[1])
 
 
 def _without_kills(value):

@@ -20,6 +20,10 @@ class Unsettled(Exception):
     """The agent still has work to do."""
 
 
+class Unanswered(Exception):
+    """The agent has answered a read with an error."""
+
+
 class Side:
     """Each step returns the status and the text of the agent's answer; 0 if it has no target."""
 
@@ -96,6 +100,8 @@ class Side:
 
     def _get(self, path):
         status, text = self.ask("GET", path)
+        if status not in {200, 404}:
+            raise Unanswered(f"{self._name}: GET {path}: {status} {text[:300]!r}")
         return json.loads(text) if status == 200 else None
 
     def state(self):
