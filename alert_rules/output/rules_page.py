@@ -47,7 +47,8 @@ warning that you raise to `critical` still reads other groups.
 
 Most of the cost is `outrider-usage`, which reads every allocation. That group runs once a minute and delays no other.
 The table gives the seconds of one evaluation on Prometheus 3.5 with two shared cores. Prometheus 2.42 needs about twice
-as long. To measure it, run `OUTRIDER_PROMETHEUS_DIR=FOLDER make bench ONLY=rules` with the folder of your Prometheus.
+as long. The figures are from a file with 123 rules, so expect a higher cost for the other groups.
+To measure your cost, run `OUTRIDER_PROMETHEUS_DIR=FOLDER make bench ONLY=rules` with the folder of your Prometheus.
 
 | clients | allocations | all other groups | `outrider-usage` | mean for each 5 s |
 |---|---|---|---|---|
