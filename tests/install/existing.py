@@ -1,6 +1,7 @@
 """The README's way for a Prometheus and an Alertmanager that exist, word for word, on a real Nomad with ACLs and TLS.
 
 Run it with `make install-existing`; with ARGS=--scrapes-nomad, that Prometheus has a job for Nomad already.
+ARGS="--source wheel" or "--source git" installs Outrider from a wheel or from a git URL.
 """
 
 import argparse
@@ -95,7 +96,7 @@ def was_team_paged(cluster):
     return any(record.notification.receiver == "shop" for record in RecordTail(cluster.record)())
 
 
-def main(nomad, *, scrapes_nomad):
+def main(nomad, *, scrapes_nomad, source):
     install, *commands = readme_commands("With a Prometheus and an Alertmanager")
     assert 1 + len(commands) <= COMMANDS_MAX, commands
     assert not any(sign in command for command in commands for sign in ("&&", ";", "|")), "one command a line"
@@ -108,7 +109,7 @@ def main(nomad, *, scrapes_nomad):
             " /etc/": f" {etc}/",
         }
         with Operator(Path(scratch, "operator"), cluster, examples) as operator:
-            operator.install(install)
+            operator.install(install, source)
             for command in commands:
                 # The last one is `check`, which also reports the latencies of a busy machine.
                 operator.run(command, must_succeed=command != "outrider check")
@@ -125,5 +126,6 @@ if __name__ == "__main__":
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("nomad", type=Path)
     parser.add_argument("--scrapes-nomad", action="store_true")
+    parser.add_argument("--source", choices=["clone", "wheel", "git"], default="clone")
     given = parser.parse_args()
-    main(given.nomad.absolute(), scrapes_nomad=given.scrapes_nomad)
+    main(given.nomad.absolute(), scrapes_nomad=given.scrapes_nomad, source=given.source)

@@ -92,8 +92,11 @@ class Operator:
                 os.killpg(process.pid, signal.SIGKILL)
             process.wait()
 
-    def install(self, command):
-        """Run *command* in a copy of the checkout, and delete the copy."""
+    def install(self, command, source="clone"):
+        """Run *command* in a copy of the checkout, and delete the copy.
+
+        With the *source* "wheel" or "git", the command gets a wheel of the copy, or the URL of the last commit, for its `.`.
+        """
         clone = self._home / "clone"
         listed = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"]
         for name in subprocess.check_output(listed, cwd=ROOT, text=True).split("\0"):
@@ -106,7 +109,13 @@ class Operator:
             subprocess.run([venv / "bin/pip", "install", "--quiet", "pipx"], check=True)
             (self._home / "bin").mkdir(exist_ok=True)
             (self._home / "bin/pipx").symlink_to(venv / "bin/pipx")
-        self.run(command, cwd=clone)
+        if source == "wheel":
+            subprocess.run([sys.executable, "-m", "pip", "wheel", "--quiet", "--no-deps", "."], cwd=clone, check=True)
+            self.run(command.replace(" .", f" {next(clone.glob('*.whl'))}"))
+        elif source == "git":
+            self.run(command.replace(" .", f" git+{ROOT.as_uri()}"))
+        else:
+            self.run(command, cwd=clone)
         shutil.rmtree(clone)
 
     def run(self, command, *, cwd=None, answer="", must_succeed=True):
