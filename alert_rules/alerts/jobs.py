@@ -114,8 +114,8 @@ DOWN = AlertSpec(
     alert="NomadJobDown",
     group=Group.JOB_HEALTH,
     why="The page is open while the newest view of the namespace has the outage. `topk` keeps the label"
-    " `together` as it was when the page opened. The value 0 ends the page. The last operand covers an exporter without these"
-    " series, and two exporters whose clocks differ.",
+    " `together` as it was when the page opened. The page ends when `outrider_job_paged_seconds` is 0. The last"
+    " operand covers an exporter without these series, and two exporters whose clocks differ.",
     expr=f"""
     topk by ({OF_A_GROUP}) (
       1, max by ({OF_A_GROUP}, together) (last_over_time(outrider_job_paged_seconds[$memory])) > 0

@@ -3592,8 +3592,8 @@ groups:
       )
 
   # The page is open while the newest view of the namespace has the outage. `topk` keeps the label `together` as it was
-  # when the page opened. The value 0 ends the page. The last operand covers an exporter without these series, and two
-  # exporters whose clocks differ.
+  # when the page opened. The page ends when `outrider_job_paged_seconds` is 0. The last operand covers an exporter
+  # without these series, and two exporters whose clocks differ.
   - alert: NomadJobDown
     expr: |-
       (
