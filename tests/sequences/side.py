@@ -133,6 +133,9 @@ class Side:
         deployments = [next(same) for _, same in itertools.groupby(deployments, lambda each: each["JobVersion"])]
         if deployments and job["Type"] == "service":
             _require_settled(deployments[-1], stubs, is_blocked="blocked" in evaluations)
+        elif deployments and _awaits_health(deployments[-1]):
+            # Until then, Nomad would replace a failed allocation of a system job.
+            raise Unsettled("the deployment of a system job runs")
         return {
             "job": {key: job[key] for key in ("Type", "Version", "Stop", "Status", "Priority")},
             "groups": {each["Name"]: [each["Count"], [task["Resources"]["MemoryMB"] for task in each["Tasks"]]] for each in job["TaskGroups"]},
@@ -198,6 +201,14 @@ def _require_settled(deployment, stubs, *, is_blocked):
     has_failed = any(each["ClientStatus"] == "failed" for each in stubs)
     if not (has_health and (is_blocked or is_manual or has_failed)):
         raise Unsettled("a deployment runs")
+
+
+def _awaits_health(deployment):
+    """Return whether *deployment* runs, and waits for its allocations or is about to succeed."""
+    groups = deployment["TaskGroups"].values()
+    waits = any(each["HealthyAllocs"] + each["UnhealthyAllocs"] < each["PlacedAllocs"] for each in groups)
+    succeeds = all(0 < each["DesiredTotal"] <= each["HealthyAllocs"] for each in groups)
+    return deployment["Status"] == "running" and (waits or succeeds)
 
 
 def _text(path):
