@@ -99,7 +99,7 @@ def test_a_slow_collection_is_a_warning_and_one_slower_than_the_expiry_an_error(
 def test_a_collection_is_slow_when_scrapes_are_faster(facts, scraped, is_slow):
     """What counts is the target's own interval, and without a Prometheus the one that the settings give."""
     slow = with_body(facts, "c1", telemetry("CollectionInterval", "10s"))
-    seen = Says("10 s", f"every {scraped:g} s")
+    seen = Says("10 s", f"interval of {scraped:g} s")
 
     by_target = {
         each[3] for each in found(with_target(slow, "c1", interval_seconds=scraped)) if "collection" in each[0]
