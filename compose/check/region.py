@@ -235,7 +235,7 @@ def _log(agent: AgentFacts, _: Facts) -> Iterator[Seen]:
             Weight.ERROR,
             agent.place,
             f"the oldest entry in the leader's Raft log is only {age / 1000:.0f} s old",
-            why="A follower must load a full snapshot if it needs entries that the leader no longer has. While the"
+            why="A follower must load a full snapshot if the leader has deleted entries that it needs. While the"
             " follower loads the snapshot, it may fall too far behind again.",
             remedy="Find out why there are so many Raft writes. Jobs in a crash loop can cause many writes. To keep"
             " more entries on a Nomad server, raise `server.raft_trailing_logs`.",

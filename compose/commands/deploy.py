@@ -239,7 +239,7 @@ def _destroy(cluster: Cluster, settings: Settings, *, deletes_data: bool, asks: 
     steps = Planner(cluster, deployed, rollout.Waiting()).destroying(volume, deletes_data=deletes_data)
     _carry_out(
         steps,
-        ["After you remove the monitoring job, Outrider no longer monitors the cluster."] if deployed.job else [],
+        ["Without the monitoring job, Outrider does not monitor the cluster."] if deployed.job else [],
         asks=asks,
     )
     if any(each["Name"] == volume for each in deployed.volumes):
