@@ -224,7 +224,7 @@ def test_keys_of_the_config_reach_the_task(tmp_path, keys, output):
     assert (f"{output}\n", "") == ((tmp_path / "out").read_text(), (tmp_path / "err").read_text())
 
 
-_WITH_WORKER = """(trap 'echo worker' USR1; touch ready; until [ -e end ]; do sleep 0.05; done) & worker=$!
+_WITH_WORKER = """(trap 'echo worker' USR1; touch ready; until [ -e end ]; do sleep 0.05; done; exit 0) & worker=$!
 trap 'echo main; touch end' USR1; touch set; until wait $worker; do :; done"""
 
 
