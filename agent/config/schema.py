@@ -91,8 +91,6 @@ class ServerConfig:
     authoritative_region: str = ""
     oidc_issuer: str = ""
     root_key_rotation_threshold_seconds: float = 720 * 3600.0
-    job_max_count: int = JOB_COUNT_DEFAULT
-    job_max_source_size: int = 1_000_000
     job_gc_interval_seconds: float = 300.0
     node_gc_interval_seconds: float = 300.0
     eval_gc_threshold_seconds: float = 3600.0
@@ -100,6 +98,8 @@ class ServerConfig:
     node_gc_threshold_seconds: float = 24 * 3600.0
     deployment_gc_threshold_seconds: float = 3600.0
     acl_token_gc_threshold_seconds: float = 3600.0
+    job_max_count: int = JOB_COUNT_DEFAULT
+    job_max_source_size: int = 1_000_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -268,13 +268,13 @@ class ClientConfig:
     max_dynamic_port: int = 32_000
     max_kill_timeout_seconds: float = 30.0
     disable_remote_exec: bool = False
-    secrets_tmpfs: bool = True
     chroot_env: Mapping[str, str] = field(default_factory=dict)
     artifact: ArtifactLimits = field(default_factory=ArtifactLimits)
-    template: TemplateLimits = field(default_factory=TemplateLimits)
     host_volumes: Mapping[str, StaticVolume] = field(default_factory=dict)
     host_volumes_dir: Path | None = None
     host_networks: Mapping[str, HostNetwork] = field(default_factory=dict)
+    secrets_tmpfs: bool = True
+    template: TemplateLimits = field(default_factory=TemplateLimits)
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,6 +7,7 @@ FORMER_NAMES = {
     "cli.dashes": "..telemetry.cli.dashes",
     "cli.process_list": "..telemetry.cli.process_list",
     "cli.session:told": "cli.session:exit_on_error",
+    "client.context:RunnerContext.__init__()": "former.client:make_context",
     "client.files": "shared.files",
     "client.proc": "client.drivers.proc",
     "client.settings:RAW_EXEC_OPTION": "config.options:_ENABLE",

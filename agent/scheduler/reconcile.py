@@ -75,7 +75,6 @@ class GroupChanges:
     """The changes of one group; each list in the order of the names."""
 
     place: list[Place] = field(default_factory=list)
-    missing: list[Missing] = field(default_factory=list)
     destructive: list[Place] = field(default_factory=list)
     in_place: list[Allocation] = field(default_factory=list)
     stop: list[Stop] = field(default_factory=list)
@@ -86,6 +85,7 @@ class GroupChanges:
     reschedule_now: int = 0
     next_update_at: int = 0
     """When the rolling update continues, in Unix nanoseconds; 0 for never."""
+    missing: list[Missing] = field(default_factory=list)
 
 
 def reconcile(

@@ -45,11 +45,8 @@ def lineage(job: str) -> Iterator[str]:
 class Runs:
     """All runs of a job. Tell it of the job, then of children, then of allocations and evaluations, as often as you like."""
 
-    name: str = ""
     cron: tuple[Cron, ...] = ()
     may_overlap: bool = True
-    problem: str = ""
-    """Why the schedule cannot be read."""
     started_at: float = 0.0
     ended_at: float = 0.0
     registered_at: float = 0.0
@@ -61,6 +58,9 @@ class Runs:
     usual: list[float] = field(default_factory=list)
     open: dict[str, Run] = field(default_factory=dict)
     """The runs that are not over, or that changed since the last `look`."""
+    name: str = ""
+    problem: str = ""
+    """Why the schedule cannot be read."""
     _runs: dict[str, Run] = field(default_factory=dict)
     _launchers: set[str] = field(default_factory=set)
     """Dispatched children of a job that is also periodic: they do not run, but start runs."""

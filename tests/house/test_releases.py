@@ -30,12 +30,11 @@ FORMER_ENGINE = {
 }
 """The subclasses of pysyncobj's `SyncObj`, and the list of its private fields that they used."""
 
+TWO_ORDERS = {"agent.http.names:SearchBody", "agent.state.store:Changes", "agent.state.store:State"}
+"""The two releases order these fields differently. The order of 6adc53b holds, and 28eb2f2's names work as keywords."""
+
 OTHER_FIELDS = {
-    "agent.client.runner:RunnerContext",
     "agent.state.store:State.job_statuses",  # a method in 28eb2f2, and a field in 6adc53b
-    "compose.check.facts:Facts",
-    "compose.check.facts:PrometheusFacts",
-    "compose.local_settings:LocalSettings",
     "telemetry.exporting.groups:Group",
     "telemetry.exporting.runs:Run",
 }
@@ -47,17 +46,14 @@ def test_the_changelog_begins_with_this_version_and_names_the_exceptions():
     root = Path(__file__).parents[2]
     version = tomllib.loads((root / "pyproject.toml").read_text("utf-8"))["project"]["version"]
     changelog = (root / "CHANGELOG.md").read_text("utf-8")
-    names = {place.partition(":")[2] for place in FORMER_ENGINE | OTHER_FIELDS}
+    names = {place.partition(":")[2] for place in FORMER_ENGINE | OTHER_FIELDS | TWO_ORDERS}
 
     assert version == re.search(r"^## (\d.*)", changelog, re.MULTILINE)[1]
     assert set() == {name for name in names if not re.search(rf"[`.]{re.escape(name)}`", changelog)}
 
 
 def takes(function, recorded):
-    """Return whether *function* takes every call that the *recorded* parameters, such as `a,b=,*,c`, allowed.
-
-    Records are made with keywords, so the order of a class's parameters may change.
-    """
+    """Return whether *function* takes every call that the *recorded* parameters, such as `a,b=,*,c`, allowed."""
     words = [word for word in recorded.split(",") if not re.fullmatch(r"|/|_\w+=", word)]  # not private fields
     names = [word.rstrip("=") for word in words if not word.startswith("*")]
     star = next((place for place, word in enumerate(words) if word.startswith("*")), len(words))
@@ -69,7 +65,7 @@ def takes(function, recorded):
         placed = today.bind_partial(*names[:star]).arguments
     except TypeError:
         return False
-    return inspect.isclass(function) or bool(by_place) or all(name == value for name, value in placed.items())
+    return bool(by_place) or all(name in {value, "args"} for name, value in placed.items())
 
 
 def problem_of(place, recorded):
@@ -98,7 +94,9 @@ def test_every_python_name_takes_its_released_parameters(release):
         for name, is_call, recorded in (each.rstrip(")").partition("(") for each in names):
             place = f"{module}:{name}"
             if f"{module}:{name.partition('.')[0]}" not in FORMER_ENGINE:
-                problems[place] = problem_of(place, recorded if is_call and place not in OTHER_FIELDS else None)
+                by_name = "*," if release == "28eb2f2" and place in TWO_ORDERS else ""
+                is_compared = is_call and place not in OTHER_FIELDS
+                problems[place] = problem_of(place, by_name + recorded if is_compared else None)
 
     assert {} == {place: problem for place, problem in problems.items() if problem}
 

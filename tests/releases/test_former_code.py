@@ -13,12 +13,17 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
+from agent.client.context import RunnerContext
 from agent.consensus.codec import AppendEntries, CommandKind
 from agent.consensus.wal import FileLog
 from agent.consensus.wal_format import Vote
+from agent.errors import Unreachable
+from agent.rpc.methods import STATUS_PING
 from agent.scheduler.placement import GroupAsk, Placer
 from alert_rules.dialect import Dialect
 from alert_rules.settings import SHIPPED
+from compose.check.facts import Facts, PrometheusFacts
+from compose.local.settings import LocalSettings
 from dashboards.former.links import SUCCESSORS
 from dashboards.lint import lint
 from dashboards.panel import Panel, Series
@@ -203,3 +208,35 @@ def test_a_block_of_a_job_can_be_read_by_its_names_in_json():
 
     assert "http" == group.networks[0]["DynamicPorts"][0]["Label"]
     assert (1, 5) == (group.update.get("MaxParallel"), group.update.get("Unknown", 5))
+
+
+def test_the_facts_of_check_take_their_former_fields():
+    """Each one reaches the field that has its place today, and can be read again."""
+    facts = Facts(agents=(), has_settings=True, clusters=frozenset({"shop"}), has_unheard_pages=True)
+    prometheus = PrometheusFacts(url="u", rules=("a", "b"), unhealthy_rules=(("b", "broken"),))
+
+    assert (True, {"shop"}) == (facts.has_settings, facts.clusters)
+    assert (True, True) == (facts.has_unheard_pages, facts.has_unrouted_pages)
+    assert not Facts(agents=(), has_settings=False).has_settings
+    assert [("a", ""), ("b", "broken")] == [(rule.name, rule.error) for rule in prometheus.rules]
+    assert (("b", "broken"),) == prometheus.unhealthy_rules
+
+
+def test_an_agent_of_the_local_cluster_gets_its_former_environment():
+    """The words before its command set the variables."""
+    settings = LocalSettings(environments={"server-1": {"A": "b=c d"}})
+
+    assert b"b=c d\n" == subprocess.check_output([*settings.launchers["server-1"], "printenv", "A"])
+    assert {"server-1": {"A": "b=c d"}} == settings.environments
+
+
+def test_a_context_without_servers_finds_static_volumes_and_says_what_it_lacks(tmp_path):
+    """The context of 0.1.0 had neither a caller nor volumes."""
+    volumes = {"data": SimpleNamespace(path=tmp_path, read_only=True)}
+    settings = SimpleNamespace(host_volumes=volumes, host_volumes_dir=tmp_path)
+
+    context = RunnerContext(settings, *[None] * 8, on_tally=None, on_hook=print)
+
+    assert (print, (tmp_path, True)) == (context.on_hook, asyncio.run(context.volumes.find("data")))
+    with pytest.raises(Unreachable, match="give RunnerContext a caller"):
+        asyncio.run(context.caller.call(STATUS_PING, None, 1))
