@@ -31,6 +31,6 @@ def test_a_file_has_the_recorded_result(runs, name):
         pytest.skip("its driver does not work here")
     run = runs[name].result()
     with contextlib.suppress(AssertionError):
-        wait_until(lambda: run.result() == EXPECTED[name], 10, "the last reports")
+        wait_until(lambda: run.result() == EXPECTED[name], 60, "the last reports")
 
     assert EXPECTED[name] == run.result()

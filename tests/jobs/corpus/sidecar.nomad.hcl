@@ -17,7 +17,7 @@ job "sidecar" {
       driver = "raw_exec"
       config {
         command = "/bin/sh"
-        args    = ["-c", "sleep 2"]
+        args    = ["-c", "until [ -s $NOMAD_ALLOC_DIR/logs/proxy.stdout.0 ]; do sleep 1; done"]
       }
     }
   }
