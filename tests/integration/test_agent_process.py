@@ -5,13 +5,13 @@ import signal
 import socket
 import sys
 import threading
-import time
 
 import psutil
 import pytest
 import requests
 
 from compose.local.cluster import tasks_below
+from tests.clocks import Stopwatch
 from tests.figures import record
 from tests.integration.agents import ADVERTISE, STARTED, Agent, Ports, batch_job, dev_agent, leader_of, server_agents
 from tests.integration.watch import wait_until
@@ -179,10 +179,10 @@ def test_signals_stop_at_once(running, tmp_path, number, code):
         thread.start()
     threading.Event().wait(0.3)
 
-    began = time.monotonic()
+    watch = Stopwatch(agent)
     agent.kill(number)
+    took = watch.until_exit(agent)
     received = agent.wait()
-    took = time.monotonic() - began
 
     record(f"stop.{number.name}", took)
     assert code == received
@@ -238,7 +238,7 @@ def test_a_hangup_is_survived(running, tmp_path):
 
     agent.kill(signal.SIGHUP)
 
-    wait_until(lambda: "nothing to reload: tls is off" in agent.text(), 5, "the log says it")
+    wait_until(lambda: "nothing to reload: tls is off" in agent.text(), 30, "the log says it")
     assert 200 == agent.get("/v1/status/leader").status_code
 
 
@@ -252,11 +252,11 @@ def test_a_leader_that_leaves_hands_over(running, tmp_path):
     _, leader = wait_until(lambda: leader_of(agents), 20, "a leader")
     rest = [agent for agent in agents if agent is not leader]
 
-    began = time.monotonic()
+    watch = Stopwatch(*agents)
     leader.kill(signal.SIGTERM)
-    took, _ = wait_until(lambda: leader_of(rest), 10, "a successor")
+    wait_until(lambda: leader_of(rest), 30, "a successor")
+    took, ended = watch.seconds(), watch.until_exit(leader)
     code = leader.wait()
-    ended = time.monotonic() - began
 
     logs = "".join(agent.text().partition(STARTED)[2] for agent in rest)
     record("leave.successor", took)

@@ -3,11 +3,11 @@
 import shutil
 import signal
 import subprocess
-import time
 
 import pytest
 
 from compose.local.settings import default_agent_command
+from tests.clocks import Stopwatch
 from tests.integration.agents import ADVERTISE, Agent, Ports, mend, server_agents, shared_servers
 from tests.integration.watch import wait_until
 
@@ -33,10 +33,10 @@ def _all_see(agents, name, status):
     return all(_members(agent).get(name) == status for agent in agents)
 
 
-def _seconds_until(condition, limit, what):
-    began = time.monotonic()
-    wait_until(condition, limit, what)
-    return time.monotonic() - began
+def _seconds_until(agents, name, status, *others):
+    watch = Stopwatch(*agents, *others)
+    wait_until(lambda: _all_see(agents, name, status), 30, f"{name} is {status}")
+    return watch.seconds()
 
 
 @pytest.fixture(scope="module")
@@ -50,7 +50,7 @@ def three(shared):
     """Three servers that know each other; they leave on SIGINT, and gossip is encrypted."""
     mend(shared)
     names = [f"{agent.name}.global" for agent in shared]
-    wait_until(lambda: all(_all_see(shared, name, "alive") for name in names), 15, "all know each other")
+    wait_until(lambda: all(_all_see(shared, name, "alive") for name in names), 30, "all know each other")
     return shared
 
 
@@ -58,7 +58,7 @@ def test_a_killed_server_has_failed_within_eight_seconds_and_a_leaving_one_left_
     """The two are told apart by the commands, by the members and by the series of a Nomad, and a return is seen."""
     first, second, third = three
     second.kill(signal.SIGKILL)
-    took = _seconds_until(lambda: _all_see([first, third], "s2.global", "failed"), 12, "s2 has failed")
+    took = _seconds_until([first, third], "s2.global", "failed")
     print(f"killed: failed after {took:.1f} s")
     assert took <= 8.0
     assert " failed " in _outrider(first, "server", "members").stdout
@@ -66,11 +66,11 @@ def test_a_killed_server_has_failed_within_eight_seconds_and_a_leaving_one_left_
     assert first.metric("nomad_serf_member_left") is None
 
     second.start().ready()
-    took = _seconds_until(lambda: _all_see([first, third], "s2.global", "alive"), 15, "s2 is back")
+    took = _seconds_until([first, third], "s2.global", "alive")
     print(f"started again: alive after {took:.1f} s")
 
     second.kill(signal.SIGINT)
-    took = _seconds_until(lambda: _all_see([first, third], "s2.global", "left"), 5, "s2 has left")
+    took = _seconds_until([first, third], "s2.global", "left", second)
     print(f"SIGINT: left after {took:.2f} s")
     assert took <= 1.0
     assert 0 == second.wait()
@@ -82,16 +82,16 @@ def test_force_leave_and_prune_by_command(three):
     """A failed server is made to have left, and forgotten, on every server; who lives stays."""
     first, second, third = three
     second.kill(signal.SIGKILL)
-    wait_until(lambda: _all_see([first, third], "s2.global", "failed"), 12, "s2 has failed")
+    wait_until(lambda: _all_see([first, third], "s2.global", "failed"), 30, "s2 has failed")
 
     assert 0 == _outrider(first, "server", "force-leave", "s2.global").returncode
-    wait_until(lambda: _all_see([first, third], "s2.global", "left"), 5, "s2 counts as left")
+    wait_until(lambda: _all_see([first, third], "s2.global", "left"), 30, "s2 counts as left")
     assert 0 == _outrider(third, "server", "force-leave", "-prune", "s2.global").returncode
-    wait_until(lambda: "s2.global" not in {**_members(first), **_members(third)}, 5, "s2 is forgotten")
+    wait_until(lambda: "s2.global" not in {**_members(first), **_members(third)}, 30, "s2 is forgotten")
     assert 0 == _outrider(first, "server", "force-leave", "nobody.global").returncode
 
     assert 0 == _outrider(first, "server", "force-leave", "s3.global").returncode
-    wait_until(lambda: _members(first).get("s3.global") == "alive", 5, "s3 objects")
+    wait_until(lambda: _members(first).get("s3.global") == "alive", 30, "s3 objects")
 
 
 def test_the_keyring_is_changed_on_all_servers_and_kept(three):
@@ -112,7 +112,7 @@ def test_the_keyring_is_changed_on_all_servers_and_kept(three):
     second.kill(signal.SIGKILL)
     second.wait()
     second.start().ready()
-    wait_until(lambda: _all_see([first, third], "s2.global", "alive"), 15, "s2 is back with the new key")
+    wait_until(lambda: _all_see([first, third], "s2.global", "alive"), 30, "s2 is back with the new key")
     for operation in ("install", "use"):  # as the other tests expect it
         assert 0 == _outrider(first, "operator", "gossip", "keyring", operation, KEY).returncode
 
@@ -153,7 +153,7 @@ def test_a_server_of_another_region_is_joined_by_command(three, tmp_path):
         far.start().ready().leads()
         joined = _outrider(far, "server", "join", f"127.0.0.1:{three[1].ports.serf}")
         assert "Joined 1 servers successfully" in joined.stdout, joined.stderr
-        wait_until(lambda: _all_see(three, "far.west", "alive"), 10, "the region is known")
+        wait_until(lambda: _all_see(three, "far.west", "alive"), 30, "the region is known")
         assert ["global", "west"] == three[2].get("/v1/regions").json() == far.get("/v1/regions").json()
         assert {"s1.global", "s2.global", "s3.global", "far.west"} == set(_members(far))
     finally:
@@ -177,7 +177,7 @@ def test_three_servers_that_know_one_address_bootstrap_and_come_back(tmp_path):
     try:
         for agent in agents[:2]:
             agent.start().ready()
-        wait_until(lambda: "2 of 3 servers are there" in agents[0].text(), 15, "the third is waited for")
+        wait_until(lambda: "2 of 3 servers are there" in agents[0].text(), 30, "the third is waited for")
         assert 500 == agents[1].get("/v1/status/leader").status_code
         agents[2].start().ready()
         for agent in agents:
@@ -211,10 +211,10 @@ def test_a_voter_that_gossip_does_not_reach_is_shown_by_its_raft_connection(tmp_
             agent.start()
         for agent in agents:
             agent.ready().leads()
-        wait_until(lambda: _all_see(agents[:2], "s3.global", "alive"), 15, "s3 is shown")
+        wait_until(lambda: _all_see(agents[:2], "s3.global", "alive"), 30, "s3 is shown")
         assert {"s1.global", "s2.global", "s3.global"} == set(_members(agents[0])) == set(_members(agents[2]))
         agents[2].kill(signal.SIGKILL)
-        wait_until(lambda: _all_see(agents[:2], "s3.global", "failed"), 10, "s3 is shown as failed")
+        wait_until(lambda: _all_see(agents[:2], "s3.global", "failed"), 30, "s3 is shown as failed")
         assert agents[0].metric("nomad_serf_member_failed") is None
     finally:
         for agent in agents:

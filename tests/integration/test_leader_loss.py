@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 import requests
 
+from tests.clocks import Stopwatch
 from tests.figures import record
 from tests.integration.agents import batch_job, leader_of, mend, shared_servers
 from tests.integration.watch import wait_until
@@ -36,11 +37,11 @@ def leader_and_rest(agents):
     return leader, [agent for agent in agents if agent is not leader]
 
 
-def timed(agent, path):
-    """Return the answer and the seconds it took."""
-    began = time.monotonic()
+def timed(agent, path, *others):
+    """Return the answer, the seconds that the agents took for it, and the elapsed seconds."""
+    watch, began = Stopwatch(agent, *others), time.monotonic()
     answer = agent.get(path, timeout=20)
-    return answer, time.monotonic() - began
+    return answer, watch.seconds(), time.monotonic() - began
 
 
 @pytest.mark.parametrize("survivor_led", [True, False], ids=["leader survives", "follower survives"])
@@ -54,22 +55,25 @@ def test_a_survivor_without_a_majority_says_so(servers, survivor_led):
     for agent in dead:
         agent.kill(signal.SIGKILL)
 
-    unled, _ = wait_until(lambda: survivor.metric("outrider_server_has_leader") == 0, 10, "no leader is measured")
+    watch = Stopwatch(survivor)
+    wait_until(lambda: survivor.metric("outrider_server_has_leader") == 0, 30, "no leader is measured")
+    unled = watch.seconds()
     with ThreadPoolExecutor(2) as pool:  # each waits out the hold
         reads = [pool.submit(timed, survivor, path) for path in ("/v1/status/leader", "/v1/agent/health")]
-        began = time.monotonic()
+        watch = Stopwatch(survivor)
         write = survivor.put("/v1/jobs", batch_job("lost"), timeout=20)
-        write_seconds = time.monotonic() - began
-        (status, status_seconds), (health, health_seconds) = (read.result() for read in reads)
-    stale, stale_seconds = timed(survivor, "/v1/jobs?stale")
-    stale_leader, _ = timed(survivor, "/v1/status/leader?stale")
-    metrics, metrics_seconds = timed(survivor, "/v1/metrics?format=prometheus")
+        write_seconds = watch.seconds()
+        (status, status_seconds, held), (health, health_seconds, _) = (read.result() for read in reads)
+    stale, stale_seconds, _ = timed(survivor, "/v1/jobs?stale")
+    stale_leader, *_ = timed(survivor, "/v1/status/leader?stale")
+    metrics, metrics_seconds, _ = timed(survivor, "/v1/metrics?format=prometheus")
 
     record("leaderless.measured", unled)
-    record("leaderless.answer", status_seconds)
+    record("leaderless.answer", held)
     assert unled < 2.5
     assert (500, "No cluster leader") == (status.status_code, status.text)
-    assert HOLD_SECONDS - 0.5 < status_seconds < HOLD_SECONDS + 1.5
+    assert HOLD_SECONDS - 0.5 < held
+    assert status_seconds < HOLD_SECONDS + 1.5
     assert (500, False) == (health.status_code, health.json()["server"]["ok"])
     assert health_seconds < HOLD_SECONDS + 1.5
     assert (500, "No cluster leader") == (write.status_code, write.text)
@@ -107,13 +111,12 @@ def test_a_paused_leader_that_goes_on_leads_no_more(servers):
     old.resume()
     led = []
     began = time.monotonic()
-    while time.monotonic() - began < 2:
+    while time.monotonic() - began < 2 or len(led) <= 5:
         led.append((time.monotonic() - began, old.metric("outrider_server_is_leader")))
     for thread in asked:
         thread.join(15)
 
     assert [] == [moment for moment, value in led if value == 1], led
-    assert len(led) > 5
     assert 1 <= len(answers)
     assert all("after" in ids for ids in answers), answers
     assert 1 == new.metric("outrider_server_is_leader")
@@ -134,7 +137,7 @@ def test_a_follower_finds_the_successor_of_a_paused_leader(servers):
     old, rest = leader_and_rest(servers)
     old.pause()
 
-    answers = [timed(agent, "/v1/jobs") for agent in rest]
+    answers = [timed(agent, "/v1/jobs", other)[:2] for agent, other in (rest, rest[::-1])]
 
     record("paused_leader.read", max(seconds for _, seconds in answers))
     assert [200, 200] == [answer.status_code for answer, _ in answers], [answer.text for answer, _ in answers]

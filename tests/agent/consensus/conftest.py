@@ -13,6 +13,7 @@ from agent.consensus.pysyncobj_replicator import PysyncobjReplicator, RaftSettin
 from agent.consensus.replicator import Peer, RaftState
 from agent.consensus.transport import TcpTransport, TransportSettings
 from telemetry.shared.clock import SystemClock
+from tests.clocks import StallFreeClock
 from tests.sim.raft_world import CountingRecorder
 
 RETRY = (0.01, 0.02)
@@ -57,14 +58,14 @@ def poll_until(condition, *transports, rounds=400):
 @pytest.fixture
 def linked():
     """Makes transports that listen on a port and dial others, each with an ear; closes them at the end."""
-    transports = []
+    transports, shared = [], StallFreeClock()
 
-    def make(name, port, peers, *, tls=None, host="127.0.0.1", admits=lambda _hello: False):
+    def make(name, port, peers, *, tls=None, host="127.0.0.1", admits=lambda _hello: False, clock=shared):
         address, ear = f"127.0.0.1:{port}", Ear()
         hello = hello_of(f"id-{name}", name, (address, address), "global")
         dialled = tuple(f"{host}:{peer}" for peer in peers)
         settings = TransportSettings(hello, address, dialled, RETRY, tls, taken=lambda: ear.taken.append(name))
-        links = TcpTransport(settings, SystemClock(), random.Random(1), logging.getLogger("raft-test"))
+        links = TcpTransport(settings, clock, random.Random(1), logging.getLogger("raft-test"))
         transports.append(links)
         links.bind(ear, admits)
         return links, ear

@@ -14,7 +14,7 @@ from agent.consensus.codec import TimeoutNow
 from agent.consensus.streams import TlsStream
 from agent.tls.contexts import TlsKeeper
 from agent.tls.identity import TlsRole
-from telemetry.shared.clock import SystemClock
+from telemetry.shared.clock import ManualClock, SystemClock
 from tests.agent.consensus.conftest import free_port, poll_until
 from tests.agent.tls.test_tls_contexts import tls_of
 from tests.certificates import Authority
@@ -92,19 +92,19 @@ def in_background(work):
     return thread
 
 
-def test_the_silent_delay_nobody(linked, files, monkeypatch):
+def test_the_silent_delay_nobody(linked, files):
     """Connections that never begin their handshake take places for its time, and a server gets in beside them."""
-    monkeypatch.setattr(connections, "_HANDSHAKE_SECONDS", 0.4)
-    keeper = TlsKeeper(tls_of(files))
+    keeper, clock = TlsKeeper(tls_of(files)), ManualClock()
     a_port, b_port = free_port(), free_port()
-    a, _ = linked("a", a_port, [b_port], tls=keeper)
+    a, _ = linked("a", a_port, [b_port], tls=keeper, clock=clock)
     silent = [socket.create_connection(("127.0.0.1", a_port), 2) for _ in range(20)]
     assert until(lambda: len(a._incoming) == 20, a)
 
     b, _ = linked("b", b_port, [a_port], tls=keeper)
     assert until(lambda: b.connected(f"127.0.0.1:{a_port}"), a, b)
 
-    assert 20 < len(a._incoming)
+    assert until(lambda: len(a._incoming) == 21, a, b)
+    clock.advance(connections._HANDSHAKE_SECONDS + 0.1)
     assert until(lambda: len(a._incoming) == 1, a, b)
     assert 20 == a.counters["connections_refused"]
     for one in silent:

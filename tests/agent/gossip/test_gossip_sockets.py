@@ -23,6 +23,7 @@ from agent.gossip.service import Gossip, GossipSettings
 from agent.gossip.timings import LAN
 from telemetry.shared.clock import SystemClock
 from tests.agent.gossip.gossip_world import Recorded
+from tests.clocks import StallFreeClock
 
 KEY, OTHER = b"k" * 32, b"o" * 32
 QUICK = replace(
@@ -43,14 +44,14 @@ class Stage:
     """Servers that gossip in this process; each joins the first one."""
 
     def __init__(self):
-        self.running, self.changes = {}, []
+        self.running, self.changes, self.clock = {}, [], StallFreeClock()
 
     async def start(self, name, **options):
         first = next(iter(self.running.values()), None)
         if first is not None and "join" not in options:
             options["join"] = (f"127.0.0.1:{first.address.port}",)
         gossip = Gossip(
-            _settings(name, **options), random.Random(os.urandom(8)), SystemClock(), Recorded(),
+            _settings(name, **options), random.Random(os.urandom(8)), self.clock, Recorded(),
             on_change=lambda change: self.changes.append((name, change)),
             on_given_up=lambda reason: self.changes.append((name, reason)),
         )  # fmt: skip
@@ -59,9 +60,11 @@ class Stage:
         return gossip
 
     async def until(self, condition, seconds=10.0):
-        async with asyncio.timeout(seconds):
-            while not condition():  # noqa: ASYNC110 - what is waited for is on a network
-                await asyncio.sleep(0.01)
+        end = self.clock.monotonic() + seconds
+        while not condition():
+            if self.clock.monotonic() > end:
+                raise TimeoutError(f"not within {seconds} s")
+            await asyncio.sleep(0.01)
 
     def see(self, about, status):
         views = [{v.name: v.status for v in g.members()} for name, g in self.running.items() if name != about]
@@ -114,8 +117,9 @@ async def test_servers_join_by_one_address_and_see_a_death_and_a_leave(encrypt):
         await stage.running.pop("b").stop()
         await stage.until(lambda: stage.see("b", Status.FAILED))
         leaver = stage.running.pop("c")
-        async with asyncio.timeout(1.0):
-            await leaver.leave()
+        leaving = asyncio.create_task(leaver.leave())
+        await stage.until(leaving.done, 1.0)
+        await leaving
         await stage.until(lambda: stage.see("c", Status.LEFT), 1.0)
         await leaver.stop()
         assert stage.running["a"].force_leave("b.global", prune=True)

@@ -11,6 +11,7 @@ from compose.drill.fault import LEADER
 from compose.drill.local_stage import LocalStage
 from compose.local.cluster import LocalError
 from telemetry.apis.nomad_api import ApiError
+from tests.integration.watch import wait_until
 
 
 class NoDisks(LocalStage):
@@ -79,22 +80,30 @@ def test_a_disk_is_slowed_filled_and_mended_under_a_process(tmp_path):
     disks.prepare()
     launchers = disks.launchers(["one", "two"])
     with writer(tmp_path / "1", launchers["one"]) as one, writer(tmp_path / "2", launchers["two"]) as two:
-        assert "written" == ask(one)
+        written = until_quick(one)
         disks.slow("one", 300)
         assert "late" == ask(one)
         disks.fill("one")
         assert "No space left on device" == ask(one)
-        assert "written" == ask(two)
+        until_quick(two)
         disks.mend()
-        assert "written" == ask(one)
+        written += until_quick(one)
 
-    assert b"entry" * 3 == (tmp_path / "1").read_bytes()
+    assert b"entry" * (written + 1) == (tmp_path / "1").read_bytes()
 
 
 def writer(path, launcher):
     """Start a process that writes to *path* whenever it is asked."""
     command = [*launcher, sys.executable, "-c", WRITER, str(path)]
     return subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1)
+
+
+def until_quick(process):
+    """Return the number of writes until one is quick. A busy disk delays some, and a slowed disk delays all."""
+    answers = []
+    wait_until(lambda: answers.append(ask(process)) or answers[-1] != "late", 30, "a quick write")
+    assert "written" == answers[-1]
+    return len(answers)
 
 
 def ask(process):

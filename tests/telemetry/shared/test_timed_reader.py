@@ -9,6 +9,7 @@ from telemetry.apis.nomad_api import ApiSettings, ApiUnreachable, NomadApi
 from telemetry.apis.prometheus_api import Prometheus, PrometheusUnreachable
 from telemetry.shared.clock import ManualClock, SystemClock
 from telemetry.shared.timed_reader import TimedReader
+from tests.clocks import Stopwatch
 from tests.telemetry.speaking import TRICKLING, letters, speaking
 
 
@@ -83,9 +84,8 @@ def ask_prometheus(url):
 def test_an_answer_that_trickles_ends_with_the_time(what, ask, failure, said):
     """Whatever part of the answer it is, of a Nomad or of a Prometheus."""
     whole, slow = TRICKLING[what]
-    clock = SystemClock()
     with speaking(whole, *letters(slow), pause_seconds=0.02) as url:
-        began = clock.monotonic()
+        watch = Stopwatch()
         with pytest.raises(failure, match=said):
             ask(url)
-        assert clock.monotonic() - began < 0.02 * len(slow)
+        assert watch.seconds() < 0.02 * len(slow)
