@@ -1,5 +1,6 @@
 """Time for tests that need a real clock on a machine that they share: waiting for a processor does not count."""
 
+import asyncio
 import contextlib
 import os
 import threading
@@ -23,6 +24,22 @@ class StallFreeClock:
             before, self._read_at = self._read_at, time.monotonic()
             self._now += min(self._read_at - before, _STEP_SECONDS_MAX)
             return self._now
+
+
+class _StallFreeLoop(asyncio.SelectorEventLoop):
+    def __init__(self, clock):
+        self.time = clock.monotonic
+        super().__init__()
+        self._tick()
+
+    def _tick(self):
+        self.call_later(_STEP_SECONDS_MAX / 2, self._tick)
+
+
+def run(coroutine, clock=None):
+    """Do as `asyncio.run`, but with timers and timeouts that follow a `StallFreeClock`."""
+    with asyncio.Runner(loop_factory=lambda: _StallFreeLoop(clock or StallFreeClock())) as runner:
+        return runner.run(coroutine)
 
 
 class Stopwatch:

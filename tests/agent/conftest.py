@@ -1,11 +1,11 @@
 """What all tests of the agent share: a test may be a coroutine function, which runs on a loop of its own."""
 
-import asyncio
 import inspect
 
 import pytest
 
 from tests.certificates import Authority
+from tests.clocks import run
 
 
 @pytest.hookimpl(tryfirst=True)
@@ -14,7 +14,7 @@ def pytest_pyfunc_call(pyfuncitem):
     if not inspect.iscoroutinefunction(pyfuncitem.obj):
         return None
     wanted = inspect.signature(pyfuncitem.obj).parameters
-    asyncio.run(pyfuncitem.obj(**{name: pyfuncitem.funcargs[name] for name in wanted}))
+    run(pyfuncitem.obj(**{name: pyfuncitem.funcargs[name] for name in wanted}))
     return True
 
 

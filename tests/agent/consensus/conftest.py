@@ -56,8 +56,10 @@ def poll_until(condition, *transports, rounds=400):
 
 
 @pytest.fixture
-def linked():
+def linked(monkeypatch):
     """Makes transports that listen on a port and dial others, each with an ear; closes them at the end."""
+    # The kernel's timer cannot leave out a stall.
+    monkeypatch.setattr("agent.consensus.connections._UNREAD_TIMEOUT_MS", 0)
     transports, shared = [], StallFreeClock()
 
     def make(name, port, peers, *, tls=None, host="127.0.0.1", admits=lambda _hello: False, clock=shared):

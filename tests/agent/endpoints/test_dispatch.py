@@ -1,6 +1,5 @@
 """A write whose answer was lost is repeated under one id, where that makes it count once."""
 
-import asyncio
 from types import SimpleNamespace
 
 import pytest
@@ -12,7 +11,7 @@ from agent.model.base import JobID
 from agent.model.job import Job, Task, TaskGroup
 from agent.rpc import methods as m
 from telemetry.metrics.recorder import NullRecorder
-from telemetry.shared.clock import SystemClock
+from tests.clocks import StallFreeClock, run
 
 LOST = UnknownOutcome("the connection broke")
 
@@ -39,12 +38,12 @@ def forward(remote, method, request, timeout_seconds=0.3):
     context = SimpleNamespace(
         region="global",
         recorder=NullRecorder(),
-        clock=SystemClock(),
+        clock=StallFreeClock(),
         leads=lambda: False,
         status=lambda: SimpleNamespace(leader=leader, disk_trouble=""),
         new_id=lambda: next(ids),
     )
-    return asyncio.run(Dispatch(context, {}, remote, "127.0.0.1:9").call(method, request, timeout_seconds))
+    return run(Dispatch(context, {}, remote, "127.0.0.1:9").call(method, request, timeout_seconds), context.clock)
 
 
 def deregister():

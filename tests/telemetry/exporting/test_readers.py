@@ -47,7 +47,7 @@ def test_a_server_that_hangs_or_refuses_costs_only_its_own_series(make, hangs):
     """A hung server is given up after the timeout, and its old values are not shown for fresh."""
     world = make(*three())
     world.poll()
-    world.servers[0].hangs = hangs
+    world.hang(0, hangs=hangs)
     if not hangs:
         world.servers[0].close()
 
@@ -62,7 +62,7 @@ def test_ages_grow_from_the_last_success(make):
     """The age of what was read of a server tells for how long it could not be."""
     world = make(FakeNomad("s1"), FakeNomad("s2"))
     world.poll()
-    world.servers[1].hangs = True
+    world.hang(1)
     world.clock.advance(7.0)
 
     world.poll()
@@ -350,10 +350,10 @@ def test_trouble_is_told_when_it_begins_and_when_it_is_over(make, caplog):
     """Three polls of a server that hangs are one line, and its return is another."""
     caplog.set_level(logging.INFO)
     world = make(FakeNomad("s1"))
-    world.servers[0].hangs = True
+    world.hang(0)
     for _ in range(3):
         world.poll()
-    world.servers[0].hangs = False
+    world.hang(0, hangs=False)
 
     world.poll()
 
@@ -423,7 +423,7 @@ def test_an_expired_certificate_is_told_of_and_so_is_a_renewed_one(make, tmp_pat
     context = plain_context(authority.expired("server"), server_side=True)
     own = authority.certificate("cli")
     api = ApiSettings(ca_cert=str(own.ca), client_cert=str(own.certificate), client_key=str(own.key))
-    world = make(FakeNomad("s1", context=context), scheme="https", api=api, timeout_seconds=5.0)
+    world = make(FakeNomad("s1", context=context), scheme="https", api=api)
     world.clock.advance(SystemClock().wall() - world.clock.wall())
 
     world.poll()

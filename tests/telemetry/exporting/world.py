@@ -1,5 +1,7 @@
 """An exporter's readers around servers that are faked: the test takes their steps."""
 
+from dataclasses import replace
+
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.catalogue import exporter
 from telemetry.exporting.board import Board
@@ -7,6 +9,8 @@ from telemetry.exporting.journal import Journal
 from telemetry.exporting.readers import AutopilotReader, ListsReader, Reading, ServerReader
 from telemetry.exporting.settings import ExporterSettings
 from telemetry.shared.clock import ManualClock
+
+PATIENCE_SECONDS = 30.0
 
 
 class World:
@@ -21,9 +25,16 @@ class World:
         )
         self.board = Board(self.settings, self.clock.monotonic())
         self.reading = reading = Reading(self.board, Journal(), self.clock)
-        self.readers = [ServerReader(server.target, self.settings, reading) for server in servers]
-        self.autopilot = AutopilotReader(self.settings, reading)
-        self.lists = ListsReader(self.settings, reading)
+        patient = replace(self.settings, timeout_seconds=PATIENCE_SECONDS)
+        self.readers = [ServerReader(server.target, patient, reading) for server in servers]
+        self.autopilot = AutopilotReader(patient, reading)
+        self.lists = ListsReader(patient, reading)
+
+    def hang(self, number, *, hangs=True):
+        """Let one server stop answering, or answer again. Only the reader of a hung server gives up soon."""
+        self.servers[number].hangs = hangs
+        api = self.readers[number]._api
+        api.settings = replace(api.settings, timeout_seconds=0.3 if hangs else PATIENCE_SECONDS)
 
     def poll(self):
         """Let every server be read once; return the seconds each reader would pause."""

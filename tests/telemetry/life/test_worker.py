@@ -10,6 +10,7 @@ import pytest
 
 from agent.errors import Unreachable
 from agent.rpc import methods as m
+from tests import clocks
 from tests.telemetry.life import counts, oracles, worker
 from tests.telemetry.life.record import StepRecord
 from tests.telemetry.life.worker import Asking, Worker
@@ -20,6 +21,7 @@ def quick(monkeypatch):
     """What waits for seconds waits for hundredths of them."""
     monkeypatch.setattr(worker, "ASKED_SECONDS", 0.04)
     monkeypatch.setattr(worker, "RETRY_SECONDS", 0.01)
+    monkeypatch.setattr(asyncio, "run", clocks.run)
 
 
 def asked_until(answers, seconds):
