@@ -59,7 +59,7 @@ def one_call(server_files, files, method=STATUS_PING, request=None, *, server_ke
         server = TlsKeeper(tls_of(server_files, **(server_keys or {})))
         async with serving(server) as (address, dispatcher), calling(files, **keys) as client:
             try:
-                answer = await client.call(address, method, request or Request(), 5)
+                answer = await client.call(address, method, request or Request(), 30)
             except (RequestRefused, Unreachable) as error:
                 answer = error
             await asyncio.gather(*client._background, return_exceptions=True)

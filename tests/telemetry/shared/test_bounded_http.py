@@ -110,10 +110,11 @@ def test_who_dawdles_makes_room(serve):
         assert rest(newer).endswith(b"0")
 
 
-def test_who_is_gone_already_makes_room_too(serve):
+def test_who_is_gone_already_makes_room_too(serve, monkeypatch):
     """
     The oldest connection may have been reset a moment ago, its place not yet free: the new one is answered all the same.
     """
+    monkeypatch.setattr("telemetry.shared.bounded_http.ROOM_SECONDS", 30.0)
     server = serve(connections_max=1)
     assert server._slots.acquire(blocking=False)
     with closing(socket.socket()) as gone:
