@@ -106,6 +106,9 @@ class Scene:
     def deployments(self):
         self.ask("PUT", "jobs", {"Job": WEB | {"Meta": {"new": "1"}}})
         canary = next(each["ID"] for each in self.running("web", 2) if each["JobVersion"] == 1)
+        wait_until(
+            lambda: self.look() and self.values(client.ALLOCS_MEMORY_RSS.name, new="1"), 60, "its meta as a label"
+        )
         key = self.ask("GET", "job/web/deployment")["ID"]
         self.ask("GET", f"deployment/allocations/{key}")
         for verb, body in (
