@@ -11,18 +11,19 @@ from tests.jobs.runs import CORPUS, Run
 from tests.jobs.stage import drivers_of, stage
 
 _PLAIN = CORPUS["service-http"].replace('port "http" {}', 'port "http" { to = 8080 }').replace("-b 127.0.0.1", "")
+_WITH_HOST = CORPUS["docker-port"].replace("exec httpd", "grep -q '^10.0.0.1.db' /etc/hosts && exec httpd")
 _NO_DRIVER = "its driver does not work here"
 _JOBS = {
     "raw_exec": ("service-http", _PLAIN),
     "exec": ("service-http", _PLAIN.replace('"raw_exec"', '"exec"')),
-    "docker": ("docker-port", CORPUS["docker-port"]),
+    "docker": ("docker-port", _WITH_HOST.replace("image ", 'extra_hosts = ["db:10.0.0.1"]\nimage ')),
 }
 
 
 @pytest.mark.integration
 @pytest.mark.parametrize("driver", _JOBS)
 def test_two_allocations_listen_on_the_same_port_inside(driver):
-    """Their checks reach them through the host's ports, and nothing is left afterwards."""
+    """Their checks reach them through the host's ports, and nothing is left. A container gets its `extra_hosts`."""
     if not bridge.is_possible():
         pytest.skip("it needs root, ip and iptables")
     prepare = "mkdir -p /run/netns && mount -t tmpfs none /run/netns && ip link set lo up"
