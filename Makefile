@@ -15,6 +15,8 @@ DRIVERS := docker exec
 # Three in the foreground and two in the background: see tests/workers.py.
 WORKERS := -n 5 --dist loadfile --no-loadscope-reorder
 HAS_DOCKER := docker compose version >/dev/null 2>&1 && docker info >/dev/null 2>&1
+# Every clone has the same project name, so only this label tells whose containers they are.
+HAS_CONTAINERS := $(HAS_DOCKER) && [ -n "$$(docker ps -aq --filter "label=com.docker.compose.project.working_dir=$$PWD")" ]
 
 # Where the environment forbids it, every start of an agent would compile all modules anew: as long as the rest of it.
 export PYTHONDONTWRITEBYTECODE :=
@@ -52,11 +54,11 @@ up-local: tools ## Run it as local processes. Options: make up-local ARGS="--ser
 
 down: ## Stop it, whichever way it runs.
 	@if [ -x $(BIN)/outrider ]; then $(BIN)/outrider down $(ARGS); fi
-	@if $(HAS_DOCKER); then docker compose down; fi
+	@if $(HAS_CONTAINERS); then docker compose down; fi
 
 ps: ## List its processes.
 	@if [ -x $(BIN)/outrider ]; then $(BIN)/outrider ps $(ARGS); fi
-	@if $(HAS_DOCKER); then docker compose ps; fi
+	@if $(HAS_CONTAINERS); then docker compose ps; fi
 
 test: lint programs ## Run the checks and all tests but the slow ones. All of one part: make test ARGS=tests/compose
 	@$(BIN)/pytest -rs $(if $(ARGS),$(ARGS),-m "not slow" $(WORKERS))

@@ -1,0 +1,26 @@
+"""`make down` stops only what its own clone has started."""
+
+import os
+import subprocess
+from pathlib import Path
+
+import pytest
+
+ROOT = Path(__file__).parents[2].resolve()
+DOCKER = """#!/bin/sh
+case "$*" in
+  ps*"working_dir=$STARTED_IN") echo 0123abcd;;
+  "compose down") echo removed;;
+esac
+"""
+
+
+@pytest.mark.parametrize(("started_in", "said"), [(ROOT, "removed\n"), (ROOT.with_name("another"), "")])
+def test_the_containers_of_another_clone_stay(tmp_path, started_in, said):
+    """All clones have the same project name."""
+    (tmp_path / "docker").write_text(DOCKER)
+    (tmp_path / "docker").chmod(0o755)
+    environment = {"PATH": f"{tmp_path}:{os.defpath}", "STARTED_IN": str(started_in)}
+
+    # Without BIN, it would stop the developer's local cluster too.
+    assert said == subprocess.check_output(["make", "down", f"BIN={tmp_path}"], cwd=ROOT, env=environment, text=True)
