@@ -13,7 +13,7 @@ from compose.why.answer import Answer, screen
 from compose.why.gather import CannotExplain, Reader
 from compose.why.history import HistorySource
 from compose.why.job import explain
-from telemetry.apis.nomad_api import from_options
+from telemetry.apis.nomad_api import ApiFailure, ApiSettings, ApiUnreachable, NomadApi, from_options
 from telemetry.cli.credentials import taken_credentials, with_credentials
 from telemetry.cli.dashes import DashedCommand
 from telemetry.shared.address import watcher
@@ -80,8 +80,8 @@ def _url(_context: click.Context, option: click.Parameter, text: str | None) -> 
     "--file",
     "file",
     type=click.Path(path_type=Path),
-    help="The settings file. The command reads the addresses of `outrider serve`, Alertmanager and Prometheus from"
-    " this file. [default: outrider.yaml, if it exists]",
+    help="The settings file. The command reads the addresses of `outrider serve`, Alertmanager, Prometheus"
+    " and the other servers from this file. [default: outrider.yaml, if it exists]",
 )
 @click.option("--json", "as_json", is_flag=True, help="Print JSON.")
 @with_credentials
@@ -108,6 +108,9 @@ def why_command(*, job: str | None, file: Path | None, cluster: str, as_json: bo
     notes: list[str] = []
     # Loading the settings takes longer than all reads together, so they are loaded only where they add something.
     settings = None if job is not None and options["history"] and not file else _settings(file, api.address, notes)
+    # An outrider.yaml that happens to be in the directory must not decide where the token goes.
+    if settings is not None and (file is not None or not api.token):
+        api = _answering(api, settings, notes)
     history = _history(options["history"], settings, is_named=file is not None)
     if history is not None:
         history = replace(history, cluster=cluster, allows_http=options["history_over_http"])
@@ -147,6 +150,34 @@ def _settings(file: Path | None, address: str, notes: list[str]) -> "Settings | 
         )
         return None
     return settings
+
+
+def _answering(api: ApiSettings, settings: "Settings", notes: list[str]) -> ApiSettings:
+    """Return *api*; if its agent does not answer, return it for the first server of the agent's region that does."""
+    asked = urlsplit(api.address)
+    others = [
+        f"{asked.scheme}://{server.address}"
+        for region in settings.description.regions
+        if asked.netloc in {agent.address for agent in (*region.servers, *region.clients)}
+        for server in region.servers
+        if server.address != asked.netloc
+    ]
+    if not others or _answers(api):
+        return api
+    for other in (replace(api, address=address) for address in others):
+        if _answers(other):
+            notes.append(f"The agent at {api.address} does not answer, so this answer comes from {other.address}.")
+            return other
+    return api
+
+
+def _answers(api: ApiSettings) -> bool:
+    try:
+        with NomadApi(replace(api, timeout_seconds=ASK_SECONDS)) as nomad:
+            nomad.get("/v1/status/leader", stale=True)
+    except ApiFailure as error:
+        return not isinstance(error, ApiUnreachable)
+    return True
 
 
 def _history(url: str, settings: "Settings | None", *, is_named: bool) -> HistorySource | None:

@@ -80,7 +80,7 @@ def _leader(reader: Reader, notes: list[str]) -> str | None:
         # A client that reaches no server answers with an error.
         if isinstance(error, ApiError) and error.status == 500:
             return ""
-        notes.append(f"Cannot read Nomad: {error}")
+        notes.append(f"Cannot read Nomad: {error}. To ask another agent, add --address URL.")
         return None
 
 

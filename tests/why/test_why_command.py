@@ -242,6 +242,19 @@ def test_only_addresses_that_the_settings_name_are_asked_for_alerts(nomad, other
         assert (notes, paths) == (len(json.loads(why("--json").output)["notes"]), other.paths())
 
 
+@pytest.mark.parametrize(("words", "is_asked"), [(("-f", "outrider.yaml"), True), ((), False)])
+def test_another_server_answers_for_a_dead_one_if_the_file_is_named(nomad, other, why, tmp_path, words, is_asked):
+    """The dead server may be the fault that is to be explained. A file that nobody named must not get the token."""
+    servers = f'[{{name: s1, address: "{nomad.target.address}"}}, {{name: s2, address: "{other.target.address}"}}]'
+    (tmp_path / "outrider.yaml").write_text(f"cluster: c\nservers: {servers}\n")
+    show(other, "room")
+    nomad.close()
+
+    said = " ".join(why("room", *words).output.split())
+
+    assert [is_asked] * 3 == ["No room" in said, f"this answer comes from {other.url}" in said, bool(other.paths())]
+
+
 def test_without_alerts_the_cluster_is_explained_from_nomad(nomad, why):
     """A missing leader comes before a lost client, and that before a job."""
     show(nomad, "room")
