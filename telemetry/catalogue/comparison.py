@@ -164,7 +164,9 @@ def _of_sample(sample: Sample, scrape: Scrape, state: AgentState, catalogue: Cat
         further -= {CALLER}
     if metric.labelled_by_job:
         further = set()
-    is_short = sample.name.startswith("outrider_") and own != set(metric.labels)
+    # The exporter leaves out the empty labels of a job, such as `team`.
+    may_be_short = metric.exporter is Role.EXPORTER and "job" in metric.labels
+    is_short = sample.name.startswith("outrider_") and own != set(metric.labels) and not may_be_short
     if further or (is_short and not names_peer):
         seen = f"has the labels {_words(own)}, but the catalogue says {_words(metric.labels)}"
         yield _difference(Problem.LABELS, state, sample.name, seen, metric)

@@ -3,7 +3,7 @@
 A step is named that brings the name about, so that it is there on a slow machine, too; it may have been there before.
 """
 
-from telemetry.catalogue import CATALOGUE, Metric, Presence, Role, client, exporter, metrics_of, tls
+from telemetry.catalogue import CATALOGUE, Metric, Presence, Role, client, conditions, exporter, metrics_of, tls
 from tests.telemetry.life.elsewhere import OF_ACLS, OF_FAMILIES, OF_RECORDS
 
 AFTER_EVENTS: dict[str, tuple[str, ...]] = {
@@ -220,12 +220,19 @@ ELSEWHERE = frozenset(
         *OF_ACLS,
         *OF_FAMILIES,
         *OF_RECORDS,
+        conditions.DRAIN_ALLOCATIONS,
+        conditions.DRIVER_UNHEALTHY,
+        conditions.TEST_JOB_DENIED,
+        conditions.TEST_JOB_FAILED_STEP,
+        exporter.CSI_MISSING,
+        exporter.CSI_VOLUMES_UNSCHEDULABLE,
         client.ALLOCS_MEMORY_USAGE,
         client.ALLOCS_OOM_KILLED,
     )
     for name in metric.exported_names
 }
-"""The cluster of the life has no TLS, ACLs, Consul, stream of events, variables or isolated tasks; the tests that see these names are those of `elsewhere.PROVEN`."""
+"""The cluster of the life has no TLS, ACLs, Consul, CSI, stream of events, variables, isolated tasks or test job, and no
+trouble while its exporter runs. The tests that see these names are those of `elsewhere.PROVEN`."""
 
 
 def _step_of(metric: Metric) -> str:

@@ -351,7 +351,9 @@ def _neighbours(life: Life) -> None:
             "discovery": (f"http://127.0.0.1:{discovery}", Role.DISCOVERY),
         }
         life.until(
-            lambda: "outrider_jobs" in life.record.seen and "outrider_discovery_targets" in life.record.seen,
+            lambda: all(
+                f"outrider_{name}" in life.record.seen for name in ("jobs", "evaluations", "discovery_targets")
+            ),
             60,
             "what was found and read",
         )
