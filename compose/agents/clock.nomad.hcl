@@ -9,6 +9,14 @@ job "clock" {
   group "clock" {
     count = 2
 
+    # A client in a container can come back with another address. Its tasks then fail, and must be replaced soon.
+    restart {
+      attempts = 0
+    }
+    reschedule {
+      delay = "5s"
+    }
+
     network {
       port "http" {}
     }

@@ -1,6 +1,14 @@
 # A service of the demonstration that uses some processor time: every five seconds it computes a checksum, and serves it.
 job "worker" {
   group "worker" {
+    # A client in a container can come back with another address. Its tasks then fail, and must be replaced soon.
+    restart {
+      attempts = 0
+    }
+    reschedule {
+      delay = "5s"
+    }
+
     network {
       port "http" {}
     }
