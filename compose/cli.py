@@ -53,6 +53,11 @@ SECTIONS: tuple[tuple[str, dict[str, tuple[str, str]]], ...] = (
     ("Agent, with Nomad's commands", _AGENT_COMMANDS),
 )
 
+_NOT_ALL_OF_NOMAD = (
+    "Outrider lacks some of Nomad's commands and flags; agent/cli/FLAGS.md lists them. The program `nomad` also works with"
+    " this agent."
+)
+
 _AGENT_PACKAGES = frozenset(
     {"dns", "jwt", "aiohttp", "cryptography", "grpc", "immutables", "psutil", "pysyncobj", "re2"}
 )
@@ -85,14 +90,19 @@ class LazyGroup(click.Group):
         """Run a command; exits with a sentence when it cannot write a file, or the agent's packages are missing."""
         try:
             return super().invoke(ctx)
+        except click.UsageError as error:
+            # Older versions of click have no class for an unknown command.
+            if ctx.invoked_subcommand not in {*COMMANDS, *SHORTHANDS} or not error.message.startswith("No such "):
+                raise
+            raise click.UsageError(f"{error.format_message()}\n{_NOT_ALL_OF_NOMAD}", error.ctx) from None
         except NotWritten as error:
             raise click.ClickException(str(error)) from None
         except ModuleNotFoundError as error:
             if (error.name or "").partition(".")[0] not in _AGENT_PACKAGES:
                 raise
             click.echo(
-                f"Error: this command needs the package {error.name}: install the agent's dependencies with pip install "
-                "'outrider[agent]'",
+                f"Error: this command needs the package {error.name}. Install Outrider again with the agent's "
+                "packages; in a clone, run pip install '.[agent]'",
                 err=True,
             )
             ctx.exit(1)

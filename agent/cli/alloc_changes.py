@@ -77,7 +77,7 @@ def execute(
     try:
         from agent.cli.alloc_exec import run  # noqa: PLC0415 - it needs aiohttp
     except ImportError:
-        fail("alloc exec needs the agent's packages: pip install 'outrider[agent]'")
+        fail("alloc exec needs the agent's packages; in a clone, run pip install '.[agent]'")
     alloc = alloc_of_job(api, wanted) if is_job else find_alloc(api, world, wanted)
     params = {"task": task_of(alloc, task), "command": json.dumps(command), "namespace": alloc["Namespace"]}
     terminal = terminal or (sys.stdin.isatty() and sys.stdout.isatty())

@@ -126,7 +126,9 @@ def _writing(doing: str) -> Iterator[None]:
         except ApiError as error:
             if error.status != 409 or not error.body.startswith("{"):
                 raise
-            fail(f"{doing}: it is locked, or not at the expected index. `var get` shows the value for -check-index")
+            fail(
+                f"{doing}: the variable has a lock, or another index than -check-index expects. `var get` shows its index"
+            )
 
 
 def _names_file(word: str) -> bool:

@@ -133,7 +133,7 @@ def _unknown(position: Position, path: str, name: str, spec: BlockSpec, reading:
     hint = f'did you mean "{near}"?' if near else f"its keys are {', '.join(spec.names)}."
     if not near and len(spec.names) > 12:
         hint = "remove it, or look the name up in the reference."
-    reading.problems.append(Problem(position, f'"{name}" is no key of {where}: {hint}'))
+    reading.problems.append(Problem(position, f'"{name}" is not a key of {where}: {hint}'))
 
 
 def nearest(name: str, names: tuple[str, ...]) -> str:

@@ -30,7 +30,9 @@ def parse_spec(text: str, filename: str, *, is_json: bool) -> VariableSpec:
     for key, value, position in _of_json(text, filename) if is_json else _of_hcl(text, filename):
         name = names.get(key.lower().replace("_", ""))
         if name is None or name in found:
-            raise HclError(position, f'found "{key}"{" again" * bool(name)}, expected one each of {", ".join(_KINDS)}')
+            raise HclError(
+                position, f'"{key}" is set twice' if name else f'"{key}" is unknown; the keys are {", ".join(_KINDS)}'
+            )
         if name in _KINDS and value is not None:
             try:
                 found[name] = convert(value, _KINDS[name])

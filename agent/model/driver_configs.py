@@ -6,6 +6,7 @@ Servers warn and clients start tasks by the same table. Source: the keys of the 
 import json
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass
+from difflib import get_close_matches
 from typing import Annotated, Any, TypeVar
 
 import msgspec
@@ -150,7 +151,11 @@ def warnings(job: Job) -> Iterator[str]:
 def _findings(keys: DriverKeys, config: Mapping[str, Any]) -> Iterator[str]:
     working, idle, unsafe = _sorted_out(keys, config)
     if others := [key for key in idle if key not in keys.config.__struct_fields__]:
-        yield f"without effect in config: {_listed(others)}"
+        misspelt = (key for key in others if key not in keys.idle)
+        near = [name for key in misspelt for name in get_close_matches(key, keys.config.__struct_fields__, 1, 0.75)]
+        yield f"these keys in config have no effect: {_listed(others)}" + f"; did you mean {_listed(near)}?" * bool(
+            near
+        )
     if len(others) < len(idle) and not _has_reference(config["oom_score_adj"]):
         yield f"oom_score_adj has no effect: set a whole number from 0 to {OOM_SCORE_MAX}"
     if unsafe:

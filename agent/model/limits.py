@@ -107,7 +107,7 @@ def _of_group(job: Job, group: TaskGroup) -> Iterator[str]:
     idle += [f"network.{name}" for name in ("hostname", "dns") if getattr(network, name)]
     idle += [f"{task.name}.{name}" for task in group.tasks for name in _idle_of_task(task)]
     if idle:
-        yield f"without effect: {', '.join(idle)}"
+        yield f"these have no effect: {', '.join(idle)}"
 
 
 def _idle_of_task(task: Task) -> Iterator[str]:

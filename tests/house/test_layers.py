@@ -65,7 +65,7 @@ def test_a_command_of_the_agent_says_what_to_install(command):
     finished = subprocess.run([sys.executable, "-c", code], cwd=ROOT, capture_output=True, text=True, check=False)
 
     assert 1 == finished.returncode
-    assert "pip install 'outrider[agent]'" in finished.stderr
+    assert "pip install '.[agent]'" in finished.stderr
     assert "Traceback" not in finished.stderr
 
 

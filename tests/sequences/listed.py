@@ -42,7 +42,7 @@ KEYS = {
         and state.get(f"{found[1]}/1") == "successful"
         and _has_too_many_healthy(state.get(key))
     ),
-    "A daemon of a `raw_exec` task also ends when the task restarts": lambda key, state: (
+    "A background process of a `raw_exec` task also ends when the task restarts": lambda key, state: (
         key.endswith("/workers") and state.get(key, 0) > 1
     ),
 }

@@ -6,6 +6,7 @@ import sys
 
 import click
 import pytest
+from click.testing import CliRunner
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -13,6 +14,7 @@ from agent.cli import COMMANDS, SUMMARIES
 from agent.cli.formats import ago, mebibytes, stamp, unix_seconds, wall_time
 from agent.cli.placements import placement_reasons
 from agent.cli.tables import columns, key_values
+from compose.cli import outrider
 from telemetry.cli.dashes import DashedCommand, two_dashes
 
 OPTIONS = (
@@ -58,8 +60,6 @@ def test_dashes_do_not_change_twice(args):
 
 def test_help_with_one_dash():
     """-h, -help and --help are the same."""
-    from click.testing import CliRunner
-
     command = DashedCommand("x", params=[], callback=lambda: None, help="Does x.")
 
     outputs = {CliRunner().invoke(command, [flag]).output for flag in ("-h", "-help", "--help")}
@@ -146,3 +146,14 @@ def test_needs_no_agent_packages():
     )
 
     assert (0, "") == (found.returncode, found.stderr)
+
+
+@pytest.mark.parametrize(
+    ("words", "has_hint"),
+    [("job restart web", True), ("job status -verbose web", True), ("job stop", False), ("build -verbose", False)],
+)
+def test_an_unknown_command_or_flag_of_the_agent_points_to_nomads_program(words, has_hint):
+    """It may be one that Nomad has. Other mistakes, and the suite's commands, get no such hint."""
+    done = CliRunner().invoke(outrider, words.split())
+
+    assert (2, has_hint) == (done.exit_code, "The program `nomad` also works" in done.output), done.output

@@ -76,8 +76,12 @@ def test_the_registration_announces_exactly_the_failures(driver):
         ("raw_exec", {"oom_score_adj": "${meta.score}"}, ""),
         ("mock_driver", {"exit_code": "${meta.code}"}, ""),
         ("java", {"jar_path": "x"}, ""),
-        ("raw_exec", {"argz": [], "a\x1b": 1}, 'without effect in config: "a\\u001b", "argz"'),
-        ("exec", {"pid_mode": "host"}, 'without effect in config: "pid_mode"'),
+        (
+            "raw_exec",
+            {"argz": [], "a\x1b": 1},
+            'these keys in config have no effect: "a\\u001b", "argz"; did you mean "args"?',
+        ),
+        ("exec", {"pid_mode": "host"}, 'these keys in config have no effect: "pid_mode"'),
         ("docker", {"oom_score_adj": -1}, "oom_score_adj has no effect: set a whole number from 0 to 1000"),
         ("exec", {"argz": []}, 'the task will fail: remove "argz" from config: not supported, and not safe to ignore'),
         (

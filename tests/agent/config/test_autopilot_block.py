@@ -39,4 +39,4 @@ def test_what_autopilot_does_not_do_is_said(tmp_path):
     )
     assert "autopilot.min_quorum = -1: it must be at least 0" in said
     assert 'autopilot.last_contact_threshold = "x"' in said
-    assert '"grace" is no key of the autopilot block' in said
+    assert '"grace" is not a key of the autopilot block' in said

@@ -298,12 +298,12 @@ def test_the_environment_stands_between_files_and_flags(tmp_path):
 @pytest.mark.parametrize(
     ("text", "message"),
     [
-        ("regon = 1", '0.hcl:1: "regon" is no key of an agent\'s file: did you mean "region"?'),
+        ("regon = 1", '0.hcl:1: "regon" is not a key of an agent\'s file: did you mean "region"?'),
         (
             "server {\n  bootstrap_expct = 3\n}",
-            '0.hcl:2: "bootstrap_expct" is no key of the server block: did you mean "bootstrap_expect"?',
+            '0.hcl:2: "bootstrap_expct" is not a key of the server block: did you mean "bootstrap_expect"?',
         ),
-        ("servers {\n}", '0.hcl:1: "servers" is no key of an agent\'s file: did you mean "server"?'),
+        ("servers {\n}", '0.hcl:1: "servers" is not a key of an agent\'s file: did you mean "server"?'),
         ('ports { http = "x" }', '0.hcl:1: ports.http = "x": it must be a whole number without a unit, such as 3.'),
         ("ports { http = 70000 }", "0.hcl:1: ports.http = 70000: it must be at most 65535."),
         (
@@ -552,4 +552,4 @@ def test_null_is_not_given(tmp_path):
 
     assert ("global", 4646, {}) == (config.region, config.ports.http, config.client.meta)
     assert () == config.server.server_join.retry_join
-    assert '"regoin" is no key' in error_of(tmp_path, text.replace("region", "regoin"))
+    assert '"regoin" is not a key' in error_of(tmp_path, text.replace("region", "regoin"))

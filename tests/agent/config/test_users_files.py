@@ -145,7 +145,7 @@ def test_config_validate_lists_problems_and_warnings(tmp_path):
     bad = CliRunner().invoke(config, ["validate", str(file)])
 
     assert (0, "Configuration is valid!\n", True) == (good.exit_code, good.stdout, "log_file" in good.stderr)
-    assert (1, True) == (bad.exit_code, 'agent.hcl:6: "datacentre" is no key' in bad.stderr)
+    assert (1, True) == (bad.exit_code, 'agent.hcl:6: "datacentre" is not a key' in bad.stderr)
 
 
 def meta_job(expression):
