@@ -8,7 +8,7 @@ from agent.http.api import AgentApi
 from agent.http.bodies import alloc_stub_body, evaluation_body, meta
 from agent.http.failures import id_in_path
 from agent.http.query import ask, boolean, read_query
-from agent.http.reply import Reply, by_age, get, one_reply, read_reply
+from agent.http.reply import Reply, by_age, filtered, get, one_reply, read_reply
 from agent.model.evaluation import Evaluation
 from agent.rpc.methods import EVAL_ALLOCATIONS, EVAL_COUNT, EVAL_GET_EVAL, EVAL_LIST, JOB_EVALUATIONS
 
@@ -44,8 +44,12 @@ def _related(first: Evaluation, of_job: list[Evaluation]) -> list[Evaluation]:
 
 
 async def count(api: AgentApi, request: web.Request) -> Reply:
-    """Answer with the number of evaluations."""
-    response = await ask(api, EVAL_COUNT, read_query(api, request))
+    """Answer with the number of evaluations, or of those that `?filter` keeps."""
+    query = read_query(api, request, filters=True)
+    if query.filter:
+        listed = await ask(api, EVAL_LIST, query)
+        return read_reply(listed, {"Count": len(filtered(listed.evals, query)), **meta(listed)})
+    response = await ask(api, EVAL_COUNT, query)
     return read_reply(response, {"Count": response.count, **meta(response)})
 
 

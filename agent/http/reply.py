@@ -151,6 +151,14 @@ class Page(Generic[Item]):
         return {"X-Nomad-Nexttoken": self.next_token} if self.next_token else {}
 
 
+def filtered(items: Sequence[Item], query: Query, shown: Callable[[Item], Any] = lambda item: item) -> Sequence[Item]:
+    """Return the *items* that the filter of *query* keeps; *shown* has their fields."""
+    if not query.filter:
+        return items
+    kept = keeps(query.filter)
+    return [item for item in items if kept(msgspec.to_builtins(shown(item)))]
+
+
 def paged(
     items: Sequence[Item],
     token: Callable[[Item], str],
@@ -165,9 +173,7 @@ def paged(
     *place* turns a token into the key by which *items* are sorted. If the token's item is gone, the page starts with
     the next one.
     """
-    if query.filter:
-        kept = keeps(query.filter)
-        items = [item for item in items if kept(msgspec.to_builtins(shown(item)))]
+    items = filtered(items, query, shown)
     start = 0
     if query.next_token:
         wanted, reached = place(query.next_token), operator.le if descending else operator.ge

@@ -284,6 +284,16 @@ def test_allocations_of_an_evaluation(agent, ask, body):
     assert body("evaluations-count") == ask("GET", "/v1/evaluations/count").json
 
 
+@pytest.mark.parametrize(("status", "count"), [("complete", 2), ("blocked", 1), ("failed", 0)])
+def test_a_filter_decides_which_evaluations_are_counted(agent, ask, body, status, count):
+    """The exporter asks this for each status. Without it, the exporter has to read all evaluations, page by page."""
+    first = of(list[Evaluation], body("evaluations"))[0]
+    evals = [msgspec.structs.replace(first, status=each) for each in ("complete", "blocked", "complete")]
+    agent.answer(rpc.EVAL_LIST, rpc.EvalListResponse(index=87, evals=evals))
+
+    assert count == ask("GET", f"/v1/evaluations/count?per_page=1&filter=Status==%22{status}%22").json["Count"]
+
+
 @pytest.mark.parametrize(
     ("recorded", "path", "one", "method", "names", "ours"),
     [
