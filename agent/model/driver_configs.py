@@ -151,11 +151,7 @@ def warnings(job: Job) -> Iterator[str]:
 def _findings(keys: DriverKeys, config: Mapping[str, Any]) -> Iterator[str]:
     working, idle, unsafe = _sorted_out(keys, config)
     if others := [key for key in idle if key not in keys.config.__struct_fields__]:
-        misspelt = (key for key in others if key not in keys.idle)
-        near = [name for key in misspelt for name in get_close_matches(key, keys.config.__struct_fields__, 1, 0.75)]
-        yield f"these keys in config have no effect: {_listed(others)}" + f"; did you mean {_listed(near)}?" * bool(
-            near
-        )
+        yield f"these keys in config have no effect: {_listed(others)}{_guess(keys, others)}"
     if len(others) < len(idle) and not _has_reference(config["oom_score_adj"]):
         yield f"oom_score_adj has no effect: set a whole number from 0 to {OOM_SCORE_MAX}"
     if unsafe:
@@ -166,6 +162,13 @@ def _findings(keys: DriverKeys, config: Mapping[str, Any]) -> Iterator[str]:
         except msgspec.ValidationError as error:
             if not _has_reference(value):
                 yield f'the task will fail: correct "{key}" in config: {error}'
+
+
+def _guess(keys: DriverKeys, idle: list[str]) -> str:
+    """Return a question that names the likely spelling of the first few *idle* keys, or ""."""
+    misspelt = (key[:40] for key in idle[:3] if key not in keys.idle)
+    near = [name for key in misspelt for name in get_close_matches(key, keys.config.__struct_fields__, 1, 0.75)]
+    return f"; did you mean {_listed(near)}?" if near else ""
 
 
 def _sorted_out(keys: DriverKeys, config: Mapping[str, Any]) -> tuple[dict[str, Any], list[str], list[str]]:
