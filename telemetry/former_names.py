@@ -166,18 +166,21 @@ def _attribute(module: ModuleType, entries: list[_Entry], name: str) -> Any:
 def _with_former_form(function: Callable[..., Any], former: list[str], entry: _Entry) -> Callable[..., Any]:
     """Return *function* so that calls in its former form go to the target of *entry*.
 
-    A call has that form if it names one of the *former* parameters, lacks an argument that is required today, or begins
-    with a name or a number. So *function* must take neither as its first argument.
+    A call has that form if it names one of the *former* parameters, has too few or too many arguments for today's, or
+    begins with a name or a number where *function* takes another type.
     """
     from inspect import Parameter, signature  # noqa: PLC0415, slow to import, and few modules need it
 
     today = signature(function)
     required = [name for name, each in today.parameters.items() if each.default is each.empty]
+    placed = [each.annotation for each in today.parameters.values() if each.kind is not each.KEYWORD_ONLY]
     first = int(next(iter(today.parameters)) == "self")
 
     def either(*args: Any, **kwargs: Any) -> Any:
-        begins_plainly = len(args) > first and isinstance(args[first], str | int)
-        if begins_plainly or not kwargs.keys().isdisjoint(former) or not kwargs.keys() >= {*required[len(args) :]}:
+        fits = len(args) <= len(placed) and kwargs.keys() >= {*required[len(args) :]}
+        if fits and len(args) > first and isinstance(args[first], str | int | float):
+            fits = placed[first] in type(args[first]).__mro__
+        if not fits or not kwargs.keys().isdisjoint(former):
             entry.warn(2)
             return entry.value()(*args, **kwargs)
         return function(*args, **kwargs)

@@ -5,7 +5,7 @@ Times are Unix seconds. Most come from the clocks of Nomad's agents, which must 
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import KW_ONLY, dataclass, field
 
 from telemetry.exporting.job_bodies import (
     NANOSECONDS,
@@ -90,6 +90,7 @@ class Group:
     kind: str
     wanted: int
     queued: int = 0
+    _: KW_ONLY
     unplaced: str = ""
     down_after_seconds: float = DOWN_AFTER_SECONDS
     at_maximum_since: float | None = None

@@ -33,12 +33,8 @@ FORMER_ENGINE = {
 TWO_ORDERS = {"agent.http.names:SearchBody", "agent.state.store:Changes", "agent.state.store:State"}
 """The two releases order these fields differently. The order of 6adc53b holds, and 28eb2f2's names work as keywords."""
 
-OTHER_FIELDS = {
-    "agent.state.store:State.job_statuses",  # a method in 28eb2f2, and a field in 6adc53b
-    "telemetry.exporting.groups:Group",
-    "telemetry.exporting.runs:Run",
-}
-"""Records of the product's own state. They exist, but with other fields."""
+TWO_KINDS = {"agent.state.store:State.job_statuses"}
+"""A method in 28eb2f2, and a field in 6adc53b, which holds."""
 
 
 def test_the_changelog_begins_with_this_version_and_names_the_exceptions():
@@ -46,7 +42,7 @@ def test_the_changelog_begins_with_this_version_and_names_the_exceptions():
     root = Path(__file__).parents[2]
     version = tomllib.loads((root / "pyproject.toml").read_text("utf-8"))["project"]["version"]
     changelog = (root / "CHANGELOG.md").read_text("utf-8")
-    names = {place.partition(":")[2] for place in FORMER_ENGINE | OTHER_FIELDS | TWO_ORDERS}
+    names = {place.partition(":")[2] for place in FORMER_ENGINE | TWO_KINDS | TWO_ORDERS}
 
     assert version == re.search(r"^## (\d.*)", changelog, re.MULTILINE)[1]
     assert set() == {name for name in names if not re.search(rf"[`.]{re.escape(name)}`", changelog)}
@@ -95,7 +91,7 @@ def test_every_python_name_takes_its_released_parameters(release):
             place = f"{module}:{name}"
             if f"{module}:{name.partition('.')[0]}" not in FORMER_ENGINE:
                 by_name = "*," if release == "28eb2f2" and place in TWO_ORDERS else ""
-                is_compared = is_call and place not in OTHER_FIELDS
+                is_compared = is_call and place not in TWO_KINDS
                 problems[place] = problem_of(place, by_name + recorded if is_compared else None)
 
     assert {} == {place: problem for place, problem in problems.items() if problem}

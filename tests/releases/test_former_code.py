@@ -29,6 +29,8 @@ from dashboards.lint import lint
 from dashboards.panel import Panel, Series
 from dashboards.render import DASHBOARDS, document_of
 from telemetry.catalogue import raft
+from telemetry.exporting.groups import Group, Standing
+from telemetry.exporting.runs import FailedRun, Run, Runs
 from telemetry.shared.clock import ManualClock, SystemClock
 from tests.agent.scheduler.test_process import World, job
 
@@ -240,3 +242,29 @@ def test_a_context_without_servers_finds_static_volumes_and_says_what_it_lacks(t
     assert (print, (tmp_path, True)) == (context.on_hook, asyncio.run(context.volumes.find("data")))
     with pytest.raises(Unreachable, match="give RunnerContext a caller"):
         asyncio.run(context.caller.call(STATUS_PING, None, 1))
+
+
+def test_a_group_is_made_from_its_former_fields_and_judged_as_today():
+    """One that ran and has no allocation is down from then on; one with a running allocation is not."""
+    running = {"a": Standing("web[0]", "running", 90.0, 100.0, 1, has_started=True)}
+    down, up = Group("service", 1, 0, True, True, True, up_at=900.0), Group("service", 2, ran=True, standing=running)
+
+    down.look(1000.0)
+    up.look(1000.0)
+
+    assert (100.0, 900.0, True, True) == (down.down_seconds(1000.0), down.up_at, down.lost_client, down.is_told_down)
+    assert (None, 1, running, True) == (up.down_seconds(1000.0), up.missing(1000.0), up.standing, up.ran)
+    assert (False, 0.0) == (Group("service", 1).ran, up.drained_until)
+    with pytest.warns(UserWarning, match="ignores drained_until"):
+        Group("service", 1, drained_until=5.0)
+
+
+def test_a_run_is_made_from_its_former_fields_and_judged_as_today():
+    """It is open while an allocation lives, and then ends as its allocations did."""
+    failure = FailedRun("report", "main", "exit code 3")
+    live, ended = Run(10.0, 20.0, {"a"}), Run(started_at=10, changed_at=20, failed={"b": failure})
+
+    assert ({"a"}, {}, 20.0, False) == (live.alive, live.failed, live.changed_at, live.is_over(100.0))
+    assert (set(), {"b": failure}, True) == (ended.alive, ended.failed, ended.is_over(100.0))
+    assert (20, 10, (failure,), False) == ended.result(ended.rounds()[0])
+    assert 90.0 == Runs(open={"report": live}).running_seconds(100.0)
