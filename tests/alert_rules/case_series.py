@@ -96,3 +96,13 @@ def mean_at_150(series: str, labels: str, times: float = 1.0) -> dict[str, str]:
         f"{series}_sum{{{labels}}}": sums,
         f"{series}_count{{{labels}}}": climbing((6, 0.0), (12, 1.0), (1, 0.0), (5, 2.0), (6, 4.0)),
     }
+
+
+def next_door(name: str, values: str, labels: str = "") -> dict[str, str]:
+    """Return a series in another region of the cluster, and in a region of the same name in another cluster."""
+    return {f"{name}{{{place},{labels}}}".replace(",}", "}"): values for place in ('region="far"', 'cluster="other"')}
+
+
+def firing(alert: str, labels: str = "") -> str:
+    """Return the series of *alert* while it fires."""
+    return f'ALERTS{{alertname="{alert}",alertstate="firing",{labels}}}'.replace(",}", "}")

@@ -1,7 +1,7 @@
 """Cases of the alerts that read the exporter's verdicts beside Nomad's metrics."""
 
 from tests.alert_rules.case import Case, fires, recorded
-from tests.alert_rules.case_series import NOT_NEW, born, flat, growing, led, then, unexplained
+from tests.alert_rules.case_series import NOT_NEW, born, flat, growing, led, next_door, then, unexplained
 
 LOST, NO_LEADER = 'outrider_verdict_quorum_lost{instance="e"}', 'outrider_verdict_no_leader{instance="e"}'
 _CONTACTS = 'nomad_raft_leader_lastContact_count{instance="s1"}'
@@ -19,12 +19,56 @@ _UP_VANISHES = {
     _CONTACTS: "0+20x19 stale _x58 0+20x40",
 }
 """The servers are no targets from 100 s to 395 s."""
+_TOLERATED = 'outrider_verdict_failures_tolerated{instance="e"}'
 
 
-def _pages(alert: str, verdict: str, first: float) -> tuple[Case, ...]:
-    """Return the cases that both pages share. *first* is when a verdict of 100 s fires."""
-    page = {"alert": alert, "severity": "critical"}
+def _pages(alert: str, verdict: str, first: float, kept: float) -> tuple[Case, ...]:
+    """Return the cases that both pages share. *first* is when a verdict of 100 s fires, *kept* how long a page lingers."""
+    page, second = {"alert": alert, "severity": "critical"}, verdict.replace('"e"', '"f"')
     return (
+        *(
+            Case(
+                **page,
+                name=f"one page from two exporters that {how}, also after both have died",
+                series={**_UP_VANISHES, verdict: "0x19 1x9 stale", second: values},
+                fires=(fires(first), fires(390.0)),
+            )
+            for how, values in (("agree", "0x19 1x9 stale"), ("disagree", "0x29 stale"))
+        ),
+        Case(
+            **page,
+            name="the page ends when the exporter withdraws its verdict",
+            series={**_UP_VANISHES, verdict: "0x19 1x9 0x60"},
+            fires=(fires(145.0 + kept),),
+            silent=(155.0 + kept,),
+        ),
+        Case(
+            **page,
+            name="a single scrape of the verdict counts for 22 s, although Nomad's metrics show a leader",
+            series={**NOT_NEW, **led(400), verdict: "0x19 1 stale"},
+            fires=(fires(115.0 + kept),),
+            silent=(130.0 + kept,),
+        ),
+        Case(
+            **page,
+            name="the exporter's last sight of a leader counts for 12 s, and that of other regions not at all",
+            series={
+                **NOT_NEW,
+                verdict: "0x19 1x40",
+                _TOLERATED: flat(1, 95),
+                **next_door("outrider_verdict_failures_tolerated", flat(1, 300), 'instance="e"'),
+            },
+            fires=(fires(first + 10),),
+            silent=(first + 5,),
+        ),
+        Case(
+            **page,
+            name="the page outlasts its exporter by a day",
+            interval=240.0,
+            series={**NOT_NEW, verdict: "0 1 1 stale"},
+            fires=(fires(84_000.0),),
+            silent=(88_800.0,),
+        ),
         Case(
             **page,
             name="the verdict pages where `up` vanishes, and outlasts an exporter that dies",
@@ -38,7 +82,7 @@ def _pages(alert: str, verdict: str, first: float) -> tuple[Case, ...]:
             series={
                 **NOT_NEW,
                 verdict: then((0, 20), (1, 35), (0, 26)),
-                'outrider_verdict_failures_tolerated{instance="e"}': "1x19 stale _x19 1x40",
+                _TOLERATED: "1x19 stale _x19 1x40",
             },
             fires=(fires(first), fires(195.0)),
             silent=(95.0, 280.0),
@@ -51,7 +95,7 @@ def _pages(alert: str, verdict: str, first: float) -> tuple[Case, ...]:
                 **{f'up{{role="server",instance="{name}"}}': flat(1, 400) for name in ("s1", "s2", "s3")},
                 _CONTACTS: "0+20x19 380x3 400+20x56",
                 verdict: "0x19 1x14 stale",
-                'outrider_verdict_failures_tolerated{instance="e"}': "1x19 stale _x3 1x10 stale",
+                _TOLERATED: "0x19 stale _x3 0x10 stale",
             },
             fires=(fires(first),),
             silent=(95.0, 190.0, 200.0, 240.0),
@@ -83,8 +127,8 @@ _MISSED = 'nomad_nomad_heartbeat_invalidate_count{instance="s1"}'
 _ACTIVE = 'nomad_nomad_heartbeat_active{instance="s1"}'
 
 CASES = (
-    *_pages("NomadQuorumLost", LOST, 100.0),
-    *_pages("NomadNoLeader", NO_LEADER, 105.0),
+    *_pages("NomadQuorumLost", LOST, 100.0, 60.0),
+    *_pages("NomadNoLeader", NO_LEADER, 105.0, 20.0),
     Case(
         alert="NomadQuorumLost",
         name="one page while the exporter comes and goes",

@@ -1,0 +1,304 @@
+"""Cases of how long a series counts after its last sample: 22 s if nothing marked it stale, and not at all otherwise."""
+
+from tests.alert_rules.case import Case, fires, recorded
+from tests.alert_rules.case_series import NOT_NEW, firing, flat, growing, next_door, then, unexplained, up
+
+_ALWAYS = flat(1, 600)
+_UNTIL_95, _UNTIL_295 = flat(1, 95), flat(1, 295)
+
+_OF_THE_LEADER = {
+    'outrider:own_voters{instance="s1"}': flat(5, 200),
+    "outrider:voters_healthy": flat(3, 200),
+    "outrider:failure_tolerance": flat(1, 200),
+    'nomad_nomad_autopilot_healthy{instance="s1"}': flat(1, 200),
+    'nomad_nomad_heartbeat_active{instance="s1"}': flat(7, 200),
+    'nomad_raft_commitTime_sum{instance="s1"}': growing(30, 200),
+    'nomad_raft_commitTime_count{instance="s1"}': growing(10, 200),
+    'nomad_raft_leader_lastContact_sum{instance="s1"}': growing(40, 200),
+    'nomad_raft_leader_lastContact_count{instance="s1"}': growing(10, 200),
+}
+_FIGURES = {"autopilot_healthy": 1, "heartbeats_active": 7, "commit_milliseconds": 3, "contact_milliseconds": 4}
+
+LEADER = tuple(
+    Case(
+        name=f"the figures of a leader end with it, {how}",
+        series={
+            **_OF_THE_LEADER,
+            'outrider:leader{instance="s1"}': values,
+            **next_door("outrider:leader", _ALWAYS, 'instance="s1"'),
+        },
+        recorded=(
+            *(recorded(f"outrider:{name}", last, value) for name, value in _FIGURES.items()),
+            *(recorded(f"outrider:{name}", last + 10, None) for name in _FIGURES),
+            recorded("outrider:voters_quorum", last, 3),
+            recorded("outrider:voters_quorum", last + 10, 2),
+        ),
+    )
+    for how, values, last in (("unmarked", _UNTIL_95, 115.0), ("marked stale", f"{_UNTIL_95} stale", 95.0))
+)
+
+_LEADERLESS = {
+    **NOT_NEW,
+    firing("NomadQuorumLost"): "_x1",
+    **up(600, "s1"),
+    'outrider:server_up{instance="s1"}': _ALWAYS,
+    'outrider:own_has_leader{instance="s1"}': "_x1",
+    "outrider:leader_signals": flat(0, 600),
+    "outrider:servers_up": _ALWAYS,
+    "outrider:servers_blind": flat(0, 600),
+}
+_SCRAPES_END = {
+    'up{role="server",instance="s1"}': _UNTIL_95,
+    'up{role="client",instance="c1"}': _ALWAYS,
+    **next_door("up", _ALWAYS, 'role="server",instance="s1"'),
+}
+_AUTOPILOT = {'nomad_nomad_autopilot_healthy{instance="s1"}': _ALWAYS}
+_NO_LEADER = {"alert": "NomadNoLeader", "severity": "critical"}
+
+CONSENSUS = (
+    *(
+        Case(
+            **_NO_LEADER,
+            name=f"autopilot's figures count as a leader once {sign.partition('{')[0]} is dropped",
+            series={**_LEADERLESS, **_AUTOPILOT, sign: flat(0, 95)},
+            fires=(fires(130.0),),
+            silent=(145.0,),
+        )
+        for sign in (
+            'nomad_raft_leader_lastContact_count{instance="s1"}',
+            'nomad_nomad_eval_dequeue_count{instance="s1"}',
+            'outrider:own_has_leader{instance="s1"}',
+            'nomad_raft_rpc_processHeartbeat_count{instance="s2"}',
+        )
+    ),
+    Case(
+        **_NO_LEADER,
+        name="autopilot's figures count although another server says that it has no leader",
+        series={**_LEADERLESS, **_AUTOPILOT, 'outrider:own_has_leader{instance="s2"}': flat(0, 600)},
+        silent=(100.0,),
+    ),
+    Case(
+        **_NO_LEADER,
+        name="the servers' metrics say nothing with fewer than three recent scrapes",
+        series={**_LEADERLESS, **_SCRAPES_END},
+        fires=(fires(120.0),),
+        silent=(135.0,),
+        recorded=(
+            recorded("outrider:quorum_lost_by_metrics", 105.0, 1),
+            recorded("outrider:quorum_lost_by_metrics", 110.0, 0),
+        ),
+    ),
+    Case(
+        **_NO_LEADER,
+        name="only the servers of other regions are targets",
+        series={
+            **_LEADERLESS,
+            'outrider:server_up{instance="s1"}': "_x1",
+            **next_door("outrider:server_up", _ALWAYS, 'instance="s1"'),
+        },
+        silent=(100.0,),
+    ),
+    Case(
+        **_NO_LEADER,
+        name="it stays open as long as the lost quorum that followed it",
+        series={
+            **_LEADERLESS,
+            "outrider:leader_signals": then((0, 30), (1, 90)),
+            firing("NomadQuorumLost"): "_x20 1x19",
+        },
+        fires=(fires(230.0),),
+        silent=(245.0,),
+    ),
+    Case(
+        **_NO_LEADER,
+        name="a single server finds itself as leader again",
+        expected_servers=1,
+        series={**_LEADERLESS, "outrider:leader_signals": then((0, 30), (1, 90))},
+        fires=(fires(100.0),),
+        silent=(200.0,),
+    ),
+    Case(
+        alert="NomadQuorumLost",
+        name="one evaluation without a quorum is no page",
+        series={"outrider:quorum_lost_by_metrics": then((0, 20), (1, 1), (0, 20))},
+        silent=(100.0, 110.0),
+    ),
+    Case(
+        alert="NomadMetricsMissing",
+        name="the wait begins when fewer than three scrapes are recent",
+        series={'up{role="server",instance="s1"}': _UNTIL_95, "outrider:servers_blind": flat(0, 600)},
+        fires=(fires(155.0),),
+        silent=(150.0,),
+    ),
+    Case(
+        alert="NomadMetricsMissing",
+        name="a count of voters that is no longer recorded does not call servers missing",
+        series={**up(600), "outrider:voters_healthy": flat(5, 295), "outrider:servers_blind": flat(0, 600)},
+        fires=(fires(320.0),),
+        silent=(335.0,),
+    ),
+)
+
+_ZONE = {"alert": "NomadZoneDown", "severity": "critical"}
+_S1, _S2, _S3 = (f'up{{role="server",instance="s{n}",datacenter="{zone}"}}' for n, zone in enumerate("abc", 1))
+_C1, _C2 = (f'outrider:client_target_down{{instance="{name}",datacenter="a"}}' for name in ("c1", "c2"))
+_ZONE_DOWN = {
+    _S1: flat(0, 600),
+    _S2: _ALWAYS,
+    _S3: _ALWAYS,
+    _C1: _ALWAYS,
+    _C2: _ALWAYS,
+    'outrider:zone_clients{datacenter="a"}': flat(2, 600),
+    'up{role="exporter",instance="e",datacenter="a"}': _ALWAYS,
+}
+
+ZONES = (
+    Case(
+        **_ZONE,
+        name="a client of the zone is no longer recorded",
+        series={**_ZONE_DOWN, _C2: _UNTIL_95},
+        fires=(fires(120.0, datacenter="a"),),
+        silent=(135.0,),
+    ),
+    Case(
+        **_ZONE,
+        name="a client of the zone is back",
+        series={**_ZONE_DOWN, _C2: f"{_UNTIL_95} stale"},
+        fires=(fires(95.0, datacenter="a"),),
+        silent=(115.0,),
+    ),
+    Case(
+        **_ZONE,
+        name="the last scrape of another server still shows a quorum at the end of the wait",
+        series={**_ZONE_DOWN, _S2: _UNTIL_95, _C2: "_x20 1x100"},
+        fires=(fires(115.0, datacenter="a"), fires(200.0, datacenter="a")),
+    ),
+    Case(
+        **_ZONE,
+        name="the last scrape of another server is too old to show a quorum at the end of the wait",
+        series={**_ZONE_DOWN, _S2: _UNTIL_95, _C2: "_x21 1x100"},
+        silent=(125.0, 200.0),
+    ),
+    Case(
+        **_ZONE,
+        name="no scrape of a server is recent, so no quorum is known",
+        series={**_ZONE_DOWN, _S1: flat(0, 95), _S2: _UNTIL_95, _S3: _UNTIL_95, _C2: "_x30 1x90"},
+        silent=(200.0,),
+    ),
+)
+
+_MANY = {"alert": "NomadManyClientsDown", "severity": "critical"}
+_ZONE_A, _ZONE_B = (firing("NomadZoneDown", f'datacenter="{zone}"') for zone in "ab")
+_HALF_DOWN = {"outrider:clients_down": flat(2, 600), "outrider:clients_targeted": flat(4, 600), _ZONE_A: "_x1"}
+_BACK_AT_150 = {"outrider:clients_down": then((2, 30), (0, 90))}
+_NOT_READY = {"alert": "NomadClientNotReady"}
+_INITIALIZING, _READY = (
+    f'nomad_client_allocations_running{{instance="c1",node_id="n",node_status="{status}"}}'
+    for status in ("initializing", "ready")
+)
+_LISTED_DOWN = 'outrider_verdict_client_down{instance="e",client="c1",node_id="n"}'
+
+CLIENTS = (
+    Case(
+        **_MANY,
+        name="it waits until two lost zones are no longer reported",
+        series={**_HALF_DOWN, _ZONE_A: _UNTIL_95, _ZONE_B: _UNTIL_95},
+        fires=(fires(140.0),),
+        silent=(50.0, 135.0),
+    ),
+    Case(
+        **_MANY,
+        name="it stays open as long as the two lost zones that followed it",
+        series={**_HALF_DOWN, **_BACK_AT_150, _ZONE_A: "_x20 1x19", _ZONE_B: "_x20 1x19"},
+        fires=(fires(220.0),),
+        silent=(235.0,),
+    ),
+    Case(
+        **_MANY,
+        name="the clients of a single server come back",
+        expected_servers=1,
+        series={**_HALF_DOWN, **_BACK_AT_150},
+        fires=(fires(100.0),),
+        silent=(200.0,),
+    ),
+    *(
+        Case(
+            **_NOT_READY,
+            name=name,
+            series={**unexplained("NomadClientNotReady"), **series},
+            fires=(fires(last, instance="c1"),),
+            silent=(last + 15,),
+        )
+        for name, series, last in (
+            ("the series of an initializing client ends unmarked", {_INITIALIZING: _UNTIL_295}, 370.0),
+            ("the series of an initializing client is marked stale", {_INITIALIZING: f"{_UNTIL_295} stale"}, 350.0),
+            ("a client that is listed as down stops answering", {_READY: _UNTIL_295, _LISTED_DOWN: _ALWAYS}, 370.0),
+            (
+                "a dead exporter's list counts for 15 minutes",
+                {_READY: flat(1, 1_200), _LISTED_DOWN: _UNTIL_95},
+                1_050.0,
+            ),
+        )
+    ),
+)
+
+_OPEN, _LIMIT = (f'process_{name}_fds{{role="client",instance="c1"}}' for name in ("open", "max"))
+_MALLOCS, _OBJECTS = (
+    f'nomad_runtime_{name}{{role="server",instance="s1"}}' for name in ("malloc_count", "heap_objects")
+)
+_ANSWERS = {**unexplained("NomadMetricsFrozen"), **up(600, "s1")}
+
+AGENTS = (
+    *(
+        Case(
+            alert="NomadFileDescriptorsLow",
+            name=name,
+            series={_OPEN: opened, _LIMIT: limit},
+            fires=(fires(loud, instance="c1"),),
+            silent=(quiet,),
+        )
+        for name, opened, limit, loud, quiet in (
+            ("a client's count of open files ends", flat(900, 295), flat(1_000, 600), 310.0, 325.0),
+            ("a client's limit ends", flat(900, 600), flat(1_000, 295), 310.0, 325.0),
+            ("a client closes files", then((900, 60), (100, 60)), flat(1_000, 600), 295.0, 305.0),
+            ("a client's limit is lowered", flat(900, 600), then((2_000, 20), (1_000, 100)), 160.0, 155.0),
+        )
+    ),
+    *(
+        Case(
+            alert="NomadMetricsFrozen",
+            name=f"the wait begins when {last.partition('{')[0]} has stood still for four scrapes too",
+            series={**_ANSWERS, first: flat(7, 600), last: "0+5x19 95x100"},
+            fires=(fires(195.0, instance="s1"),),
+            silent=(190.0,),
+        )
+        for first, last in ((_MALLOCS, _OBJECTS), (_OBJECTS, _MALLOCS))
+    ),
+    Case(
+        alert="NomadMetricsFrozen",
+        name="a series that has vanished is missed for an hour",
+        interval=60.0,
+        series={**_ANSWERS, _MALLOCS: "0+5x4 stale"},
+        fires=(fires(3_000.0, instance="s1"),),
+        silent=(4_200.0,),
+    ),
+    Case(
+        alert="NomadNoSchedulerWorkers",
+        name="the wait begins when most recent scrapes show no evaluation in work",
+        series={
+            'nomad_nomad_broker_total_ready{instance="s1"}': flat(5, 300),
+            'nomad_nomad_broker_total_unacked{instance="s1"}': then((1, 20), (0, 41)),
+        },
+        fires=(fires(170.0, value=5),),
+        silent=(165.0,),
+    ),
+    Case(
+        alert="NomadEvaluationsBlocked",
+        name="it ends a minute after the last blocked evaluation",
+        series={**unexplained("NomadEvaluationsBlocked"), "outrider:evaluations_blocked": then((1, 200), (0, 40))},
+        fires=(fires(1_045.0),),
+        silent=(1_085.0,),
+    ),
+)
+
+CASES = (*LEADER, *CONSENSUS, *ZONES, *CLIENTS, *AGENTS)
