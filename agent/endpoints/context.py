@@ -129,7 +129,8 @@ def asked_of(state: State, kind: type[T], request: Request) -> list[T]:
 def jobs_asked(state: State, request: Request) -> list[Job]:
     """Return the jobs with the prefix of *request*, in its namespace or in all of them."""
     namespace = None if request.namespace == ALL_NAMESPACES else request.namespace
-    return [job for job in state.jobs(namespace) if job.id.startswith(request.prefix)]
+    jobs = state.jobs(namespace)
+    return [job for job in jobs if job.id.startswith(request.prefix)] if request.prefix else jobs
 
 
 def allocs_asked(state: State, request: Request) -> list[Allocation]:

@@ -101,21 +101,21 @@ async def jobs(api: AgentApi, request: web.Request) -> Reply:
     """Answer with the jobs and the counts of their allocations, by id; only those of the node pool in the path."""
     query, pool = read_query(api, request, filters=True), request.match_info.get("key")
     response, with_meta = await ask(api, m.JOB_LIST, query), boolean(request.query, "meta")
-    found = [entry for entry in response.jobs if pool in {None, entry.job.node_pool}]
+    found = response.jobs if pool is None else [entry for entry in response.jobs if entry.job.node_pool == pool]
 
-    def body(entry: m.JobWithSummary) -> dict[str, Any]:
-        return job_stub_body(entry) | ({"Meta": entry.job.meta} if with_meta else {})
+    def stub_with_meta(entry: m.JobWithSummary) -> dict[str, Any]:
+        return job_stub_body(entry) | {"Meta": entry.job.meta}
 
     page = paged(
         found[::-1] if query.reverse else found,
         lambda entry: f"{entry.job.namespace}.{quote(entry.job.id)}",
         query,
-        lambda entry: job_stub_body(entry) | {"Meta": entry.job.meta},
+        stub_with_meta,
         place=by_namespace,
         descending=query.reverse,
     )
     headers = {**read_headers(response), **page.headers()}
-    return json_reply(list(map(body, page.items)), headers=headers)
+    return json_reply(list(map(stub_with_meta if with_meta else job_stub_body, page.items)), headers=headers)
 
 
 async def register(api: AgentApi, request: web.Request) -> Reply:

@@ -224,7 +224,7 @@ class State(msgspec.Struct, frozen=True, gc=False):
     def jobs(self, namespace: str | None = None) -> list[Job]:
         """Return the jobs of *namespace*, or of all with None, sorted by namespace and id."""
         jobs = self.jobs_by_key
-        return [jobs[key] for key in in_order(key for key in jobs if namespace in {None, key[0]})]
+        return [jobs[key] for key in in_order(key for key in jobs if namespace is None or key[0] == namespace)]
 
     def system_jobs(self) -> list[Job]:
         """Return the system and sysbatch jobs that are not stopped, in no order."""
