@@ -2,7 +2,6 @@
 
 import warnings
 from collections.abc import Iterable, Mapping
-from typing import Any
 
 from telemetry.exporting.attempts import Attempt, FailedRun, Run, Stage
 from telemetry.exporting.groups import Group, Streak
@@ -31,8 +30,8 @@ def make_group(
     ooms: list[float] | None = None,
 ) -> None:
     """Fill *self* with the allocations and the verdict that the former fields describe."""
-    known: dict[str, Any] = {"at_maximum_since": at_maximum_since, "deployment": deployment, "deployed_at": deployed_at}
-    Group.__init__(self, kind, wanted, queued, streaks=streaks or {}, ooms=ooms or [], **known)
+    Group.__init__(self, kind, wanted, queued, streaks=streaks or {}, ooms=ooms or [])
+    self.at_maximum_since, self.deployment, self.deployed_at = at_maximum_since, deployment, deployed_at
     for name, each in (standing or {}).items():
         spans = [Span(each.started_at, OPEN)] if each.status == "running" else []
         self.members[name] = Member(each, client_status=each.status, spans=spans)
@@ -43,7 +42,7 @@ def make_group(
         state = State.DOWN if is_told_down else State.SERVING if self.running else State.INTERRUPTED
         self.verdict, self.past.was_stable, self.past.began_at = Verdict(state, up_at), True, up_at
     if drained_until:
-        warnings.warn("Group ignores drained_until; give it the allocation that migrates", stacklevel=3)
+        warnings.warn("Group ignores drained_until; pass the migrating allocation to Group.allocation", stacklevel=3)
 
 
 def make_run(
@@ -60,7 +59,7 @@ def make_run(
 
 
 def _up_at(self: Group) -> float:
-    """When it last served. While it serves, that is when the present service began."""
+    """Return when the group stopped serving, or when it began if it serves now."""
     return self.verdict.since if self.verdict.state is not State.STARTING else 0.0
 
 

@@ -61,7 +61,7 @@ def born(selector: str, seconds: float, *births: tuple[int, float]) -> dict[str,
 
 def unexplained(alert: str) -> dict[str, str]:
     """Return the causes that would silence *alert*, none of which fires; their rules are left out."""
-    return {f'ALERTS{{alertname="{cause}",alertstate="firing"}}': "_x1" for cause in silenced_by(alert)}
+    return {firing(cause): "_x1" for cause in silenced_by(alert)}
 
 
 NOT_NEW = {"outrider:region_forms": "_x1"}

@@ -1,7 +1,7 @@
 """Every case on every promtool, and every mutant on the cases: `python -m tests.alert_rules.prove [RULE...]`.
 
 Prints the cases, the mutants, the share that is noticed and the survivors, and writes `survivors.txt`. Ends with 1 when
-a case fails or fewer than 95 % of the mutants are noticed. A whole run takes 50 minutes. With names of rules, only
+a case fails or fewer than 95 % of the mutants are noticed. A whole run takes 45 minutes. With names of rules, only
 their mutants are tried, and the other rules keep their survivors.
 """
 

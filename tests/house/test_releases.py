@@ -34,7 +34,7 @@ TWO_ORDERS = {"agent.http.names:SearchBody", "agent.state.store:Changes", "agent
 """The two releases order these fields differently. The order of 6adc53b holds, and 28eb2f2's names work as keywords."""
 
 TWO_KINDS = {"agent.state.store:State.job_statuses"}
-"""A method in 28eb2f2, and a field in 6adc53b, which holds."""
+"""A method in 28eb2f2 and a field in 6adc53b. It stays a field."""
 
 
 def test_the_changelog_begins_with_this_version_and_names_the_exceptions():
