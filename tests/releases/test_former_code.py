@@ -247,7 +247,8 @@ def test_a_context_without_servers_finds_static_volumes_and_says_what_it_lacks(t
 def test_a_group_is_made_from_its_former_fields_and_judged_as_today():
     """One that ran and has no allocation is down from then on; one with a running allocation is not."""
     running = {"a": Standing("web[0]", "running", 90.0, 100.0, 1, has_started=True)}
-    down, up = Group("service", 1, 0, True, True, True, up_at=900.0), Group("service", 2, ran=True, standing=running)
+    down = Group("service", 1, 0, True, True, True, False, None, 900.0)
+    up = Group("service", 2, ran=True, standing=running)
 
     down.look(1000.0)
     up.look(1000.0)
