@@ -3,6 +3,7 @@
 The exporter gives series of trouble the labels `team`, `severity` and `runbook` where a job's `meta` has them.
 """
 
+import re
 from collections.abc import Mapping
 from dataclasses import dataclass
 
@@ -119,6 +120,8 @@ _SLOWEST = (
     "topk(1, max by (peer_id) (rate(nomad_raft_replication_heartbeat_sum{@}[5m])"
     " / rate(nomad_raft_replication_heartbeat_count{@}[5m]) > 0))"
 )
+_ORDERED = ("topk(1,", "sort(")
+"""How a query begins that finds at most one series, or chooses its own order."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,7 +148,15 @@ class _Detail:
         values = "".join(f" $labels.{name}" for name in names) * self.query.count("@")
         otherwise = f"{{{{ else }}}}{self.otherwise}" if self.otherwise else ""
         said = self.said.replace(".Labels.instance", f".Labels.{dialect.label(INSTANCE)}")
-        return f'{{{{ range query (printf "{query}"{values}) }}}}{said}{otherwise}{{{{ end }}}}'
+        return f'{{{{ range query (printf "{query}"{values}){self._sorting(said)} }}}}{said}{otherwise}{{{{ end }}}}'
+
+    def _sorting(self, said: str) -> str:
+        """Return the steps that sort the series by the labels in *said*; Prometheus returns them in no fixed order."""
+        if self.query.startswith(_ORDERED):
+            return ""
+        labels = dict.fromkeys(re.findall(r"\.Labels\.(\w+)", said))
+        # Each sort is stable, so the last one decides first.
+        return "".join(f' | sortByLabel "{label}"' for label in reversed(labels))
 
 
 _DETAILS = {
@@ -327,7 +338,8 @@ _DETAILS = {
         "up to five clients",
     ),
     UNSYNCED_AGENTS: _Detail(
-        "topk(5, changes(nomad_client_consul_sync_failure{@}[1m]) > 0)",
+        # Five minutes are the longest window that the alert's setting `retries` allows.
+        "topk(5, changes(nomad_client_consul_sync_failure{@}[5m]) > 0)",
         _REGION,
         "Agent {{ .Labels.instance }} is affected. ",
         "up to five agents",

@@ -103,7 +103,7 @@ TEXTS = {
         SERVERS
         | {'outrider_verdict_quorum_lost{instance="e"}': ALWAYS}
         | {f'outrider_exporter_server_reachable{{instance="e",server="s{n}"}}': f"{int(n == 1)}x20" for n in (1, 2, 3)},
-        "to them. … Server s3 does not answer. … The region",
+        "to them. Server s2 does not answer. Server s3 does not answer. The region",
     ),
     "the servers that are down or cut off": (
         "NomadQuorumAtRisk",
@@ -236,6 +236,24 @@ TEXTS = {
     ),
 }
 
+NAMES = ("x5", "x3", "x1", "x4", "x2")
+"""promtool stores series in the order of a Go map. Five names are rarely sorted by chance."""
+LISTS = (
+    ("NomadQuorumLost", 'outrider:server_up{instance="?"}', "0x20"),
+    ("NomadQuorumAtRisk", 'outrider:server_up{instance="?"}', ALWAYS),
+    ("NomadServerUnhealthy", 'outrider_autopilot_member{member="?",state="nonvoter"}', ALWAYS),
+    ("NomadMemberFlapping", 'outrider_autopilot_member{member="?",state="failed"}', ALWAYS),
+    ("NomadVersionSkew", 'outrider_server_info{server="?",version="1.2"}', ALWAYS),
+    ("NomadManyClientsDown", 'outrider:client_target_down{instance="?"}', "0x20"),
+    ("NomadConsulSyncFailing", 'nomad_client_consul_sync_failure{instance="?"}', "0+1x20"),
+    ("NomadEvaluationsBlocked", 'nomad_nomad_job_summary_queued{namespace="default",exported_job="?"}', ALWAYS),
+    ("NomadVaultSecretsUnavailable", 'outrider_job_without_secrets{namespace="?",exported_job="web"}', ALWAYS),
+    ("NomadJobSidecarDown", 'outrider_job_sidecars_down{task="?"}', ALWAYS),
+    ("NomadJobServiceFailing", 'outrider_job_service_failing{service="?"}', ALWAYS),
+    ("OutriderExporterDenied", 'outrider_exporter_source_denied{source="?"}', ALWAYS),
+)
+"""Alerts whose description has a sentence for each series, with `?` in place of the name."""
+
 
 def description(promtool, folder, alert, series):
     """Return the description of *alert* after 20 minutes of *series*, or its `for`; promtool prints it because none is expected."""
@@ -266,6 +284,19 @@ def test_a_description_says_what_is_known(name, tmp_path):
     text = description(PROMTOOLS[list(TEXTS).index(name) % len(PROMTOOLS)], tmp_path, alert, series)
 
     assert re.search(".*".join(map(re.escape, facts.split(" … "))), text), text
+
+
+@pytest.mark.integration
+@pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)
+@pytest.mark.parametrize(("alert", "selector", "values"), LISTS, ids=[alert for alert, _, _ in LISTS])
+def test_a_description_lists_names_in_order(alert, selector, values, tmp_path):
+    """Prometheus returns series as it has stored them, which differs between replicas and after a restart."""
+    series = {"fires": "1x80"} | {selector.replace("?", name): values.replace("x20", "x80") for name in NAMES}
+
+    for promtool in PROMTOOLS:
+        text = description(promtool, tmp_path, alert, series)
+
+        assert sorted(NAMES) == re.findall(r"\bx\d\b", text)[: len(NAMES)], text
 
 
 @pytest.mark.parametrize("reason", Blindness)

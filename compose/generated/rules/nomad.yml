@@ -306,12 +306,12 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} has lost its quorum in region {{ $labels.region }}.
       description: Start the servers that are down, or restore the network to them. {{ range query (printf "max by (server)
         (outrider_exporter_server_reachable{cluster=%q, region=%q} == 0 and on () outrider_verdict_quorum_lost{cluster=%q,
-        region=%q} == 1)" $labels.cluster $labels.region $labels.cluster $labels.region) }}Server {{ .Labels.server | reReplaceAll
-        "[`\\pC]" "?" }} does not answer. {{ else }}{{ range query (printf "outrider:server_up{cluster=%q, region=%q} == 0"
-        $labels.cluster $labels.region) }}Server {{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }} does not answer. {{ end
-        }}{{ end }} The region has no leader, and needs a majority of its servers to elect one. Running tasks keep running.
-        Until a majority of servers is back, Nomad cannot schedule work, replace lost clients or accept changes. `outrider
-        why` shows an overview of the cluster's problems.
+        region=%q} == 1)" $labels.cluster $labels.region $labels.cluster $labels.region) | sortByLabel "server" }}Server {{
+        .Labels.server | reReplaceAll "[`\\pC]" "?" }} does not answer. {{ else }}{{ range query (printf "outrider:server_up{cluster=%q,
+        region=%q} == 0" $labels.cluster $labels.region) | sortByLabel "instance" }}Server {{ .Labels.instance | reReplaceAll
+        "[`\\pC]" "?" }} does not answer. {{ end }}{{ end }} The region has no leader, and needs a majority of its servers
+        to elect one. Running tasks keep running. Until a majority of servers is back, Nomad cannot schedule work, replace
+        lost clients or accept changes. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -693,8 +693,8 @@ groups:
       description: 'Look for a common cause, such as a failed rack, a network outage or a recent update. {{ $value }} clients
         are down at the same time (alert threshold: 20 % of all clients). Nomad reschedules their allocations on other clients
         if there is capacity. {{ range query (printf "topk(5, outrider:client_target_down{cluster=%q, region=%q})" $labels.cluster
-        $labels.region) }}Client {{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }} is down. {{ end }} `outrider why` shows
-        an overview of the cluster''s problems.'
+        $labels.region) | sortByLabel "instance" }}Client {{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }} is down. {{
+        end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadManyClientsDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -838,8 +838,8 @@ groups:
         of an allocation may be running. Missed heartbeats within 5m: {{ $value }}. On the leader, `journalctl -u nomad |
         grep ''node TTL expired''` shows the IDs of the clients. {{ range query (printf "topk(5, group by (client) (max_over_time(outrider_verdict_client_down{cluster=%q,
         region=%q}[5m]) == 1 and on (node_id) nomad_client_allocations_running{cluster=%q, region=%q}))" $labels.cluster $labels.region
-        $labels.cluster $labels.region) }}Nomad marked client {{ .Labels.client | reReplaceAll "[`\\pC]" "?" }} as down. {{
-        end }} `outrider why` shows an overview of the cluster''s problems.'
+        $labels.cluster $labels.region) | sortByLabel "client" }}Nomad marked client {{ .Labels.client | reReplaceAll "[`\\pC]"
+        "?" }} as down. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadHeartbeatsMissed.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1075,13 +1075,13 @@ groups:
       summary: Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.
       description: Bring the missing server back. If you removed the server on purpose, lower `expected_servers` instead.
         {{ range query (printf "outrider:server_up{cluster=%q, region=%q} unless outrider:leader_heard{cluster=%q, region=%q}"
-        $labels.cluster $labels.region $labels.cluster $labels.region) }}Server {{ .Labels.instance | reReplaceAll "[`\\pC]"
-        "?" }} {{ if .Value }}has no leader{{ else }}does not answer{{ end }}. {{ else }}{{ range query (printf "group by
-        (member, state) (outrider_autopilot_member{cluster=%q, region=%q, state!='healthy'})" $labels.cluster $labels.region)
-        }}Server {{ .Labels.member | reReplaceAll "[`\\pC]" "?" }} {{ if eq .Labels.state "nonvoter" }}has no vote{{ else
-        if eq .Labels.state "failed" }}is marked as failed in gossip{{ else }}is unhealthy{{ end }}. {{ end }}{{ end }} If
-        one more server fails, the quorum is lost, and Nomad cannot schedule work or accept changes. `outrider why` shows
-        an overview of the cluster's problems.
+        $labels.cluster $labels.region $labels.cluster $labels.region) | sortByLabel "instance" }}Server {{ .Labels.instance
+        | reReplaceAll "[`\\pC]" "?" }} {{ if .Value }}has no leader{{ else }}does not answer{{ end }}. {{ else }}{{ range
+        query (printf "group by (member, state) (outrider_autopilot_member{cluster=%q, region=%q, state!='healthy'})" $labels.cluster
+        $labels.region) | sortByLabel "state" | sortByLabel "member" }}Server {{ .Labels.member | reReplaceAll "[`\\pC]" "?"
+        }} {{ if eq .Labels.state "nonvoter" }}has no vote{{ else if eq .Labels.state "failed" }}is marked as failed in gossip{{
+        else }}is unhealthy{{ end }}. {{ end }}{{ end }} If one more server fails, the quorum is lost, and Nomad cannot schedule
+        work or accept changes. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumAtRisk.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1214,12 +1214,12 @@ groups:
       description: 'Run `nomad operator api /v1/operator/autopilot/health` to find the server. That server answers too slowly,
         lags behind or is not a voter. The region tolerates fewer failures than it should. Failures tolerated: {{ $value }}.
         {{ range query (printf "outrider:server_up{cluster=%q, region=%q} unless outrider:leader_heard{cluster=%q, region=%q}"
-        $labels.cluster $labels.region $labels.cluster $labels.region) }}Server {{ .Labels.instance | reReplaceAll "[`\\pC]"
-        "?" }} {{ if .Value }}has no leader{{ else }}does not answer{{ end }}. {{ else }}{{ range query (printf "group by
-        (member, state) (outrider_autopilot_member{cluster=%q, region=%q, state!=''healthy''})" $labels.cluster $labels.region)
-        }}Server {{ .Labels.member | reReplaceAll "[`\\pC]" "?" }} {{ if eq .Labels.state "nonvoter" }}has no vote{{ else
-        if eq .Labels.state "failed" }}is marked as failed in gossip{{ else }}is unhealthy{{ end }}. {{ end }}{{ end }} `outrider
-        why` shows an overview of the cluster''s problems.'
+        $labels.cluster $labels.region $labels.cluster $labels.region) | sortByLabel "instance" }}Server {{ .Labels.instance
+        | reReplaceAll "[`\\pC]" "?" }} {{ if .Value }}has no leader{{ else }}does not answer{{ end }}. {{ else }}{{ range
+        query (printf "group by (member, state) (outrider_autopilot_member{cluster=%q, region=%q, state!=''healthy''})" $labels.cluster
+        $labels.region) | sortByLabel "state" | sortByLabel "member" }}Server {{ .Labels.member | reReplaceAll "[`\\pC]" "?"
+        }} {{ if eq .Labels.state "nonvoter" }}has no vote{{ else if eq .Labels.state "failed" }}is marked as failed in gossip{{
+        else }}is unhealthy{{ end }}. {{ end }}{{ end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1839,9 +1839,9 @@ groups:
       description: 'Run `vault status`, and check that the Nomad clients can reach Vault. {{ $value }} jobs are affected (alert
         threshold: 3). Their tasks cannot start, because they cannot log in to Vault or cannot read a secret. The runbook
         lists all affected jobs. {{ range query (printf "topk(5, group by (namespace, exported_job) (outrider_job_without_secrets{cluster=%q,
-        region=%q}))" $labels.cluster $labels.region) }}Job {{ .Labels.exported_job | reReplaceAll "[`\\pC]" "?" }} in namespace
-        {{ .Labels.namespace | reReplaceAll "[`\\pC]" "?" }} is affected. {{ end }} `outrider why` shows an overview of the
-        cluster''s problems.'
+        region=%q}))" $labels.cluster $labels.region) | sortByLabel "namespace" | sortByLabel "exported_job" }}Job {{ .Labels.exported_job
+        | reReplaceAll "[`\\pC]" "?" }} in namespace {{ .Labels.namespace | reReplaceAll "[`\\pC]" "?" }} is affected. {{
+        end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadVaultSecretsUnavailable.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2150,9 +2150,9 @@ groups:
       description: 'Run `nomad eval list -namespace ''*'' -status blocked` to find the jobs. `nomad job status` then shows
         why Nomad cannot place each job. Evaluations that have been blocked for longer than 15m: {{ $value }}. {{ range query
         (printf "topk(5, group by (namespace, exported_job) (nomad_nomad_job_summary_queued{cluster=%q, region=%q} > 0))"
-        $labels.cluster $labels.region) }}Job {{ .Labels.exported_job | reReplaceAll "[`\\pC]" "?" }} in namespace {{ .Labels.namespace
-        | reReplaceAll "[`\\pC]" "?" }} is waiting for a suitable client. {{ end }} `outrider why` shows an overview of the
-        cluster''s problems.'
+        $labels.cluster $labels.region) | sortByLabel "namespace" | sortByLabel "exported_job" }}Job {{ .Labels.exported_job
+        | reReplaceAll "[`\\pC]" "?" }} in namespace {{ .Labels.namespace | reReplaceAll "[`\\pC]" "?" }} is waiting for a
+        suitable client. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvaluationsBlocked.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2323,8 +2323,8 @@ groups:
       description: 'Check Nomad''s Consul token. Also check the Consul agent on each Nomad host. Nomad keeps failing to register
         or deregister services. Tasks keep running, but Consul''s catalog may be out of date. Deployments stall while they
         wait for Consul health checks. Agents affected: {{ $value }}. {{ range query (printf "topk(5, changes(nomad_client_consul_sync_failure{cluster=%q,
-        region=%q}[1m]) > 0)" $labels.cluster $labels.region) }}Agent {{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }}
-        is affected. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
+        region=%q}[5m]) > 0)" $labels.cluster $labels.region) | sortByLabel "instance" }}Agent {{ .Labels.instance | reReplaceAll
+        "[`\\pC]" "?" }} is affected. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadConsulSyncFailing.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=256574
@@ -2409,8 +2409,8 @@ groups:
         A server dropped out of gossip and came back {{ $value | printf "%.0f" }} times within 10m. Prometheus saw no server
         outage that would explain this. On any server, `journalctl -u nomad | grep EventMemberFailed` names the server that
         dropped out. {{ range query (printf "group by (member) (last_over_time(outrider_autopilot_member{cluster=%q, region=%q,
-        state='failed'}[10m]))" $labels.cluster $labels.region) }}Gossip marked server {{ .Labels.member | reReplaceAll "[`\\pC]"
-        "?" }} as failed. {{ end }} `outrider why` shows an overview of the cluster's problems.
+        state='failed'}[10m]))" $labels.cluster $labels.region) | sortByLabel "member" }}Gossip marked server {{ .Labels.member
+        | reReplaceAll "[`\\pC]" "?" }} as failed. {{ end }} `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMemberFlapping.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2507,10 +2507,10 @@ groups:
         but gossip between the servers fails. Autopilot will remove the server that gossip has marked as failed. Gossip failures
         within 10m: {{ $value | printf "%.0f" }}. `nomad server members` names the failed server. {{ range query (printf "group
         by (member) (last_over_time(outrider_autopilot_member{cluster=%q, region=%q, state=''failed''}[10m]))" $labels.cluster
-        $labels.region) }}Gossip marked server {{ .Labels.member | reReplaceAll "[`\\pC]" "?" }} as failed. {{ end }}{{ range
-        query (printf "sort(max by (instance) (last_over_time(nomad_memberlist_node_instances{cluster=%q, region=%q, node_state=''alive''}[3m])))"
-        $labels.cluster $labels.region) }}Live members seen by {{ .Labels.instance | reReplaceAll "[`\\pC]" "?" }}: {{ .Value
-        }}. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
+        $labels.region) | sortByLabel "member" }}Gossip marked server {{ .Labels.member | reReplaceAll "[`\\pC]" "?" }} as
+        failed. {{ end }}{{ range query (printf "sort(max by (instance) (last_over_time(nomad_memberlist_node_instances{cluster=%q,
+        region=%q, node_state=''alive''}[3m])))" $labels.cluster $labels.region) }}Live members seen by {{ .Labels.instance
+        | reReplaceAll "[`\\pC]" "?" }}: {{ .Value }}. {{ end }} `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/NomadMemberFailed.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2790,8 +2790,8 @@ groups:
       description: Upgrade all servers to the same version. The servers have been running {{ $value }} different versions
         for longer than 1h. An upgrade may have stopped halfway. Older servers may not understand what newer servers write.
         {{ range query (printf "max by (server, version) (outrider_server_info{cluster=%q, region=%q})" $labels.cluster $labels.region)
-        }}Server {{ .Labels.server | reReplaceAll "[`\\pC]" "?" }} runs {{ .Labels.version | reReplaceAll "[`\\pC]" "?" }}.
-        {{ end }} `outrider why` shows an overview of the cluster's problems.
+        | sortByLabel "version" | sortByLabel "server" }}Server {{ .Labels.server | reReplaceAll "[`\\pC]" "?" }} runs {{
+        .Labels.version | reReplaceAll "[`\\pC]" "?" }}. {{ end }} `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadVersionSkew.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-fleet?var-cluster={{ $labels.cluster | urlquery }}
@@ -2911,18 +2911,18 @@ groups:
         {{ $labels.region }}.
       description: '{{ range query (printf "max by (reason) (outrider_jobs_blind{cluster=%q, region=%q, instance=%q} or label_replace(outrider_exporter_source_denied{cluster=%q,
         region=%q, instance=%q, source=''workload''} == 1, ''reason'', ''denied'', '''', ''''))" $labels.cluster $labels.region
-        $labels.instance $labels.cluster $labels.region $labels.instance) }}{{ if eq .Labels.reason "starting" }}Read the
-        exporter''s log. The exporter has not finished reading the jobs. {{ end }}{{ if eq .Labels.reason "denied" }}Give
-        the exporter a token that has the policy from generated/policy.hcl. The current token expired, was revoked or lacks
-        permissions. {{ end }}{{ if eq .Labels.reason "unreachable" }}Check the exporter''s server addresses, its TLS settings
-        and the firewall. The exporter cannot reach any Nomad server. {{ end }}{{ if eq .Labels.reason "no leader" }}Check
-        the Nomad servers. They report that the cluster has no leader. {{ end }}{{ if eq .Labels.reason "unreadable" }}Read
-        the exporter''s log. The exporter cannot parse a response from Nomad. {{ end }}{{ if eq .Labels.reason "too many jobs"
-        }}Purge dead jobs with `nomad system gc`. The cluster has more jobs than the exporter can monitor. {{ end }}{{ if
-        eq .Labels.reason "checks" }}Check the exporter''s token. Also check that the Nomad servers can reach the clients.
-        The exporter cannot read the results of Nomad''s health checks. {{ end }}{{ if eq .Labels.reason "consul" }}Check
-        Consul''s address and token in outrider.yaml. The exporter cannot read Consul''s health checks. {{ end }}Reason: {{
-        .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. {{ else }}Check why the exporter is restarting.{{ end }} If a job
+        $labels.instance $labels.cluster $labels.region $labels.instance) | sortByLabel "reason" }}{{ if eq .Labels.reason
+        "starting" }}Read the exporter''s log. The exporter has not finished reading the jobs. {{ end }}{{ if eq .Labels.reason
+        "denied" }}Give the exporter a token that has the policy from generated/policy.hcl. The current token expired, was
+        revoked or lacks permissions. {{ end }}{{ if eq .Labels.reason "unreachable" }}Check the exporter''s server addresses,
+        its TLS settings and the firewall. The exporter cannot reach any Nomad server. {{ end }}{{ if eq .Labels.reason "no
+        leader" }}Check the Nomad servers. They report that the cluster has no leader. {{ end }}{{ if eq .Labels.reason "unreadable"
+        }}Read the exporter''s log. The exporter cannot parse a response from Nomad. {{ end }}{{ if eq .Labels.reason "too
+        many jobs" }}Purge dead jobs with `nomad system gc`. The cluster has more jobs than the exporter can monitor. {{ end
+        }}{{ if eq .Labels.reason "checks" }}Check the exporter''s token. Also check that the Nomad servers can reach the
+        clients. The exporter cannot read the results of Nomad''s health checks. {{ end }}{{ if eq .Labels.reason "consul"
+        }}Check Consul''s address and token in outrider.yaml. The exporter cannot read Consul''s health checks. {{ end }}Reason:
+        {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. {{ else }}Check why the exporter is restarting.{{ end }} If a job
         goes down now, you may not be paged. Job alerts that are already firing do not resolve. `outrider why` shows an overview
         of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderJobsUnwatched.md?cluster={{ $labels.cluster | urlquery }}&region={{
@@ -2952,20 +2952,20 @@ groups:
       summary: The jobs of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }} are not being monitored.
       description: '{{ range query (printf "max by (reason) (outrider_jobs_blind{cluster=%q, region=%q} or label_replace(outrider_exporter_source_denied{cluster=%q,
         region=%q, source=''workload''} == 1, ''reason'', ''denied'', '''', ''''))" $labels.cluster $labels.region $labels.cluster
-        $labels.region) }}{{ if eq .Labels.reason "starting" }}Read the exporter''s log. The exporter has not finished reading
-        the jobs. {{ end }}{{ if eq .Labels.reason "denied" }}Give the exporter a token that has the policy from generated/policy.hcl.
-        The current token expired, was revoked or lacks permissions. {{ end }}{{ if eq .Labels.reason "unreachable" }}Check
-        the exporter''s server addresses, its TLS settings and the firewall. The exporter cannot reach any Nomad server. {{
-        end }}{{ if eq .Labels.reason "no leader" }}Check the Nomad servers. They report that the cluster has no leader. {{
-        end }}{{ if eq .Labels.reason "unreadable" }}Read the exporter''s log. The exporter cannot parse a response from Nomad.
-        {{ end }}{{ if eq .Labels.reason "too many jobs" }}Purge dead jobs with `nomad system gc`. The cluster has more jobs
-        than the exporter can monitor. {{ end }}{{ if eq .Labels.reason "checks" }}Check the exporter''s token. Also check
-        that the Nomad servers can reach the clients. The exporter cannot read the results of Nomad''s health checks. {{ end
-        }}{{ if eq .Labels.reason "consul" }}Check Consul''s address and token in outrider.yaml. The exporter cannot read
-        Consul''s health checks. {{ end }}Reason: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?" }}. {{ else }}Check that
-        the exporter is running and can reach Nomad. Also check that Prometheus scrapes the exporter.{{ end }} No exporter
-        has been able to read the jobs for 15m. If a job goes down, you may not be paged. Job alerts that are already firing
-        do not resolve. `outrider why` shows an overview of the cluster''s problems.'
+        $labels.region) | sortByLabel "reason" }}{{ if eq .Labels.reason "starting" }}Read the exporter''s log. The exporter
+        has not finished reading the jobs. {{ end }}{{ if eq .Labels.reason "denied" }}Give the exporter a token that has
+        the policy from generated/policy.hcl. The current token expired, was revoked or lacks permissions. {{ end }}{{ if
+        eq .Labels.reason "unreachable" }}Check the exporter''s server addresses, its TLS settings and the firewall. The exporter
+        cannot reach any Nomad server. {{ end }}{{ if eq .Labels.reason "no leader" }}Check the Nomad servers. They report
+        that the cluster has no leader. {{ end }}{{ if eq .Labels.reason "unreadable" }}Read the exporter''s log. The exporter
+        cannot parse a response from Nomad. {{ end }}{{ if eq .Labels.reason "too many jobs" }}Purge dead jobs with `nomad
+        system gc`. The cluster has more jobs than the exporter can monitor. {{ end }}{{ if eq .Labels.reason "checks" }}Check
+        the exporter''s token. Also check that the Nomad servers can reach the clients. The exporter cannot read the results
+        of Nomad''s health checks. {{ end }}{{ if eq .Labels.reason "consul" }}Check Consul''s address and token in outrider.yaml.
+        The exporter cannot read Consul''s health checks. {{ end }}Reason: {{ .Labels.reason | reReplaceAll "[`\\pC]" "?"
+        }}. {{ else }}Check that the exporter is running and can reach Nomad. Also check that Prometheus scrapes the exporter.{{
+        end }} No exporter has been able to read the jobs for 15m. If a job goes down, you may not be paged. Job alerts that
+        are already firing do not resolve. `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: runbooks/OutriderBlind.md
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&viewPanel=628172
       __dashboardUid__: outrider-telemetry
@@ -3015,9 +3015,9 @@ groups:
       summary: The exporter {{ $labels.instance }} of Nomad cluster {{ $labels.cluster }} has a token with too few permissions.
       description: 'Give the exporter a token that has the policy from generated/policy.hcl. The current token cannot read
         {{ $value }} of the exporter''s data sources. {{ range query (printf "outrider_exporter_source_denied{cluster=%q,
-        region=%q, instance=%q} == 1" $labels.cluster $labels.region $labels.instance) }}Denied source: {{ .Labels.source
-        | reReplaceAll "[`\\pC]" "?" }}. {{ end }} Alerts that need these sources fire late or not at all. `outrider why`
-        shows an overview of the cluster''s problems.'
+        region=%q, instance=%q} == 1" $labels.cluster $labels.region $labels.instance) | sortByLabel "source" }}Denied source:
+        {{ .Labels.source | reReplaceAll "[`\\pC]" "?" }}. {{ end }} Alerts that need these sources fire late or not at all.
+        `outrider why` shows an overview of the cluster''s problems.'
       runbook_url: http://127.0.0.1:4650/runbooks/OutriderExporterDenied.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-telemetry?var-cluster={{ $labels.cluster | urlquery }}&var-instance={{ $labels.instance
@@ -3666,11 +3666,11 @@ groups:
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ range query (printf "max by (task) (outrider_job_sidecars_down{cluster=%q, region=%q, namespace=%q,
         exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }}Sidecar {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }} is not running. {{ end }} The main tasks are still running.
-        Allocations affected: {{ $value }}. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q,
-        exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }}Last failure of task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll "[`\\pC]"
-        "?" }}.{{ end }} `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        | sortByLabel "task" }}Sidecar {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }} is not running. {{ end }} The main
+        tasks are still running. Allocations affected: {{ $value }}. {{ range query (printf "topk(1, outrider_job_failures{cluster=%q,
+        region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job
+        $labels.task_group) }}Last failure of task {{ .Labels.task | reReplaceAll "[`\\pC]" "?" }}: {{ .Labels.reason | reReplaceAll
+        "[`\\pC]" "?" }}.{{ end }} `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
         }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ range
         query (printf "topk(1, outrider_job_sidecars_down{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
         $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task {{ template "word"
@@ -3705,16 +3705,16 @@ groups:
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: '{{ range query (printf "max by (service) (outrider_job_service_failing{cluster=%q, region=%q, namespace=%q,
         exported_job=%q, task_group=%q})" $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group)
-        }}The health checks for service {{ .Labels.service | reReplaceAll "[`\\pC]" "?" }} are failing on every allocation.
-        {{ end }} The checks have been failing for 5m. Outrider has never seen them pass. Allocations affected: {{ $value
-        }}. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{
-        end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ range query
-        (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})" $labels.cluster
-        $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task {{ template "word" .Labels.task
-        }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{
-        end }}{{ template "word" $labels.exported_job }}` shows the logs. Make sure that the health check uses the right port
-        and path for the task.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
-        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+        | sortByLabel "service" }}The health checks for service {{ .Labels.service | reReplaceAll "[`\\pC]" "?" }} are failing
+        on every allocation. {{ end }} The checks have been failing for 5m. Outrider has never seen them pass. Allocations
+        affected: {{ $value }}. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ range
+        query (printf "topk(1, outrider_job_failures{cluster=%q, region=%q, namespace=%q, exported_job=%q, task_group=%q})"
+        $labels.cluster $labels.region $labels.namespace $labels.exported_job $labels.task_group) }} -task {{ template "word"
+        .Labels.task }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. Make sure that the health check uses the
+        right port and path for the task.{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
+        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobServiceFailing.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
