@@ -389,10 +389,11 @@ SERVER_DOWN = AlertSpec(
     alert="NomadServerDown",
     group=Group.SERVERS,
     why="A server that left the cluster gracefully is not down. NomadQuorumAtRisk fires if the region needs that"
-    " server.",
+    " server. `for` does not run while the region is forming, so that a page about its quorum comes first.",
     expr=f"""
     {current('up{role="server"}')} == 0
     unless on (cluster, region, instance) outrider:server_left
+    unless on (cluster, region) {current("outrider:region_forms")}
     """,
     verdict=VerdictForm(
         # This verdict comes later than that of a lost quorum, so it would outlast the page that inhibits it.

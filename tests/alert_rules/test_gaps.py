@@ -41,3 +41,12 @@ def test_a_gap_causes_no_false_alert_and_delays_no_page(monkeypatch):
 
     assert len(ALWAYS) == len(always)
     assert [] == found, f"seed {seed}"
+
+
+def test_a_region_without_quorum_at_first_sight_only_pages(monkeypatch):
+    """The page waits while the region may be forming. In reverse order, warnings are evaluated before the page."""
+    monkeypatch.setenv("OUTRIDER_GROUP_ORDER", "reversed")
+    gaps = [gap for gap in all_gaps() if gap.name == "quorum lost for hours" and gap.away == 30]
+
+    assert gaps
+    assert [] == list(problems(PROMTOOLS[0], gaps))

@@ -1305,6 +1305,7 @@ groups:
       and on (cluster, region) outrider:inhibited:NomadServerDown{cluster="demo"}
 
   # A server that left the cluster gracefully is not down. NomadQuorumAtRisk fires if the region needs that server.
+  # `for` does not run while the region is forming, so that a page about its quorum comes first.
   - alert: NomadServerDown
     expr: |-
       (
@@ -1313,6 +1314,10 @@ groups:
           and present_over_time(up{cluster="demo", role="server"}[22s])
         ) == 0
         unless on (cluster, region, instance) outrider:server_left{cluster="demo"}
+        unless on (cluster, region) (
+          outrider:region_forms{cluster="demo"}
+          and present_over_time(outrider:region_forms{cluster="demo"}[22s])
+        )
         unless on (cluster, region) outrider:inhibited:NomadServerDown{cluster="demo"}
       )
       or outrider:kept_open:NomadServerDown{cluster="demo"}

@@ -221,7 +221,7 @@ AT_RISK = (
 
 def server_down(name: str, series: dict[str, str], **said: object) -> Case:
     """Return a case of NomadServerDown, of which nothing else is the cause."""
-    usual = {'outrider:server_left{instance="s9"}': "_x90", **unexplained("NomadServerDown")}
+    usual = {'outrider:server_left{instance="s9"}': "_x90", **NOT_NEW, **unexplained("NomadServerDown")}
     return Case(alert="NomadServerDown", name=name, series=usual | series, **said)  # type: ignore[arg-type]
 
 
@@ -237,6 +237,18 @@ SERVER_DOWN = (
         "one that left",
         {f"up{{{S1}}}": "1x5 0x80", f"up{{{S2}}}": "1x90", 'outrider:server_left{instance="s1"}': "_x5 1x80"},
         silent=(170.0, 300.0),
+    ),
+    server_down(
+        "the hold begins when the region has formed",
+        {f"up{{{S1}}}": "0x90", "outrider:region_forms": "1x20 stale"},
+        fires=(fires(235.0, instance="s1"),),
+        silent=(135.0, 230.0),
+    ),
+    server_down(
+        "a restart of Prometheus leaves a forming region without a stale marker",
+        {f"up{{{S1}}}": "0x90", "outrider:region_forms": "1x20"},
+        fires=(fires(255.0, instance="s1"),),
+        silent=(250.0,),
     ),
     server_down("back before the hold is over", {f"up{{{S1}}}": "1x5 0x24 1x60"}, silent=(90.0, 170.0, 300.0)),
     server_down(

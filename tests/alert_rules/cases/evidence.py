@@ -57,7 +57,7 @@ OLD_SAMPLES = (
     Case(
         alert="NomadServerDown",
         name="a server that was down is no target any more",
-        series={'up{role="server",instance="s1"}': "0x30", **unexplained("NomadServerDown")},
+        series={'up{role="server",instance="s1"}': "0x30", **NOT_NEW, **unexplained("NomadServerDown")},
         fires=(fires(180.0),),
         silent=(190.0,),
     ),
