@@ -33,6 +33,9 @@ PACKETS_MAX = 1024
 REFUSAL_SECONDS = 60.0
 """Between two lines of the log about the same sender for the same reason."""
 
+_ANY_PORT_TRIES = 10
+"""The system chooses a free TCP port, but the UDP port with the same number may be in use."""
+
 _REFUSALS_MAX = 256
 _LENGTH = struct.Struct(">I")
 
@@ -71,20 +74,23 @@ class GossipSockets:
         return port
 
     async def start(self, host: str, port: int) -> None:
-        """Listen; raises ConfigError that names address and remedy."""
+        """Listen, on any port if *port* is 0; raises ConfigError that names address and remedy."""
         loop = asyncio.get_running_loop()
-        try:
-            self._tcp = await asyncio.start_server(self._accepted, host, port, reuse_address=True)
-            port = port or self.port
-            self._udp, _ = await loop.create_datagram_endpoint(
-                lambda: _Packets(self._arrived, self._set_full), local_addr=(host, port)
-            )
-        except OSError as error:
-            await self.stop()
-            raise ConfigError(
-                f"gossip address {host}:{port}: cannot listen: {error.strerror or error}; stop the process that has it, "
-                "or choose another port with ports { serf = ... }"
-            ) from error
+        for _ in range(1 if port else _ANY_PORT_TRIES):
+            try:
+                self._tcp = await asyncio.start_server(self._accepted, host, port, reuse_address=True)
+                self._udp, _packets = await loop.create_datagram_endpoint(
+                    lambda: _Packets(self._arrived, self._set_full), local_addr=(host, self.port)
+                )
+            except OSError as error:
+                await self.stop()
+                failure = error
+            else:
+                return
+        raise ConfigError(
+            f"gossip address {host}:{port}: cannot listen: {failure.strerror or failure}; stop the process that has it, "
+            "or choose another port with ports { serf = ... }"
+        ) from failure
 
     async def stop(self) -> None:
         """Close everything; harmless when not started."""

@@ -3,7 +3,6 @@
 import asyncio
 import logging
 import random
-import socket
 
 import pytest
 
@@ -14,6 +13,7 @@ from agent.consensus.replicator import Peer, RaftState
 from agent.consensus.transport import TcpTransport, TransportSettings
 from telemetry.shared.clock import SystemClock
 from tests.clocks import StallFreeClock
+from tests.integration.watch import free_ports
 from tests.sim.raft_world import CountingRecorder
 
 RETRY = (0.01, 0.02)
@@ -41,8 +41,7 @@ class Ear:
 
 
 def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as reserved:
-        return reserved.getsockname()[1]
+    return free_ports(1)[0]
 
 
 def poll_until(condition, *transports, rounds=400):

@@ -24,6 +24,7 @@ from agent.gossip.timings import LAN
 from telemetry.shared.clock import SystemClock
 from tests.agent.gossip.gossip_world import Recorded
 from tests.clocks import StallFreeClock
+from tests.integration.watch import free_ports
 
 KEY, OTHER = b"k" * 32, b"o" * 32
 QUICK = replace(
@@ -238,6 +239,25 @@ async def test_what_strangers_send_does_no_harm():
             writer.transport.abort()
         assert stage.see("b", Status.ALIVE)
         assert not [change for _, change in stage.changes if getattr(change, "event", None) is Event.FAILED]
+
+
+async def test_any_port_is_one_that_is_free_for_udp_too(monkeypatch):
+    """For port 0, the system chooses a free TCP port, whose UDP port may belong to another process."""
+    start_server = asyncio.start_server
+    with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as taken:
+        taken.bind(("127.0.0.1", *free_ports(1)))
+        chosen = [taken.getsockname()[1]]
+
+        def choose_badly_once(accepted, host, port, **options):
+            return start_server(accepted, host, chosen.pop() if chosen else port, **options)
+
+        monkeypatch.setattr(asyncio, "start_server", choose_badly_once)
+        async with staged() as stage:
+            a = await stage.start("a")
+            await stage.start("b")
+            await stage.all_alive()
+
+            assert taken.getsockname()[1] != a.address.port
 
 
 async def test_an_address_that_is_taken_is_told_with_the_remedy():

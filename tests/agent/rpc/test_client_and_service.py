@@ -28,6 +28,7 @@ from agent.rpc.methods import (
 from agent.rpc.service import EVERY_METHOD, RpcServer, join_host_port, peer_of
 from telemetry.catalogue import rpc as catalogue
 from telemetry.metrics.recorder import NullRecorder
+from tests.integration.watch import free_ports
 
 LOGGER = logging.getLogger("test.rpc")
 HEARTBEAT = NodeUpdateStatusRequest(node_id="n", status="ready")
@@ -88,9 +89,7 @@ async def wired(answer, recorder=None, *, trunks=False):
 
 
 def free_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
+    return free_ports(1)[0]
 
 
 def sample(kind):
