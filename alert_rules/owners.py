@@ -121,7 +121,7 @@ _SLOWEST = (
     " / rate(nomad_raft_replication_heartbeat_count{@}[5m]) > 0))"
 )
 _ORDERED = ("topk(1,", "sort(")
-"""How a query begins that finds at most one series, or chooses its own order."""
+"""Queries with these prefixes need no sorting: they return at most one series, or sort by value."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -209,8 +209,8 @@ TEXTS = {
     ),
     "two versions": (
         "NomadVersionSkew",
-        {f'outrider_server_info{{instance="e",server="s{each}",version="1.{each}"}}': "1x80" for each in (1, 2)},
-        "Server s2 runs 1.2.",
+        {f'outrider_server_info{{instance="e",server="s{each}",version="1.{3 - each}"}}': "1x80" for each in (1, 2)},
+        "Server s1 runs 1.2. Server s2 runs 1.1.",
     ),
     "the step of the test job": (
         "NomadTestJobFailing",
@@ -239,18 +239,18 @@ TEXTS = {
 NAMES = ("x5", "x3", "x1", "x4", "x2")
 """promtool stores series in the order of a Go map. Five names are rarely sorted by chance."""
 LISTS = (
-    ("NomadQuorumLost", 'outrider:server_up{instance="?"}', "0x20"),
-    ("NomadQuorumAtRisk", 'outrider:server_up{instance="?"}', ALWAYS),
-    ("NomadServerUnhealthy", 'outrider_autopilot_member{member="?",state="nonvoter"}', ALWAYS),
-    ("NomadMemberFlapping", 'outrider_autopilot_member{member="?",state="failed"}', ALWAYS),
-    ("NomadVersionSkew", 'outrider_server_info{server="?",version="1.2"}', ALWAYS),
-    ("NomadManyClientsDown", 'outrider:client_target_down{instance="?"}', "0x20"),
-    ("NomadConsulSyncFailing", 'nomad_client_consul_sync_failure{instance="?"}', "0+1x20"),
-    ("NomadEvaluationsBlocked", 'nomad_nomad_job_summary_queued{namespace="default",exported_job="?"}', ALWAYS),
-    ("NomadVaultSecretsUnavailable", 'outrider_job_without_secrets{namespace="?",exported_job="web"}', ALWAYS),
-    ("NomadJobSidecarDown", 'outrider_job_sidecars_down{task="?"}', ALWAYS),
-    ("NomadJobServiceFailing", 'outrider_job_service_failing{service="?"}', ALWAYS),
-    ("OutriderExporterDenied", 'outrider_exporter_source_denied{source="?"}', ALWAYS),
+    ("NomadQuorumLost", 'outrider:server_up{instance="?"}', "0x80"),
+    ("NomadQuorumAtRisk", 'outrider:server_up{instance="?"}', "1x80"),
+    ("NomadServerUnhealthy", 'outrider_autopilot_member{member="?",state="nonvoter"}', "1x80"),
+    ("NomadMemberFlapping", 'outrider_autopilot_member{member="?",state="failed"}', "1x80"),
+    ("NomadVersionSkew", 'outrider_server_info{server="?",version="1.2"}', "1x80"),
+    ("NomadManyClientsDown", 'outrider:client_target_down{instance="?"}', "0x80"),
+    ("NomadConsulSyncFailing", 'nomad_client_consul_sync_failure{instance="?"}', "0+1x80"),
+    ("NomadEvaluationsBlocked", 'nomad_nomad_job_summary_queued{namespace="default",exported_job="?"}', "1x80"),
+    ("NomadVaultSecretsUnavailable", 'outrider_job_without_secrets{namespace="?",exported_job="web"}', "1x80"),
+    ("NomadJobSidecarDown", 'outrider_job_sidecars_down{task="?"}', "1x80"),
+    ("NomadJobServiceFailing", 'outrider_job_service_failing{service="?"}', "1x80"),
+    ("OutriderExporterDenied", 'outrider_exporter_source_denied{source="?"}', "1x80"),
 )
 """Alerts whose description has a sentence for each series, with `?` in place of the name."""
 
@@ -291,7 +291,7 @@ def test_a_description_says_what_is_known(name, tmp_path):
 @pytest.mark.parametrize(("alert", "selector", "values"), LISTS, ids=[alert for alert, _, _ in LISTS])
 def test_a_description_lists_names_in_order(alert, selector, values, tmp_path):
     """Prometheus returns series as it has stored them, which differs between replicas and after a restart."""
-    series = {"fires": "1x80"} | {selector.replace("?", name): values.replace("x20", "x80") for name in NAMES}
+    series = {"fires": "1x80"} | {selector.replace("?", name): values for name in NAMES}
 
     for promtool in PROMTOOLS:
         text = description(promtool, tmp_path, alert, series)
