@@ -9,8 +9,8 @@ import hypothesis
 import pytest
 
 from agent.shared.mounts import unmount_below
-from compose.tools import TOOLS_FOLDER
 from tests.figures import FIGURES
+from tests.tools import TOOLS
 from tests.workers import BACKGROUND_NICENESS, BACKGROUND_TIMEOUT_SECONDS, Scheduler, is_background
 
 ROOT = Path(__file__).parents[1]
@@ -46,10 +46,9 @@ def _no_mounts_left(tmp_path_factory):
 @pytest.fixture(scope="session")
 def prometheus_tools():
     """Return the folder with Prometheus and Alertmanager that `outrider up` uses; a machine without both fails."""
-    folder = ROOT / TOOLS_FOLDER
-    if not (folder / "usr/bin/prometheus").exists() and shutil.which("prometheus") is None:
+    if not (TOOLS / "usr/bin/prometheus").exists() and shutil.which("prometheus") is None:
         pytest.fail("Prometheus is not here: `make tools` brings it")
-    return folder
+    return TOOLS
 
 
 LONGEST = (

@@ -1,4 +1,4 @@
-"""Finds the outside programs that tests run: every version of Prometheus and Alertmanager on the machine."""
+"""Finds the outside programs that tests run: Nomad, and every version of Prometheus and Alertmanager on the machine."""
 
 import fcntl
 import os
@@ -8,8 +8,11 @@ from dataclasses import dataclass
 from functools import cache
 from pathlib import Path
 
-from compose.tools import relocate
+from compose.tools import TOOLS_FOLDER, relocate
 
+ROOT = Path(__file__).resolve().parents[1]
+TOOLS = ROOT / TOOLS_FOLDER
+"""Where `make tools` unpacks Prometheus and Alertmanager."""
 FOLDERS_VARIABLE = "OUTRIDER_PROMETHEUS_DIR"
 """Folders with programs, separated by colons, looked at first."""
 
@@ -47,9 +50,8 @@ class Program:
 @cache
 def find(name: str) -> list[Program]:
     """Return each version of *name* that is found, the first of its version only, oldest version first."""
-    root = Path(__file__).resolve().parent.parent
     folders = [Path(folder) for folder in os.environ.get(FOLDERS_VARIABLE, "").split(":") if folder]
-    folders += [root / folder for folder in _PROJECT_FOLDERS]
+    folders += [ROOT / folder for folder in _PROJECT_FOLDERS]
     folders += [Path(folder) for folder in os.environ.get("PATH", "").split(":") if folder]
     found: dict[str, Program] = {}
     for folder in folders:
@@ -58,22 +60,22 @@ def find(name: str) -> list[Program]:
             if program is not None:
                 version = _version(program)
                 if version not in found:
-                    found[version] = Program(_runnable(Path(program), version, root), version)
+                    found[version] = Program(_runnable(Path(program), version), version)
     return sorted(found.values(), key=lambda each: [int(part) for part in each.version.split(".")])
 
 
-def _runnable(program: Path, version: str, root: Path) -> Path:
+def _runnable(program: Path, version: str) -> Path:
     """Return *program*, or a copy that finds the templates which it would look for in a package that is not installed.
 
     Debian's Alertmanager reads them from /usr/share; the copy is given those that `make tools` unpacked.
     """
-    unpacked = root / ".outrider/tools" / _TEMPLATES
+    unpacked = TOOLS / _TEMPLATES
     if "alertmanager" not in program.name or Path("/", _TEMPLATES).exists() or not unpacked.exists():
         return program
     with program.open("rb") as image:
         if image.read(2) == b"#!":
             return program  # the project's own, which finds them already
-    home = (root / ".outrider/relocated" / version).resolve()
+    home = (ROOT / ".outrider/relocated" / version).resolve()
     copy = home / "usr/bin" / program.name
     home.mkdir(parents=True, exist_ok=True)
     with (home / "lock").open("w") as lock:
@@ -93,6 +95,14 @@ def find_or_explain(name: str) -> tuple[list[Program], str]:
     """Return what `find` does, and the reason to print when it is nothing."""
     reason = f"{name} is neither in ${FOLDERS_VARIABLE}, nor in .outrider/tools, nor on PATH: `make up` brings it"
     return find(name), reason
+
+
+def newest_nomad() -> Path | None:
+    """Return the newest Nomad that was fetched for this project, else the one on PATH; None without any."""
+    fetched = ROOT.glob(".outrider/nomad/*/bin/nomad")
+    by_version = {tuple(int(part) for part in path.parts[-3].split(".")): path for path in fetched}
+    on_path = shutil.which("nomad")
+    return by_version[max(by_version)] if by_version else on_path and Path(on_path)
 
 
 def _version(program: str) -> str:

@@ -14,8 +14,8 @@ from string import Template
 
 import aiohttp
 
-from tests.integration.agents import ROOT, batch_job
-from tests.integration.watch import wait_until
+from tests.harness.agents import ROOT, batch_job
+from tests.harness.waiting import wait_until
 from tests.jobs.stage import stage
 
 REQUESTS = [line for line in Path(__file__).with_name("requests.txt").read_text().splitlines() if line[0] != "#"]

@@ -17,10 +17,11 @@ import pytest
 from compose.local.settings import default_agent_command
 from tests.acl.matrix import POLICIES, output, run, token, written
 from tests.acl.provider import SECRET, provider
-from tests.integration.agents import ACL, ROOT, batch_job, server_agents
-from tests.integration.test_real_nomad import newest_nomad
-from tests.integration.upgrade import client_of
-from tests.integration.watch import free_ports, wait_until
+from tests.harness.agents import ACL, ROOT, batch_job, client_of, server_agents
+from tests.harness.cluster import running
+from tests.harness.ports import free_ports
+from tests.harness.waiting import wait_until
+from tests.tools import newest_nomad
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
@@ -39,17 +40,13 @@ def agents(tmp_path_factory):
     server.flags = ("-encrypt", GOSSIP_KEY)
     client = client_of(folder, [server])
     client.file.write_text(client.file.read_text() + ACL)
-    try:
-        server.start().ready().leads().bootstrap()
-        client.start().ready().use(ROOT)
+    with running(server, client.use(ROOT)):
+        server.bootstrap()
         wait_until(lambda: server.get("/v1/nodes").json(), 30, "a node")
         yield server, client
         assert not any(
             each in server.text() + client.text() for each in ("Traceback", ROOT, HIDDEN, SECRET, GOSSIP_KEY)
         )
-    finally:
-        client.close()
-        server.close()
 
 
 @pytest.fixture(params=["outrider", "nomad"])

@@ -5,8 +5,9 @@ import pytest
 from tests.acl.matrix import POLICIES, token, written
 from tests.certificates import Authority
 from tests.figures import record
-from tests.integration.agents import ROOT, batch_job, leader_of, mend, server_agents
-from tests.integration.watch import wait_until
+from tests.harness.agents import ROOT, batch_job, leader_of, server_agents
+from tests.harness.cluster import running, start_all
+from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
 
@@ -18,10 +19,7 @@ def federation(tmp_path_factory):
         config = f'region = "{region}"\nserver {{ authoritative_region = "eu" }}\nacl {{ enabled = true replication_token = "{ROOT}" }}\n'
         config += authority.certificate("server", region).stanza(http=False)
         agents += server_agents(tmp_path_factory.mktemp(region), count, config)
-    try:
-        for agent in agents:
-            agent.start().use(ROOT)
-        mend(agents)
+    with running(*(agent.use(ROOT) for agent in agents)):
         agents[0].bootstrap()
         written(
             agents[0], "/v1/agent/join?" + "&".join(f"address=127.0.0.1:{each.ports.serf}" for each in agents[3:]), None
@@ -33,14 +31,11 @@ def federation(tmp_path_factory):
         )
         yield agents
         assert not any("Traceback" in each.text() or ROOT in each.text() for each in agents)
-    finally:
-        for agent in agents:
-            agent.close()
 
 
 @pytest.fixture
 def agents(federation):
-    mend(federation)
+    start_all(federation)
     return federation
 
 

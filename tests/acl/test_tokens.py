@@ -9,10 +9,10 @@ import requests
 
 from tests.acl.matrix import POLICIES, output, run, token, written
 from tests.acl.provider import SECRET, Provider, provider
-from tests.integration.agents import ROOT, batch_job
-from tests.integration.test_real_nomad import newest_nomad
-from tests.integration.watch import wait_until
+from tests.harness.agents import ROOT, batch_job
+from tests.harness.waiting import wait_until
 from tests.jobs.stage import stage
+from tests.tools import newest_nomad
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
 

@@ -12,7 +12,8 @@ from pathlib import Path
 from tests.acl.matrix import POLICIES, token, written
 from tests.bench.figures import figure
 from tests.bench.servers import cpu_seconds
-from tests.integration.agents import ACL, batch_job, server_agents
+from tests.harness.agents import ACL, batch_job, server_agents
+from tests.harness.cluster import running
 
 TURN = 50
 REQUESTS = {
@@ -27,8 +28,7 @@ REQUESTS = {
 def _server(stack, config):
     """Return a server with 100 jobs, and the headers to ask it with."""
     [agent] = server_agents(Path(stack.enter_context(tempfile.TemporaryDirectory())), 1, config)
-    stack.callback(agent.close)
-    agent.start().ready().leads()
+    stack.enter_context(running(agent))
     headers = {}
     if config:
         agent.bootstrap()

@@ -11,10 +11,10 @@ from pathlib import Path
 
 from agent.shared.mounts import unmount_below
 from tests.bench.figures import figure
-from tests.integration.agents import batch_job, server_agents
-from tests.integration.test_real_nomad import newest_nomad
-from tests.integration.upgrade import client_of
-from tests.integration.watch import wait_until
+from tests.harness.agents import batch_job, client_of, server_agents
+from tests.harness.cluster import running
+from tests.harness.waiting import wait_until
+from tests.tools import newest_nomad
 
 COUNT = 500
 _ALONE = """
@@ -45,8 +45,7 @@ def measure(nomad=None):
                 # Its tasks have mounts, which end with the namespace.
                 agent.command = lambda: ["unshare", "--mount", str(nomad)]
                 agent.file.write_text(re.sub(r" raft = \S+", "", agent.file.read_text()))
-            stack.callback(agent.close)
-            agent.start().ready().leads()
+            stack.enter_context(running(agent))
         wait_until(
             lambda: [node["Status"] for node in server.get("/v1/nodes").json()] == ["ready"] * 2, 60, "two nodes"
         )

@@ -11,7 +11,7 @@ from compose.drill.fleet import PROCESSES, Fleet
 from tests.bench.figures import figure
 from tests.bench.register_bench import LOOP_SECONDS, processor
 from tests.bench.servers import cpu_seconds, show_health, term, three_servers
-from tests.integration.watch import free_ports
+from tests.harness.ports import free_ports
 
 REGISTER_SECONDS_MAX = 400.0
 SCRAPE_SECONDS = 5.0

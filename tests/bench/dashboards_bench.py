@@ -11,7 +11,6 @@ Run: `python -m tests.bench.dashboards_bench [CLIENTS]`; prints `name value unit
 import re
 import shutil
 import statistics
-import subprocess
 import sys
 import tempfile
 import time
@@ -45,13 +44,13 @@ from tests.bench.history import (
     write_history,
 )
 from tests.bench.history import JOB as ASKED_JOB
-from tests.integration.watch import free_ports, wait_until
+from tests.harness.monitoring import run_prometheus
 from tests.tools import Program, find
 
 PAGE_PIXELS = 1_920
 PROMISED_MS = {CLUSTER_OVERVIEW: 300.0, JOBS: 1_000.0, JOB: 1_000.0}
 ROUNDS = 7
-READY_SECONDS, ANSWER_SECONDS = 120.0, 60.0
+ANSWER_SECONDS = 60.0
 
 
 @dataclass(frozen=True)
@@ -137,34 +136,12 @@ def prometheus_on(prometheus: Program, blocks: Path, folder: Path, *flags: str) 
     data = folder / f"data-{prometheus.version}"
     shutil.copytree(blocks, data)
     (folder / "empty.yml").write_text("global: {scrape_interval: 15s}\n")
-    [port] = free_ports(1)
-    command = [
-        str(prometheus.path),
-        f"--config.file={folder}/empty.yml",
-        f"--storage.tsdb.path={data}",
-        "--storage.tsdb.retention.time=10y",
-        # Blocks stay as they are: compaction would run beside the queries.
-        "--storage.tsdb.min-block-duration=2h",
-        "--storage.tsdb.max-block-duration=2h",
-        f"--web.listen-address=127.0.0.1:{port}",
-        *flags,
+    # Blocks stay as they are: compaction would run beside the queries.
+    kept = [
+        f"--storage.tsdb.{each}" for each in ("retention.time=10y", "min-block-duration=2h", "max-block-duration=2h")
     ]
-    with (folder / f"{prometheus}.log").open("w") as log:
-        process = subprocess.Popen(command, stdout=log, stderr=log)
-    try:
-        wait_until(lambda: process.poll() is not None or _is_ready(port), READY_SECONDS, f"{prometheus} is ready")
-        assert process.poll() is None, f"{prometheus} ended"
-        yield port, process.pid
-    finally:
-        process.terminate()
-        process.wait(timeout=60)
-
-
-def _is_ready(port: int) -> bool:
-    try:
-        return requests.get(f"http://127.0.0.1:{port}/-/ready", timeout=5).ok
-    except requests.ConnectionError:
-        return False
+    with run_prometheus(prometheus.path, folder / "empty.yml", data, flags=[*kept, *flags]) as server:
+        yield server.port, server.process.pid
 
 
 def cpu_seconds(pid: int) -> float:

@@ -16,7 +16,7 @@ import requests
 
 from compose.local.settings import default_agent_command
 from tests.bench.figures import figure
-from tests.integration.watch import free_ports
+from tests.harness.ports import free_ports
 from tests.telemetry.exporting.fake_nomad import LISTS, FakeNomad
 
 SERVERS = 5

@@ -12,9 +12,9 @@ from pathlib import Path
 import requests
 
 from compose.local.cluster import LocalCluster
-from compose.local.settings import LocalSettings
 from tests.bench.figures import figure, spread
-from tests.integration.watch import wait_until
+from tests.harness.cluster import local_settings, watched
+from tests.harness.waiting import wait_until
 
 NOMAD_MEDIAN_SECONDS = 2.80
 POLL_SECONDS = 0.005
@@ -25,26 +25,9 @@ def main() -> None:
     """Print the figures."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--kills", type=int, default=20)
-    parser.add_argument("--port-base", type=int, default=25_100)
     options = parser.parse_args()
-    with tempfile.TemporaryDirectory() as folder:
-        base = options.port_base
-        cluster = LocalCluster(
-            LocalSettings(
-                directory=Path(folder),
-                clients=0,
-                port_base=base,
-                prometheus_port=base + 90,
-                alertmanager_port=base + 93,
-                receiver_port=base + 95,
-            )
-        )
-        try:
-            cluster.start()
-            cluster.wait_ready(120)
-            times = [kill_leader(cluster, number) for number in range(options.kills)]
-        finally:
-            cluster.stop()
+    with tempfile.TemporaryDirectory() as folder, watched(local_settings(Path(folder), clients=0)) as cluster:
+        times = [kill_leader(cluster, number) for number in range(options.kills)]
     print(f"# load average {os.getloadavg()[0]:.1f}, {len(times)} kills")
     print("\n".join(spread("failover.write_accepted", times, "s", NOMAD_MEDIAN_SECONDS)))
     print(figure("failover.write_accepted.p90", sorted(times)[int(0.9 * len(times))], "s"))

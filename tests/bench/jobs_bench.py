@@ -17,7 +17,7 @@ import requests
 from tests.bench.figures import figure
 from tests.bench.register_bench import LOOP_SECONDS, processor, register
 from tests.bench.servers import cpu_seconds, show_health, term, three_servers
-from tests.integration.watch import wait_until
+from tests.harness.waiting import wait_until
 
 MEASURED_JOBS = 8_000
 """Enough for a snapshot of each server."""

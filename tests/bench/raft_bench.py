@@ -11,7 +11,6 @@ import itertools
 import json
 import logging
 import os
-import socket
 import statistics
 import subprocess
 import sys
@@ -21,6 +20,7 @@ import time
 from pathlib import Path
 
 from tests.certificates import Authority
+from tests.harness.ports import free_ports
 
 SYNC_WRITES = 200
 BASELINE_SYNC_WRITES = 20
@@ -195,10 +195,7 @@ async def serve(leads, write, sync_writes):
 
 def run_group(kind, servers=3):
     """Start processes of *kind*, measure on the leader, and return its figures."""
-    reserved = [socket.create_server(("127.0.0.1", 0)) for _ in range(servers)]
-    addresses = [f"127.0.0.1:{s.getsockname()[1]}" for s in reserved]
-    for one in reserved:
-        one.close()
+    addresses = [f"127.0.0.1:{port}" for port in free_ports(servers)]
     members = [
         subprocess.Popen(
             [sys.executable, "-m", "tests.bench.raft_bench", kind, own, *(a for a in addresses if a != own)],

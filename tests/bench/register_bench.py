@@ -16,7 +16,7 @@ import time
 
 from tests.bench.figures import figure
 from tests.bench.servers import real_nomad, three_servers
-from tests.integration.agents import Agent, batch_job
+from tests.harness.agents import Agent, batch_job
 
 CONNECTIONS = 8
 

@@ -13,7 +13,6 @@ import asyncio
 import json
 import re
 import statistics
-import subprocess
 import tempfile
 import threading
 import time
@@ -26,7 +25,7 @@ from alert_rules.rule_set import SLOW_GROUP
 from compose.builder import generate
 from compose.settings.file import parse_settings
 from tests.bench.figures import figure
-from tests.integration.watch import free_ports
+from tests.harness.monitoring import run_prometheus
 from tests.tools import find
 
 GOLDEN = Path(__file__).parent.parent / "golden" / "nomad-2.0.5"
@@ -173,21 +172,10 @@ def evaluations(port: int) -> tuple[dict[str, float], dict[str, float]]:
 
 def measure(prometheus: str, folder: Path, name: str, clients: int, warm_up: float) -> None:
     """Run a Prometheus, and print what its rules take."""
-    [port] = free_ports(1)
-    command = [
-        prometheus,
-        f"--config.file={folder}/bench.yml",
-        f"--storage.tsdb.path={folder}/data",
-        f"--web.listen-address=127.0.0.1:{port}",
-    ]
-    process = subprocess.Popen(command, stderr=subprocess.DEVNULL)
-    try:
+    with run_prometheus(prometheus, folder / "bench.yml", folder / "data") as server:
         time.sleep(warm_up)
-        groups, rules = evaluations(port)
-        [up] = ask(port, "query?query=sum(up)")["result"]
-    finally:
-        process.kill()
-        process.wait()
+        groups, rules = evaluations(server.port)
+        [up] = ask(server.port, "query?query=sum(up)")["result"]
     print(figure(f"{name}.targets_up", float(up["value"][1]), "count"))
     for group, seconds in groups.items():
         print(figure(f"{name}.{group}", seconds, "s"))

@@ -9,7 +9,8 @@ from pathlib import Path
 import psutil
 
 from tests.bench.figures import figure
-from tests.integration.agents import server_agents
+from tests.harness.agents import server_agents
+from tests.harness.cluster import running
 
 _OFFLINE = """disable_update_check = true
 client { options { "fingerprint.denylist" = "env_aws,env_gce,env_azure,env_digitalocean,consul,vault" } }
@@ -32,20 +33,14 @@ def three_servers(schedulers=2, nomad=""):
     """Yield the servers of a new cluster, the leader first. With *nomad*, they run that program."""
     with tempfile.TemporaryDirectory() as folder:
         agents = server_agents(Path(folder), 3)
-        try:
-            for agent in agents:
-                config = agent.file.read_text().replace("server {", f"server {{ num_schedulers = {schedulers}")
-                agent.file.write_text(for_nomad(config) if nomad else config)
-                if nomad:
-                    agent.command = lambda: [nomad]
-                agent.start()
-            for agent in agents:
-                agent.ready().leads()
+        for agent in agents:
+            config = agent.file.read_text().replace("server {", f"server {{ num_schedulers = {schedulers}")
+            agent.file.write_text(for_nomad(config) if nomad else config)
+            if nomad:
+                agent.command = lambda: [nomad]
+        with running(*agents):
             leader = agents[0].get("/v1/status/leader").json()
             yield sorted(agents, key=lambda agent: not leader.endswith(f":{agent.ports.rpc}"))
-        finally:
-            for agent in agents:
-                agent.close()
 
 
 def cpu_seconds(*agents):

@@ -22,7 +22,7 @@ from compose.local.settings import default_agent_command
 from telemetry.history.store import Store
 from tests.bench.figures import figure
 from tests.bench.large_cluster import ALLOCATIONS_EACH, JOBS, serve
-from tests.integration.watch import free_ports
+from tests.harness.ports import free_ports
 
 AIM_PERCENT, AIM_SCRAPE_MS = 5.0, 200.0
 SCRAPE_SECONDS = 5.0

@@ -15,8 +15,9 @@ from agent.http.unread import WARNING_HEADER, entry_of
 from agent.model.base import nomad_name
 from agent.model.leniency import NOMAD_REFUSES
 from tests.compatibility.pages import AGENT, JOBS, NOMAD, command_of, lacking, lacking_flags, pages, places
-from tests.integration.agents import ROOT
-from tests.integration.watch import free_ports, wait_until
+from tests.harness.agents import ROOT
+from tests.harness.ports import free_ports
+from tests.harness.waiting import wait_until
 from tests.jobs.stage import stage
 from tests.sequences.generator import invalid_jobs
 from tests.sequences.listed import TEXTS

@@ -16,7 +16,7 @@ import requests
 
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
 from tests.bench.figures import figure
-from tests.integration.watch import wait_until
+from tests.harness.waiting import wait_until
 
 FILE = Path(__file__).parents[2] / "compose/production/compose.yaml"
 PROJECT, NET = f"outrider-{uuid.uuid4().hex[:8]}", os.environ.get("NET", "172.29.46")

@@ -3,11 +3,9 @@
 import json
 import os
 import shutil
-import socket
 import subprocess
 import threading
 import uuid
-from contextlib import ExitStack
 from pathlib import Path
 
 import msgspec
@@ -21,6 +19,7 @@ from compose.settings.file import load_settings
 from dashboards.render import DASHBOARDS, TAG
 from telemetry.shared.clock import SystemClock
 from tests.figures import record
+from tests.harness.ports import free_ports
 
 pytestmark = [pytest.mark.compose, pytest.mark.integration, pytest.mark.timeout(900)]
 
@@ -30,12 +29,6 @@ CONTAINER_PORTS = {"prometheus": 9090, "alertmanager": 9093, "receiver": 9095, "
 HEALTHY_SECONDS = 30.0
 FAILOVER_SECONDS = 20.0
 RECORD = "/tmp/record.jsonl"  # inside the receiver's container, on its tmpfs
-
-
-def free_ports(count: int) -> list[int]:
-    """Return ports of loopback that nobody uses now."""
-    with ExitStack() as held:
-        return [held.enter_context(socket.create_server(("127.0.0.1", 0))).getsockname()[1] for _ in range(count)]
 
 
 class Containers:

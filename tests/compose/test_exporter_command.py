@@ -17,7 +17,7 @@ from compose.local.settings import default_agent_command
 from compose.settings.topology import load_regions
 from compose.settings.yaml_reader import SettingsError
 from telemetry.exporting.source import Source
-from tests.integration.watch import wait_until
+from tests.harness.waiting import wait_until
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 
 FOLDER = Path(__file__).parents[2] / "compose" / "exporter"

@@ -9,8 +9,10 @@ from click.testing import CliRunner
 
 from compose.alertmanager.foreign_inhibitions import OurAlert, findings
 from compose.commands.build import build_command
-from tests.integration.alertmanagers import get, post, running
-from tests.integration.watch import free_ports, wait_until
+from tests.harness.monitoring import run_alertmanager
+from tests.harness.ports import free_ports
+from tests.harness.waiting import wait_until
+from tests.integration.alertmanagers import get, post
 from tests.tools import find_or_explain
 
 ALERTMANAGERS, ABSENT = find_or_explain("alertmanager")
@@ -109,7 +111,7 @@ def test_alertmanager_does_what_the_warning_says(alertmanager, more, tmp_path):
     page = {"alertname": "BackupMissing", "severity": "critical"}
     ours = {"alertname": "NomadClusterShrunk", "severity": "warning", "cluster": "c1", "region": "global"}
 
-    with running(alertmanager.path, tmp_path / "mine.yml", tmp_path / "data", port):
+    with run_alertmanager(alertmanager.path, tmp_path / "mine.yml", tmp_path / "data", port):
         post(port, {"labels": page, "startsAt": start})
         post(port, {"labels": ours, "startsAt": start})
         state = "active" if more else "suppressed"

@@ -1,14 +1,14 @@
 import socket
 import threading
 from collections.abc import Iterator
-from contextlib import closing, suppress
+from contextlib import suppress
 from itertools import permutations
 
 import pytest
 
 from compose.local.links import PORTS_PER_SERVER, Cut, Link, PortBlock, Relays
-from tests.integration.watch import wait_until
-from tests.ports import lane
+from tests.harness.ports import free_ports
+from tests.harness.waiting import wait_until
 
 ANSWER_SECONDS = 5.0
 SILENCE_SECONDS = 0.3
@@ -39,18 +39,6 @@ class LinkRelays(Relays):
                 await self._relay_port(port, target, give)
 
 
-def free_block(ports: int) -> int:
-    """Return the first of *ports* consecutive ports of loopback that are free now."""
-    for first in range(lane(23_100), lane(32_000), ports + 7):
-        with closing(socket.socket()) as probe, suppress(OSError):
-            for port in range(first, first + ports):
-                with closing(socket.socket()) as each:
-                    each.bind(("127.0.0.1", port))
-            probe.bind(("127.0.0.1", first))
-            return first
-    raise AssertionError("no free ports")
-
-
 class EchoServer:
     """Answers each line with its own name and the line; one thread a connection."""
 
@@ -78,7 +66,7 @@ class EchoServer:
 @pytest.fixture
 def relays() -> Iterator[LinkRelays]:
     """Relays between servers a and b, whose real Raft ports echo."""
-    first = free_block(12)
+    first = free_ports(12)[0]
     blocks = {"a": PortBlock(first + 1), "b": PortBlock(first + 4)}
     servers = [EchoServer(name, block.ports[2]) for name, block in blocks.items()]
     with LinkRelays(blocks, first + 6) as running:
@@ -202,7 +190,7 @@ def test_a_dead_target_ends_the_connection(relays):
 
 def test_a_taken_port_is_an_error_at_start():
     """Relays that cannot have their ports say so and leave no thread behind."""
-    first = free_block(12)
+    first = free_ports(12)[0]
     with socket.create_server(("127.0.0.1", first + 6)):
         relays = LinkRelays({"a": PortBlock(first + 1), "b": PortBlock(first + 4)}, first + 6)
 

@@ -17,7 +17,7 @@ from compose.local.processes import Running
 from compose.local.receiver import read_records
 from compose.local.settings import LocalRole, LocalSettings
 from compose.tools import Tool, ToolError, find_tool
-from tests.compose.free_ports import free_base
+from tests.harness.cluster import FAST, local_settings
 
 pytestmark = pytest.mark.integration
 
@@ -26,19 +26,7 @@ READY_SECONDS = 60.0
 
 
 def settings_in(folder: Path) -> LocalSettings:
-    base = free_base()
-    return LocalSettings(
-        directory=folder,
-        port_base=base,
-        prometheus_port=base + 90,
-        alertmanager_port=base + 93,
-        receiver_port=base + 95,
-        scrape_interval_seconds=1.0,
-        evaluation_interval_seconds=1.0,
-        group_wait_seconds=1.0,
-        group_interval_seconds=2.0,
-        agent_command=FAKE_AGENT,
-    )
+    return local_settings(folder, agent_command=FAKE_AGENT, **FAST)
 
 
 @contextmanager

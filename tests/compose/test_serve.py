@@ -29,7 +29,7 @@ from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.scrape.configuration import scrape_configs
 from telemetry.shared.clock import SystemClock
-from tests.integration.watch import wait_until
+from tests.harness.waiting import wait_until
 from tests.telemetry.scrape.recorded_nomad import RecordedNomad, member, stub
 
 ONE = 'cluster: c\nservers: [{name: s1, address: "10.0.0.1:4646"}]\n'

@@ -11,7 +11,8 @@ import pytest
 import requests
 
 from tests.certificates import Authority
-from tests.integration.watch import free_ports, wait_until
+from tests.harness.ports import free_ports
+from tests.harness.waiting import wait_until
 
 TOKEN = str(uuid.uuid4())
 

@@ -11,8 +11,9 @@ import pytest
 
 from telemetry.catalogue import consul as catalogue
 from tests.consul.consul import TOKEN, Consul
-from tests.integration.agents import ADVERTISE, ROOT, Agent, Ports, batch_job
-from tests.integration.watch import wait_until
+from tests.harness.agents import ADVERTISE, ROOT, Agent, Ports, batch_job
+from tests.harness.cluster import running
+from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
 
@@ -30,20 +31,21 @@ SEEN = "well default false mood | deep/ü=1 mood=well 192.0.2.1:5432 a,main [a m
 
 @pytest.fixture(scope="module")
 def consul(tmp_path_factory):
-    with contextlib.closing(Consul(tmp_path_factory.mktemp("consul")).start()) as running:
-        yield running
+    with contextlib.closing(Consul(tmp_path_factory.mktemp("consul")).start()) as started:
+        yield started
 
 
 @pytest.fixture(scope="module")
 def agents(tmp_path_factory, consul):
     folder, found = tmp_path_factory.mktemp("agents"), []
-    with contextlib.ExitStack() as stack:
-        for name in ("s1", "s2", "c1"):
-            ports = Ports.free()
-            config = f'name = "{name}" bind_addr = "127.0.0.1" data_dir = "{folder / name}"\n{ports}{ADVERTISE}{_ROLES[name[0]]}'
-            config += consul.block + "telemetry { prometheus_metrics = true disable_hostname = true }"
-            found.append(stack.enter_context(contextlib.closing(Agent(folder, name, config, ports).start())))
-        found[0].ready().leads(60)
+    for name in ("s1", "s2", "c1"):
+        ports = Ports.free()
+        config = (
+            f'name = "{name}" bind_addr = "127.0.0.1" data_dir = "{folder / name}"\n{ports}{ADVERTISE}{_ROLES[name[0]]}'
+        )
+        config += consul.block + "telemetry { prometheus_metrics = true disable_hostname = true }"
+        found.append(Agent(folder, name, config, ports))
+    with running(*found):
         wait_until(lambda: found[0].get("/v1/nodes").json(), 60, "the client")
         yield found
         found[-1].kill(signal.SIGTERM)

@@ -6,7 +6,6 @@ client five minutes. What a step cannot bring about in its time is said, and the
 tell. No step begins after `LIFE_SECONDS_MAX`.
 """
 
-import contextlib
 import signal
 import tempfile
 from collections.abc import Callable, Iterator
@@ -17,13 +16,11 @@ from agent.errors import OutriderError
 from compose.drill.jobs import FAIL
 from compose.drill.jobs import job as failing_job
 from compose.local.cluster import LocalCluster
-from compose.local.settings import LocalSettings, server_config
-from compose.tools import TOOLS_FOLDER
+from compose.local.settings import server_config
 from telemetry.apis.nomad_api import ApiFailure
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
 from telemetry.shared.clock import SystemClock
-from tests.compose.free_ports import free_base
-from tests.conftest import ROOT
+from tests.harness.cluster import local_settings, watched
 from tests.telemetry.life.life import Life, Step
 from tests.telemetry.life.steps import STEPS, job
 
@@ -220,18 +217,12 @@ def lived_with_tls(wait: Callable[[float], object]) -> Iterator[tuple[str, float
 
 @contextmanager
 def _cluster(*, clients: int, has_exporter: bool, tls: bool) -> Iterator[tuple[LocalCluster, str]]:
-    base = free_base(25_100)
     with tempfile.TemporaryDirectory(prefix="dashboards-") as folder:
-        settings = LocalSettings(
-            directory=Path(folder) / "cluster",
-            tools=ROOT / TOOLS_FOLDER,
+        settings = local_settings(
+            Path(folder) / "cluster",
             servers=3 if clients else 1,
             clients=clients,
-            port_base=base,
-            prometheus_port=base + 90,
-            alertmanager_port=base + 93,
-            receiver_port=base + 95,
-            exporter_port=base + 97 if has_exporter else None,
+            serve=has_exporter,
             scrape_interval_seconds=SCRAPE_SECONDS,
             evaluation_interval_seconds=SCRAPE_SECONDS,
             leave_on_interrupt=True,
@@ -241,9 +232,5 @@ def _cluster(*, clients: int, has_exporter: bool, tls: bool) -> Iterator[tuple[L
             # As in the catalogue's life: elections that nobody asked for take from the script what it holds.
             raft_multiplier=5,
         )
-        cluster = LocalCluster(settings)
-        with contextlib.ExitStack() as stack:
-            stack.callback(cluster.stop)
-            cluster.start()
-            cluster.wait_ready(120)
+        with watched(settings) as cluster:
             yield cluster, f"http://127.0.0.1:{settings.prometheus_port}"

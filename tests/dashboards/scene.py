@@ -13,17 +13,14 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from compose.drill.jobs import FAIL, SECOND, SLEEP, batch_job, job, with_group, with_job
-from compose.local.cluster import LocalCluster
-from compose.local.settings import LocalSettings
-from compose.tools import TOOLS_FOLDER
 from dashboards.preview.model import read_folder
 from telemetry.apis.nomad_api import ApiSettings, NomadApi
 from telemetry.apis.prometheus_api import Prometheus
-from tests.compose.free_ports import free_base
 from tests.conftest import ROOT
 from tests.dashboards import recording
 from tests.dashboards.chromium import browser, fetch
 from tests.dashboards.shots import FAILED, serving
+from tests.harness.cluster import local_settings, watched
 from tests.integration.notification_fakes import fakes
 
 PICTURES = ROOT / "dashboards/pictures"
@@ -89,34 +86,23 @@ def _break_jobs(api):
 
 @contextmanager
 def _cluster(nomad, smtp_port):
-    base = free_base(27_100)
     mail = {"to": "oncall@example.com", "from": "outrider@example.com", "smarthost": f"127.0.0.1:{smtp_port}"}
     with tempfile.TemporaryDirectory(prefix="scene-") as folder:
         token = Path(folder) / "token"
         token.write_text(str(uuid.uuid4()), "utf-8")
-        settings = LocalSettings(
-            directory=Path(folder) / "cluster",
-            tools=ROOT / TOOLS_FOLDER,
+        settings = local_settings(
+            Path(folder) / "cluster",
             cluster=recording.CLUSTER,
             nomad=nomad,
             zones=("a",),
             acl_token=token.read_text("utf-8"),
             exporter_token_file=token,
-            port_base=base,
-            prometheus_port=base + 90,
-            alertmanager_port=base + 93,
-            receiver_port=base + 95,
-            exporter_port=base + 97,
+            serve=True,
             receivers=({"name": "mail", "email": mail | {"require_tls": False}},),
             raft_multiplier=5,
         )
-        cluster = LocalCluster(settings)
-        try:
-            cluster.start()
-            cluster.wait_ready(180)
+        with watched(settings) as cluster:
             yield cluster
-        finally:
-            cluster.stop()
 
 
 def _play(cluster):

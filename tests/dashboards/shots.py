@@ -15,17 +15,14 @@ import threading
 from pathlib import Path
 
 from compose.drill.jobs import FAIL, Jobs, job, unplaceable_job
-from compose.local.cluster import LocalCluster
-from compose.local.settings import LocalSettings
-from compose.tools import TOOLS_FOLDER
 from dashboards.preview.model import read_folder
 from dashboards.preview.server import Preview, PreviewServer
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.apis.prometheus_api import Prometheus
 from telemetry.shared.clock import SystemClock
-from tests.compose.free_ports import free_base
 from tests.conftest import ROOT
 from tests.dashboards.chromium import NoChromium, browser, fetch
+from tests.harness.cluster import local_settings, watched
 
 OUT = ROOT / ".outrider/shots"
 LOOKS = (("light", 1_500, False), ("dark", 1_500, True), ("phone", 390, True))
@@ -116,36 +113,18 @@ def serving(boards, prometheus, start):
 @contextlib.contextmanager
 def _cluster():
     """Yield the Prometheus of a cluster that lost its leader and a client a while ago, and from when on to look at it."""
-    base = free_base(27_100)
-    with tempfile.TemporaryDirectory(prefix="shots-") as folder:
-        cluster = LocalCluster(
-            LocalSettings(
-                directory=Path(folder) / "cluster",
-                tools=ROOT / TOOLS_FOLDER,
-                port_base=base,
-                prometheus_port=base + 90,
-                alertmanager_port=base + 93,
-                receiver_port=base + 95,
-            )
-        )
-        cluster.start()
-        try:
-            cluster.wait_ready()
-            pause = threading.Event().wait
-            jobs = Jobs(
-                [ApiSettings(address=f"http://127.0.0.1:{each.http}") for each in cluster.settings.server_agents]
-            )
-            for body in (job("web", count=2), job("batch", command=FAIL), unplaceable_job("huge"), job("web", count=3)):
-                jobs.register(body)
-            pause(HEALTHY_SECONDS)
-            leader = cluster.leader()
-            for name in filter(None, (leader, "client-2")):
-                cluster.kill(name)
-            print(f"{leader or 'nobody'} led and is killed, and client-2", flush=True)
-            pause(WITHOUT_SECONDS)
-            yield f"http://127.0.0.1:{cluster.settings.prometheus_port}", "now-5m"
-        finally:
-            cluster.stop()
+    with tempfile.TemporaryDirectory(prefix="shots-") as folder, watched(local_settings(Path(folder))) as cluster:
+        pause = threading.Event().wait
+        jobs = Jobs([ApiSettings(address=f"http://127.0.0.1:{each.http}") for each in cluster.settings.server_agents])
+        for body in (job("web", count=2), job("batch", command=FAIL), unplaceable_job("huge"), job("web", count=3)):
+            jobs.register(body)
+        pause(HEALTHY_SECONDS)
+        leader = cluster.leader()
+        for name in filter(None, (leader, "client-2")):
+            cluster.kill(name)
+        print(f"{leader or 'nobody'} led and is killed, and client-2", flush=True)
+        pause(WITHOUT_SECONDS)
+        yield f"http://127.0.0.1:{cluster.settings.prometheus_port}", "now-5m"
 
 
 if __name__ == "__main__":

@@ -7,14 +7,12 @@ import pytest
 import requests
 
 from compose.drill.jobs import job, unplaceable_job
-from compose.local.cluster import LocalCluster
-from compose.local.settings import LocalSettings
 from dashboards.preview.model import read_folder
 from dashboards.render import DASHBOARDS
-from tests.compose.free_ports import free_base
 from tests.conftest import ROOT
 from tests.dashboards import shots
 from tests.dashboards.asking import Asker, report
+from tests.harness.cluster import local_settings, watched
 
 pytestmark = pytest.mark.integration
 
@@ -24,32 +22,16 @@ LEAST_SURE = 60
 
 
 @pytest.fixture(scope="module")
-def prometheus(tmp_path_factory, prometheus_tools):
+def prometheus(tmp_path_factory):
     """The address of a Prometheus that watches a healthy cluster of real agents with two jobs, long enough for rates."""
-    base = free_base(25_100)
-    cluster = LocalCluster(
-        LocalSettings(
-            directory=tmp_path_factory.mktemp("cluster"),
-            tools=prometheus_tools,
-            port_base=base,
-            prometheus_port=base + 90,
-            alertmanager_port=base + 93,
-            receiver_port=base + 95,
-            scrape_interval_seconds=1.0,
-            evaluation_interval_seconds=1.0,
-        )
-    )
-    cluster.start()
-    try:
-        cluster.wait_ready()
+    intervals = {"scrape_interval_seconds": 1.0, "evaluation_interval_seconds": 1.0}
+    with watched(local_settings(tmp_path_factory.mktemp("cluster"), **intervals)) as cluster:
         server = f"http://127.0.0.1:{cluster.settings.server_agents[0].http}"
         # Twice, so that counts of what is done for them grow: at the first time they are only born.
         for body in (job("web"), unplaceable_job("huge"), job("web", count=2)):
             requests.put(f"{server}/v1/jobs", json=body, timeout=10).raise_for_status()
             threading.Event().wait(SETTLE_SECONDS / 3)
         yield f"http://127.0.0.1:{cluster.settings.prometheus_port}"
-    finally:
-        cluster.stop()
 
 
 @pytest.fixture(scope="module")

@@ -15,15 +15,13 @@ from dashboards.preview.model import read_folder
 from dashboards.preview.server import Preview, PreviewServer
 from telemetry.apis.prometheus_api import Prometheus
 from telemetry.shared.clock import SystemClock
-from tests.compose.free_ports import free_base
 from tests.conftest import ROOT
 from tests.dashboards.every_kind import openmetrics, write_folder
 from tests.dashboards.shots import LOOKS, take
 from tests.dashboards.shots import OUT as SHOTS
+from tests.harness.monitoring import run_prometheus
 
 pytestmark = pytest.mark.integration
-
-READY_SECONDS = 60
 
 
 @pytest.fixture(scope="module")
@@ -36,34 +34,8 @@ def prometheus(tmp_path_factory, prometheus_tools):
     promtool, program = (find_tool(tool, prometheus_tools) for tool in (Tool.PROMTOOL, Tool.PROMETHEUS))
     made = [promtool, "tsdb", "create-blocks-from", "openmetrics", folder / "series.txt", folder / "data"]
     subprocess.run(made, check=True, capture_output=True, timeout=60)
-    port = free_base(26_900)
-    with (folder / "log").open("w") as log:
-        process = subprocess.Popen(
-            [
-                program, f"--config.file={folder}/prometheus.yml", f"--storage.tsdb.path={folder}/data",
-                f"--web.listen-address=127.0.0.1:{port}",
-            ],
-            stdout=log, stderr=log,
-        )  # fmt: skip
-        try:
-            url = f"http://127.0.0.1:{port}"
-            _wait_until_ready(url, folder / "log")
-            yield url, end
-        finally:
-            process.kill()
-            process.wait()
-
-
-def _wait_until_ready(url, log):
-    pause = threading.Event()
-    for _ in range(READY_SECONDS * 10):
-        try:
-            if requests.get(f"{url}/-/ready", timeout=2).ok:
-                return
-        except requests.RequestException:
-            pass
-        pause.wait(0.1)
-    raise AssertionError(log.read_text()[-2000:])
+    with run_prometheus(program, folder / "prometheus.yml", folder / "data") as server:
+        yield server.url, end
 
 
 @pytest.fixture(scope="module")

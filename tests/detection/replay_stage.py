@@ -5,8 +5,6 @@ Each recording is a region of one cluster, so that several are replayed in the t
 """
 
 import json
-import socket
-import subprocess
 import threading
 import time
 import urllib.parse
@@ -27,6 +25,9 @@ from compose.settings.file import Settings, parse_settings
 from telemetry.scrape.duration import format_duration
 from tests.detection.expectations import Heard
 from tests.detection.recordings import Recording
+from tests.harness.monitoring import run_alertmanager, run_prometheus
+from tests.harness.ports import free_port
+from tests.harness.waiting import wait_until
 from tests.tools import Program
 
 CLUSTER = "replay"
@@ -102,7 +103,9 @@ def replay(
             home = folder / f"{number}-{format_duration(stage.times.scrape_interval_seconds)}"
             settings = _settings(moved, addresses, stage.times, receiver)
             generate.build(settings, home)
-            stack.enter_context(_running(stage, settings, home))
+            for run, name in ((run_alertmanager, "alertmanager"), (run_prometheus, "prometheus")):
+                port = int(getattr(settings.description, name).rpartition(":")[2])
+                stack.enter_context(run(getattr(stage, name).path, home / f"{name}.yml", home / name, port))
             started.append(settings.description.prometheus)
         for address in started:
             wait_until(lambda: _discovered(address), READY_SECONDS_MAX, f"Prometheus at {address} knows Alertmanager")  # noqa: B023, used at once
@@ -114,14 +117,6 @@ def replay(
         for address, outcome in zip(started, outcomes, strict=True):
             _gather_fired(address, outcome, moved, beginning)
     return outcomes
-
-
-def wait_until(condition: Callable[[], bool], seconds: float, what: str) -> None:
-    """Wait for *condition*, at most so many *seconds*."""
-    deadline = time.monotonic() + seconds
-    while not condition():
-        assert time.monotonic() < deadline, f"not within {seconds:g} s: {what}"
-        time.sleep(0.2)
 
 
 def _agent(recording: Recording, agent: str, beginning: _Beginning) -> Callable[[bytes], bytes | None]:
@@ -176,8 +171,8 @@ def _settings(
         "evaluation_interval": format_duration(times.evaluation_interval_seconds),
         "group_wait": format_duration(times.group_wait_seconds),
         "group_interval": format_duration(times.group_interval_seconds),
-        "prometheus": f"127.0.0.1:{_free_port()}",
-        "alertmanager": f"127.0.0.1:{_free_port()}",
+        "prometheus": f"127.0.0.1:{free_port()}",
+        "alertmanager": f"127.0.0.1:{free_port()}",
         "regions": [
             {"name": each.name, "servers": targets(each, "server"), "clients": targets(each, "client")}
             for each in recordings
@@ -215,45 +210,6 @@ def _serving(handle: Callable[[bytes], bytes | None]) -> Iterator[int]:
         thread.join(timeout=5)
 
 
-@contextmanager
-def _running(stage: Stage, settings: Settings, home: Path) -> Iterator[None]:
-    """Run Alertmanager and Prometheus with the files in *home* until the end of the block."""
-    with ExitStack() as stack:
-        stack.enter_context(
-            _process(
-                home / "alertmanager.log",
-                stage.alertmanager.path,
-                f"--config.file={home}/alertmanager.yml",
-                f"--storage.path={home}/am",
-                f"--web.listen-address={settings.description.alertmanager}",
-                "--cluster.listen-address=",
-            )
-        )
-        stack.enter_context(
-            _process(
-                home / "prometheus.log",
-                stage.prometheus.path,
-                f"--config.file={home}/prometheus.yml",
-                f"--storage.tsdb.path={home}/db",
-                f"--web.listen-address={settings.description.prometheus}",
-            )
-        )
-        yield
-
-
-@contextmanager
-def _process(log: Path, *command: str | Path) -> Iterator[None]:
-    """Run a program until the end of the block; what it says stands in *log*, and is shown when it ends early."""
-    with log.open("w") as out:
-        process = subprocess.Popen(command, stdout=out, stderr=subprocess.STDOUT)
-    try:
-        yield
-        assert process.poll() is None, f"{command[0]} ended early:\n{log.read_text()[-2000:]}"
-    finally:
-        process.terminate()
-        process.wait(timeout=30)
-
-
 def _gather_fired(address: str, outcome: Outcome, recordings: Sequence[Recording], beginning: _Beginning) -> None:
     """Ask Prometheus which alerts fired from when to when."""
     zeros = _zeros(recordings)
@@ -277,9 +233,3 @@ def _discovered(address: str) -> bool:
 def _get(address: str, path: str) -> Any:
     with urllib.request.urlopen(f"http://{address}{path}", timeout=10) as answer:
         return json.load(answer)
-
-
-def _free_port() -> int:
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return int(probe.getsockname()[1])

@@ -26,8 +26,8 @@ from agent.rpc.records import VARIABLE_READ
 from telemetry.metrics.recorder import NullRecorder
 from tests.acl.matrix import POLICIES, output, run, written
 from tests.acl.provider import Provider
+from tests.harness.agents import ROOT, batch_job
 from tests.hostile.run import GROWTH_BYTES_MAX
-from tests.integration.agents import ROOT, batch_job
 from tests.jobs.stage import stage
 
 _TEXTS = (

@@ -26,10 +26,11 @@ import requests
 
 from agent.shared.mounts import remove_tree
 from compose.local.settings import default_agent_command
+from tests.harness.agents import ADVERTISE, Agent, Ports, batch_job, server_agents
+from tests.harness.cluster import running
+from tests.harness.waiting import wait_until
 from tests.hostile import archives
 from tests.hostile.archives import tar_of
-from tests.integration.agents import ADVERTISE, Agent, Ports, batch_job, server_agents
-from tests.integration.watch import wait_until
 
 HEALTH_SECONDS_MAX = 0.2
 REFUSAL_SECONDS_MAX = 1.0
@@ -208,9 +209,7 @@ def main():
         config = f'bind_addr = "127.0.0.1"\ndata_dir = "{folder}/data-c"\n{ports}{ADVERTISE}'
         client = Agent(folder, "c", config + _CLIENT.format(rpc=server.ports.rpc), ports)
         client.command = lambda: ["prlimit", f"--data={10**9}", *default_agent_command()]
-        for agent in (server, client):
-            stack.callback(agent.close)
-            agent.start().ready(120).leads(60)
+        stack.enter_context(running(server, client))
         wait_until(lambda: [each["Status"] for each in server.get("/v1/nodes").json()] == ["ready"], 60, "the node")
         wrong = [*one_by_one(server, client, refused), *all_at_once(server, client, [*refused, *slow], f"{url}/note")]
         wrong += leaks(server, client)

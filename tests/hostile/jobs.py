@@ -9,7 +9,8 @@ from dataclasses import dataclass, field
 
 import psutil
 
-from tests.integration.agents import batch_job, server_agents
+from tests.harness.agents import batch_job, server_agents
+from tests.harness.cluster import running
 
 MEMORY_BYTES = 1 << 30
 SECONDS_MAX = 1.0
@@ -165,10 +166,8 @@ def _requests():
 
 def attack(folder):
     """Send all jobs and files to one server, and return what came of it."""
-    (agent,) = server_agents(folder, 1)
     report = Report()
-    try:
-        agent.start().ready(120).leads(60)
+    with running(*server_agents(folder, 1)) as (agent,):
         resource.prlimit(agent.process.pid, resource.RLIMIT_DATA, (MEMORY_BYTES, MEMORY_BYTES))
         process = psutil.Process(agent.process.pid)
         for name, words, path, body in _requests():
@@ -183,7 +182,5 @@ def attack(folder):
             report.wrong.append("the server takes no write")
         if "Traceback" in agent.text() + agent.errors():
             report.wrong.append(f"a traceback: {(agent.text() + agent.errors())[-1500:]}")
-    finally:
-        agent.close()
     report.wrong += [f"{name} took {took:.1f} s" for name, took in report.seconds.items() if took > SECONDS_MAX]
     return report

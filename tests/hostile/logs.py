@@ -14,9 +14,9 @@ from pathlib import Path
 
 import psutil
 
-from tests.integration.agents import ADVERTISE, Agent, Ports, batch_job
+from tests.harness.agents import ADVERTISE, Agent, Ports, batch_job
+from tests.harness.waiting import wait_until
 from tests.integration.upgrade import code_of
-from tests.integration.watch import wait_until
 
 RELEASED = "6adc53b"
 MB = 1 << 20

@@ -29,9 +29,10 @@ import requests
 
 from agent.gossip.sealing import Purpose
 from tests.certificates import Authority, plain_context
+from tests.harness.agents import Agent, batch_job, server_agents
+from tests.harness.cluster import running
+from tests.harness.waiting import wait_until
 from tests.hostile import inputs, jobs, trapped
-from tests.integration.agents import Agent, batch_job, server_agents
-from tests.integration.watch import wait_until
 
 GROWTH_BYTES_MAX = 256 * 1024 * 1024
 """Resident memory may grow by this."""
@@ -112,17 +113,9 @@ def cluster(folder, count, *, secured):
             agent.pki = files
             agent.file.write_text(agent.file.read_text().replace("server {", f'server {{ encrypt = "{_KEY}"', 1))
         agents.append(agent)
-    try:
-        for agent in agents:
-            agent.start()
-        for agent in agents:
-            agent.ready(120)
-        agents[0].leads(60)
+    with running(*agents):
         wait_until(lambda: _takes_write(agents, "before"), 60, "the cluster takes a write")
         yield agents
-    finally:
-        for agent in agents:
-            agent.close()
 
 
 def attack(folder, count, number, seed, *, secured):

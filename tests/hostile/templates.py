@@ -23,8 +23,9 @@ import requests
 
 from agent.consul.api import CONNECTIONS_MAX
 from tests.consul.consul import Consul
-from tests.integration.agents import ADVERTISE, Agent, Ports, server_agents
-from tests.integration.watch import wait_until
+from tests.harness.agents import ADVERTISE, Agent, Ports, server_agents
+from tests.harness.cluster import running
+from tests.harness.waiting import wait_until
 
 HEALTH_SECONDS_MAX = 0.2
 MEMORY_BYTES_MAX = 1 << 30
@@ -133,10 +134,9 @@ def cluster(folder, more):
     telemetry {{ prometheus_metrics = true disable_hostname = true }}
     {more}
     """
-    with contextlib.closing(server), contextlib.closing(Agent(folder, "c1", config, ports)) as client:
+    with running(server, Agent(folder, "c1", config, ports)) as (_, client):
         for agent in (server, client):
-            resource.prlimit(agent.start().process.pid, resource.RLIMIT_DATA, (MEMORY_BYTES_MAX,) * 2)
-        server.ready().leads()
+            resource.prlimit(agent.process.pid, resource.RLIMIT_DATA, (MEMORY_BYTES_MAX,) * 2)
         wait_until(lambda: [each for each in server.get("/v1/nodes").json() if each["Status"] == "ready"], 60, "a node")
         try:
             yield server, client

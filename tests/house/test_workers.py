@@ -5,7 +5,6 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.ports import lane
 from tests.workers import COMPUTING, FOREGROUND_WORKERS, Scheduler
 
 ROOT = Path(__file__).parents[2]
@@ -65,15 +64,3 @@ def test_both_kinds_start_at_once():
 def test_every_computing_prefix_names_a_file():
     """A renamed file would move to the foreground unnoticed."""
     assert [] == [prefix for prefix in COMPUTING if not any(ROOT.glob(f"{prefix}*"))]
-
-
-def test_workers_share_no_port(monkeypatch):
-    """The ranges of five workers do not overlap, and need no privileges."""
-    edges = []
-    for number in range(5):
-        monkeypatch.setenv("PYTEST_XDIST_WORKER", f"gw{number}")
-        edges.append((lane(23_100), lane(32_767)))
-
-    ports = [1_023, *(port for edge in sorted(edges) for port in edge), 61_000]
-
-    assert sorted(set(ports)) == ports

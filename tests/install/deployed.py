@@ -25,8 +25,8 @@ from compose.settings.file import load_settings
 from telemetry.apis.nomad_api import ApiFailure, NomadApi
 from telemetry.shared.nomad_version import is_older
 from tests import tools
+from tests.harness.waiting import wait_until
 from tests.install import stage
-from tests.integration.watch import wait_until
 
 HEADING = "No monitoring yet"
 CLIENT = "client-1"

@@ -11,6 +11,7 @@ from pathlib import Path
 from compose.drill.observe import RecordTail
 from compose.local.settings import LocalRole
 from compose.local.tls import api_of
+from tests.harness.waiting import wait_until
 from tests.install.stage import (
     Operator,
     prove_clean,
@@ -19,7 +20,6 @@ from tests.install.stage import (
     readme_commands,
     secured_cluster,
 )
-from tests.integration.watch import wait_until
 
 COMMANDS_MAX = 5
 PROMETHEUS = """\

@@ -8,18 +8,16 @@ import signal
 import subprocess
 import sys
 import uuid
-from contextlib import contextmanager, suppress
+from contextlib import suppress
 from pathlib import Path
 
 from compose.drill import jobs
 from compose.drill.observe import RecordTail
-from compose.local.cluster import LocalCluster
-from compose.local.settings import LocalSettings
 from compose.local.tls import api_of
 from telemetry.apis.nomad_api import NomadApi
-from tests.compose.free_ports import free_base
+from tests.harness.cluster import local_settings, watched
+from tests.harness.waiting import wait_until
 from tests.integration.test_check import OF_THE_MACHINE
-from tests.integration.watch import wait_until
 
 ROOT = Path(__file__).parents[2]
 COMMAND_SECONDS = 600
@@ -34,29 +32,13 @@ def readme_commands(heading):
     return [line for line in lines if line]
 
 
-@contextmanager
 def secured_cluster(folder, nomad, **chosen):
     """Run three servers and a client with ACLs and mutual TLS, a Prometheus, an Alertmanager and a receiver.
 
     *nomad* is the program, or None for our agent; *chosen* are further `LocalSettings`.
     """
-    base = free_base()
-    ports = {"port_base": base, "prometheus_port": base + 90, "alertmanager_port": base + 93}
-    usual = {
-        "clients": 1,
-        "tls": True,
-        "acl_token": str(uuid.uuid4()),
-        "raft_multiplier": 3,
-        "receiver_port": base + 95,
-    }
-    tools = ROOT / ".outrider/tools"
-    cluster = LocalCluster(LocalSettings(directory=folder, tools=tools, nomad=nomad, **ports | usual | chosen))
-    try:
-        cluster.start()
-        cluster.wait_ready(300)
-        yield cluster
-    finally:
-        cluster.stop()
+    usual = {"clients": 1, "tls": True, "acl_token": str(uuid.uuid4()), "raft_multiplier": 3}
+    return watched(local_settings(folder, nomad=nomad, **usual | chosen))
 
 
 class Operator:

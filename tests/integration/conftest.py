@@ -7,12 +7,9 @@ import subprocess
 import pytest
 import requests
 
-from compose.local.cluster import LocalCluster
-from compose.local.settings import LocalSettings, default_agent_command
-from tests.integration.watch import wait_until
-from tests.ports import lane
-
-PORT_BASE = lane(26_100)
+from compose.local.settings import default_agent_command
+from tests.harness.cluster import FAST, local_settings, watched
+from tests.harness.waiting import wait_until
 
 
 class Driven:
@@ -71,24 +68,6 @@ class Driven:
 
 
 @pytest.fixture(scope="module")
-def driven(tmp_path_factory, prometheus_tools):
-    settings = LocalSettings(
-        directory=tmp_path_factory.mktemp("cluster"),
-        tools=prometheus_tools,
-        port_base=PORT_BASE,
-        prometheus_port=PORT_BASE + 90,
-        alertmanager_port=PORT_BASE + 93,
-        receiver_port=PORT_BASE + 95,
-        scrape_interval_seconds=1,
-        evaluation_interval_seconds=1,
-        group_wait_seconds=1,
-        group_interval_seconds=2,
-        resend_delay_seconds=1,
-    )
-    cluster = LocalCluster(settings)
-    try:
-        cluster.start()
-        cluster.wait_ready(120)
+def driven(tmp_path_factory):
+    with watched(local_settings(tmp_path_factory.mktemp("cluster"), **FAST)) as cluster:
         yield Driven(cluster)
-    finally:
-        cluster.stop()

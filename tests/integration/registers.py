@@ -18,21 +18,19 @@ import threading
 import time
 from collections import Counter
 from contextlib import contextmanager
-from dataclasses import asdict, dataclass, field, replace
+from dataclasses import asdict, dataclass, field
 from pathlib import Path
 
 import requests
 
 from compose.drill.network import Network
 from compose.local.links import Cut
-from compose.local.settings import LocalSettings, server_config
-from tests.integration.agents import Agent, Ports, batch_job, leader_of
-from tests.integration.watch import wait_until
-from tests.ports import lane
+from compose.local.settings import server_config
+from tests.harness.agents import Agent, Ports, batch_job, leader_of
+from tests.harness.cluster import behind_relays, local_settings, running
+from tests.harness.waiting import wait_until
 from tests.sim.linearizable import Operation, violation
 
-PORT_BASE = lane(28_100)
-RELAY_BASE = lane(28_200)
 SERVERS = 3
 CLIENTS = 6
 PATIENT = 2
@@ -259,36 +257,25 @@ def _answered(agent, key):
 @contextmanager
 def world_of(folder, seed):
     """Yield three servers behind relays, with clients at work; all are ended afterwards."""
-    plain = LocalSettings(
-        directory=folder, servers=SERVERS, clients=0, port_base=PORT_BASE,
-        prometheus_port=PORT_BASE + 90, alertmanager_port=PORT_BASE + 91, receiver_port=PORT_BASE + 92,
-    )  # fmt: skip
     agents = []
 
     def pids():
         return {agent.name: agent.process.pid for agent in agents if agent.process and agent.process.poll() is None}
 
-    network = Network(plain, RELAY_BASE, pids)
-    routed = replace(plain, rpc_routes=network.routes.rpc)
+    routed, network = behind_relays(local_settings(folder, servers=SERVERS, clients=0), pids)
     for each in routed.server_agents:
         ports = Ports(each.http, each.rpc, each.serf, each.raft)
         agents.append(Agent(folder, each.name, server_config(routed, each), ports))
     world = World(agents, network, random.Random(f"{seed}:faults"))
     world.clients = [Client(world, seed, number) for number in range(CLIENTS)]
-    with network:
+    with network, running(*agents):
         try:
-            for agent in agents:
-                agent.start()
-            for agent in agents:
-                agent.ready(SETTLED_SECONDS).leads(SETTLED_SECONDS)
             world.keys = ["before"]
             for client in world.clients:
                 client.start()
             yield world
         finally:
             world.over.set()
-            for agent in agents:
-                agent.close()
 
 
 def finish(world):

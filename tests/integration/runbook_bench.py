@@ -6,7 +6,8 @@ import threading
 import time
 import uuid
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, contextmanager, suppress
+from dataclasses import replace
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
@@ -17,21 +18,14 @@ from alert_rules.rule_set import rule_set
 from alert_rules.rule_types import plain
 from compose.builder.generate import build
 from compose.drill.disks import Disks
-from compose.drill.network import Network
-from compose.local.cluster import LocalCluster
-from compose.local.settings import LocalSettings
 from compose.settings.file import load_settings
 from compose.tools import Tool, find_tool
+from tests.harness.cluster import FAST, behind_relays, local_settings, watched
+from tests.harness.ports import free_port
+from tests.harness.waiting import wait_until
 from tests.integration import runbook_jobs
-from tests.integration.agents import Ports
-from tests.integration.watch import wait_until
-from tests.ports import lane
 
-PORT_BASE = lane(29_500)  # below those the system hands out for connections
-RELAY_BASE = lane(29_700)
-STRANGER_PORTS = Ports(*(lane(29_860 + number) for number in range(4)))
-PROXY_PORT = lane(29_870)
-NOWHERE = "127.0.0.1:29880"
+NOWHERE = "127.0.0.1:1"
 """Nobody listens there."""
 
 COMMAND_SECONDS_MAX = 240
@@ -46,8 +40,8 @@ class Proxy:
     """Stands in front of an agent's metrics: a cache that gives one old answer, or something that makes it late."""
 
     def __init__(self):
-        self.port = PROXY_PORT
-        self.url = f"http://127.0.0.1:{PROXY_PORT}"
+        self.port = free_port()
+        self.url = f"http://127.0.0.1:{self.port}"
         self._body = b""
         self._seconds = 0.0
         self._server = None
@@ -113,7 +107,7 @@ class Bench:
     *variables* are the URLs that the faults use. *instances* are those that a fault has hit, by a name of its choice.
     """
 
-    def __init__(self, directory: Path, tools_folder: Path, nomad: Path, *, with_disks: bool):
+    def __init__(self, directory: Path, nomad: Path, *, with_disks: bool):
         self.directory = directory
         self.disks = Disks(directory / "disks")
         if with_disks:
@@ -121,30 +115,13 @@ class Bench:
         self.web_breaker = directory / "broken"
         self.token_file = directory / "token"
         self.token_file.write_text(TOKEN)
-        plain = LocalSettings(clients=3, port_base=PORT_BASE)
-        self.network = Network(plain, RELAY_BASE, self._pids)
-        self.settings = LocalSettings(
-            directory=directory / "cluster",
-            tools=tools_folder,
-            clients=3,
-            port_base=PORT_BASE,
-            prometheus_port=PORT_BASE + 90,
-            alertmanager_port=PORT_BASE + 93,
-            receiver_port=PORT_BASE + 95,
-            exporter_port=PORT_BASE + 97,
-            scrape_interval_seconds=1,
-            evaluation_interval_seconds=1,
-            group_wait_seconds=1,
-            group_interval_seconds=2,
-            resend_delay_seconds=1,
-            rpc_routes=self.network.routes.rpc,
-            raft_multiplier=2,
-            nomad=nomad,
-            acl_token=TOKEN,
-            exporter_token_file=self.token_file,
-            launchers=self.disks.launchers(agent.name for agent in plain.server_agents) if with_disks else {},
+        access = {"acl_token": TOKEN, "exporter_token_file": self.token_file}
+        settings = local_settings(
+            directory / "cluster", serve=True, clients=3, raft_multiplier=2, nomad=nomad, **access, **FAST
         )
-        self.cluster = LocalCluster(self.settings)
+        launchers = self.disks.launchers(agent.name for agent in settings.server_agents) if with_disks else {}
+        self.settings, self.network = behind_relays(replace(settings, launchers=launchers), self._pids)
+        self.cluster, self._ends = None, ExitStack()
         self.proxy = Proxy()
         self.pause = threading.Event().wait
         self.variables = {
@@ -172,10 +149,10 @@ class Bench:
 
     def start(self):
         """Start everything and wait until it is watched."""
-        self.network.start()
+        self._ends.enter_context(self.network)
+        self._ends.callback(self.proxy.stop)
         self.proxy.start()
-        self.cluster.start()
-        self.cluster.wait_ready(120)
+        self.cluster = self._ends.enter_context(watched(self.settings))
         self._shipped = self._outrider_yaml.read_text()
         self.call("PUT", f"namespace/{runbook_jobs.NAMESPACE}", Name=runbook_jobs.NAMESPACE)
         self.node_id = self.call("GET", "nodes")[0]["ID"]
@@ -184,9 +161,7 @@ class Bench:
 
     def stop(self):
         """End everything."""
-        self.cluster.stop()
-        self.proxy.stop()
-        self.network.stop()
+        self._ends.close()
 
     # Agents.
 

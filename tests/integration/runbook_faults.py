@@ -14,10 +14,11 @@ import yaml
 from compose.local.links import Cut
 from telemetry.shared.clock import SystemClock
 from tests.certificates import AUTHORITY_DAYS, DAY_SECONDS, Authority
+from tests.harness.agents import ADVERTISE, Agent, Ports
+from tests.harness.cluster import running
+from tests.harness.waiting import wait_until
 from tests.integration import runbook_jobs
-from tests.integration.agents import ADVERTISE, Agent
-from tests.integration.runbook_bench import NOWHERE, SHOWN_SECONDS_MAX, STRANGER_PORTS
-from tests.integration.watch import wait_until
+from tests.integration.runbook_bench import NOWHERE, SHOWN_SECONDS_MAX
 
 DISK_MILLISECONDS = 300
 """For each sync: slower than an alert allows, and quick enough for the leader to keep its lease."""
@@ -176,21 +177,20 @@ def second_cluster(bench):
     now = SystemClock().wall()
     authority = Authority(bench.directory / "tls", now=now - AUTHORITY_DAYS * DAY_SECONDS + half_a_day)
     files = authority.certificate("server", days=1, now=now - half_a_day)
+    ports = Ports.free()
     config = (
-        f'name = "stranger"\nbind_addr = "127.0.0.1"\n{STRANGER_PORTS}{ADVERTISE}data_dir = "{bench.directory}/stranger"\n'
+        f'name = "stranger"\nbind_addr = "127.0.0.1"\n{ports}{ADVERTISE}data_dir = "{bench.directory}/stranger"\n'
         'telemetry { prometheus_metrics = true collection_interval = "1s" disable_hostname = true }\n'
         "server { enabled = true bootstrap_expect = 1 }\n"
         f"{files.stanza(http=False)}"
     )
-    stranger = Agent(bench.directory, "stranger", config, STRANGER_PORTS).start()
-    try:
-        stranger.ready().leads()
-        target = {"name": "stranger", "address": f"127.0.0.1:{STRANGER_PORTS.http}"}
-        bench.rebuild(expected_servers=3, servers=[*bench.servers(), target])
-        yield
-    finally:
-        bench.rebuild()
-        stranger.close()
+    target = {"name": "stranger", "address": f"127.0.0.1:{ports.http}"}
+    with running(Agent(bench.directory, "stranger", config, ports)):
+        try:
+            bench.rebuild(expected_servers=3, servers=[*bench.servers(), target])
+            yield
+        finally:
+            bench.rebuild()
 
 
 @contextmanager

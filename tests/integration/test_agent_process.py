@@ -13,8 +13,9 @@ import requests
 from compose.local.cluster import tasks_below
 from tests.clocks import Stopwatch
 from tests.figures import record
-from tests.integration.agents import ADVERTISE, STARTED, Agent, Ports, batch_job, dev_agent, leader_of, server_agents
-from tests.integration.watch import wait_until
+from tests.harness.agents import ADVERTISE, STARTED, Agent, Ports, batch_job, dev_agent, leader_of, server_agents
+from tests.harness.cluster import start_all
+from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
 
@@ -245,10 +246,7 @@ def test_a_hangup_is_survived(running, tmp_path):
 def test_a_leader_that_leaves_hands_over(running, tmp_path):
     """With leave_on_terminate the lead is another's before the old leader is gone; no follower's time-out elects it."""
     agents = running(*server_agents(tmp_path, 3, "leave_on_terminate = true\n"))
-    for agent in agents:
-        agent.start()
-    for agent in agents:
-        agent.ready().leads()
+    start_all(agents)
     _, leader = wait_until(lambda: leader_of(agents), 20, "a leader")
     rest = [agent for agent in agents if agent is not leader]
 

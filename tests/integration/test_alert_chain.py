@@ -7,9 +7,10 @@ import pytest
 from compose.builder import generate
 from compose.local.settings import default_agent_command
 from compose.settings.file import parse_settings
-from tests.integration.alertmanagers import running
+from tests.harness.monitoring import run_alertmanager
+from tests.harness.ports import free_ports
+from tests.harness.waiting import wait_until
 from tests.integration.notification_fakes import fakes
-from tests.integration.watch import free_ports, wait_until
 from tests.tools import find_or_explain
 
 ALERTMANAGERS, ABSENT = find_or_explain("alertmanager")
@@ -43,7 +44,7 @@ def chain(request, tmp_path):
         file = tmp_path / "outrider.yaml"
         file.write_text(text)
         generate.build(parse_settings(text, "outrider.yaml"), tmp_path / "out")
-        with running(request.param.path, tmp_path / "out" / "alertmanager.yml", tmp_path / "data", port):
+        with run_alertmanager(request.param.path, tmp_path / "out" / "alertmanager.yml", tmp_path / "data", port):
             yield file, found
 
 

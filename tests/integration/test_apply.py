@@ -1,8 +1,7 @@
 """`outrider build --apply` on a running Prometheus and Alertmanager, and what `check` says when they are behind."""
 
 import stat
-import subprocess
-from contextlib import ExitStack, suppress
+from contextlib import ExitStack
 
 import pytest
 import requests
@@ -16,8 +15,8 @@ from compose.commands.build import build_command
 from compose.commands.check import gathered
 from compose.settings.file import load_settings
 from telemetry.apis.nomad_api import ApiSettings
-from tests.compose.free_ports import free_base
-from tests.integration.watch import wait_until
+from tests.harness.monitoring import run_alertmanager, run_prometheus
+from tests.harness.ports import free_port
 from tests.tools import find
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
@@ -31,24 +30,14 @@ FILES = {
 @pytest.fixture(scope="module")
 def running(tmp_path_factory):
     """The folder with the files of both programs, and their ports. Prometheus has no lifecycle API, as by default."""
-    folder, base = tmp_path_factory.mktemp("apply"), free_base()
-    ports = {"prometheus": base, "alertmanager": base + 1}
-    flags = {"prometheus": ["--storage.tsdb.path=p"], "alertmanager": ["--storage.path=a", "--cluster.listen-address="]}
-
-    def is_ready(port):
-        with suppress(requests.RequestException):
-            return requests.get(f"http://127.0.0.1:{port}/-/ready").ok
-
+    folder, ports = tmp_path_factory.mktemp("apply"), {}
     with ExitStack() as stack:
-        for name, port in ports.items():
+        for name, run in (("prometheus", run_prometheus), ("alertmanager", run_alertmanager)):
             if not find(name):
                 pytest.skip(f"there is no {name} here: `make tools` brings it")
             (folder / f"{name}.yml").write_text(FILES[name])
             (folder / f"{name}.yml").chmod(0o640)
-            words = [find(name)[-1].path, f"--config.file={name}.yml", f"--web.listen-address=127.0.0.1:{port}"]
-            process = stack.enter_context(subprocess.Popen([*words, *flags[name]], cwd=folder))
-            stack.callback(process.kill)
-        wait_until(lambda: all(map(is_ready, ports.values())), 120, "both answer")
+            ports[name] = stack.enter_context(run(find(name)[-1].path, folder / f"{name}.yml", folder / name)).port
         yield folder, ports
 
 
@@ -56,7 +45,7 @@ def test_both_load_the_merge_and_check_notices_later_settings(running):
     """A new comment in the settings is no reason to build."""
     folder, ports = running
     file = folder / "outrider.yaml"
-    settings = f"cluster: demo\nservers: [{{name: s1, address: '127.0.0.1:{ports['prometheus'] + 2}'}}]\n"
+    settings = f"cluster: demo\nservers: [{{name: s1, address: '127.0.0.1:{free_port()}'}}]\n"
     settings += "".join(f"{name}: 127.0.0.1:{port}\n" for name, port in ports.items())
     settings += "receivers: [{name: hook, webhook: {url: 'http://127.0.0.1:1/old'}}]\n"
     file.write_text(settings)

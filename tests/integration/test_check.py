@@ -6,10 +6,8 @@ import pytest
 from click.testing import CliRunner
 
 from compose.commands.check import check_group
-from compose.local.cluster import LocalCluster
-from compose.local.settings import LocalSettings
-from tests.compose.free_ports import free_base
-from tests.integration.watch import wait_until
+from tests.harness.cluster import local_settings, watched
+from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
 
@@ -18,27 +16,11 @@ OF_THE_MACHINE = {"commit-time", "disk", "round-trip"}
 
 
 @pytest.fixture
-def cluster(tmp_path, prometheus_tools):
+def cluster(tmp_path):
     """Three servers and a client, watched."""
-    base = free_base()
-    settings = LocalSettings(
-        directory=tmp_path / "cluster",
-        tools=prometheus_tools,
-        clients=1,
-        port_base=base,
-        prometheus_port=base + 90,
-        alertmanager_port=base + 93,
-        receiver_port=base + 95,
-        scrape_interval_seconds=2,
-        evaluation_interval_seconds=2,
-    )
-    running = LocalCluster(settings)
-    try:
-        running.start()
-        running.wait_ready(120)
-        yield running
-    finally:
-        running.stop()
+    settings = local_settings(tmp_path / "cluster", clients=1, scrape_interval_seconds=2, evaluation_interval_seconds=2)
+    with watched(settings) as cluster:
+        yield cluster
 
 
 def checked(cluster, file=None):

@@ -1,7 +1,6 @@
 """`outrider check` with a real Prometheus that scrapes recorded agents in ways that keep series from the rules."""
 
 import json
-import subprocess
 from contextlib import ExitStack, suppress
 from urllib.parse import urlsplit
 
@@ -15,7 +14,9 @@ from compose.commands.check import check_group
 from compose.settings.file import load_settings
 from compose.tools import Tool, find_tool
 from tests.compose.check.fakes import Answer, agent_paths, rested, serving
-from tests.integration.watch import free_ports, wait_until
+from tests.harness.monitoring import run_prometheus
+from tests.harness.ports import free_ports
+from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
 
@@ -107,13 +108,8 @@ def check(tmp_path_factory, prometheus_tools):
             "alerting": {"alertmanagers": [{"static_configs": [{"targets": [urlsplit(alertmanager).netloc]}]}]},
         }
         (folder / "prometheus.yml").write_text(yaml.safe_dump(configuration))
-        command = [
-            find_tool(Tool.PROMETHEUS, prometheus_tools), f"--config.file={folder}/prometheus.yml",
-            f"--storage.tsdb.path={folder}/data", f"--web.listen-address={prometheus}",
-        ]  # fmt: skip
-        log = stack.enter_context((folder / "log").open("w"))
-        process = stack.enter_context(subprocess.Popen(command, stdout=log, stderr=log))
-        stack.callback(process.terminate)
+        program = find_tool(Tool.PROMETHEUS, prometheus_tools)
+        stack.enter_context(run_prometheus(program, folder / "prometheus.yml", folder / "data", port))
         wait_until(lambda: _are_scraped(prometheus), 60, "every target is scraped")
         yield lambda name: json.loads(CliRunner().invoke(check_group, ["-f", str(files[name][0]), "--json"]).stdout)
 

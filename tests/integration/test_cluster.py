@@ -11,7 +11,7 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from compose.local.cluster import tasks_below
 from telemetry.catalogue import CATALOGUE, Presence, Role, find, outrider
-from tests.integration.watch import wait_until
+from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 

@@ -7,8 +7,9 @@ import signal
 import pytest
 
 from agent.consensus.snapshot_store import decode_snapshot
-from tests.integration.agents import batch_job, server_agents
-from tests.integration.watch import wait_until
+from tests.harness.agents import batch_job, server_agents
+from tests.harness.cluster import running
+from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
 
@@ -31,16 +32,10 @@ def two(tmp_path):
         config = agent.file.read_text().replace('name = "s1"', f'name = "{name}"')
         agent.file.write_text(config.replace("server {", "server { raft_snapshot_threshold = 1"))
         agents.append(agent)
-    try:
+    with running(*agents):
         for agent in agents:
-            agent.start()
-        for agent in agents:
-            agent.ready().leads()
             assert 200 == agent.put("/v1/jobs", batch_job(f"of-{agent.name}")).status_code
         yield agents
-    finally:
-        for agent in agents:
-            agent.close()
 
 
 def _jobs(agent):

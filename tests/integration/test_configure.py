@@ -10,38 +10,19 @@ from click.testing import CliRunner
 from compose.commands.build import build_command
 from compose.commands.check import check_group
 from compose.commands.configure import configure_command
-from compose.local.cluster import LocalCluster
-from compose.local.settings import LocalSettings
 from compose.settings.file import load_settings
-from tests.compose.free_ports import free_base
+from tests.harness.cluster import local_settings, watched
+from tests.harness.waiting import wait_until
 from tests.integration.test_check import OF_THE_MACHINE
-from tests.integration.watch import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
 
 @pytest.fixture
-def cluster(tmp_path, prometheus_tools):
+def cluster(tmp_path):
     """Three servers and a client, which a Prometheus scrapes."""
-    base = free_base()
-    running = LocalCluster(
-        LocalSettings(
-            directory=tmp_path / "cluster",
-            tools=prometheus_tools,
-            clients=1,
-            port_base=base,
-            prometheus_port=base + 90,
-            alertmanager_port=base + 93,
-            receiver_port=base + 95,
-            exporter_port=base + 97,
-        )
-    )
-    try:
-        running.start()
-        running.wait_ready(120)
-        yield running
-    finally:
-        running.stop()
+    with watched(local_settings(tmp_path / "cluster", clients=1, serve=True)) as cluster:
+        yield cluster
 
 
 def test_what_was_found_builds_and_is_checked_without_an_edit(cluster, tmp_path):

@@ -2,50 +2,29 @@
 
 import stat
 import uuid
-from pathlib import Path
 
 import pytest
 from click.testing import CliRunner
 
 from compose.commands.configure import configure_command
-from compose.local.cluster import LocalCluster
-from compose.local.settings import LocalSettings
 from compose.local.tls import api_of
 from compose.settings.file import load_settings
 from telemetry.apis.nomad_api import NomadApi
-from tests.compose.free_ports import free_base
-from tests.integration.test_real_nomad import newest_nomad
-from tests.integration.watch import wait_until
+from tests.harness.cluster import local_settings, watched
+from tests.tools import newest_nomad
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
 
 @pytest.fixture(scope="module")
-def api(tmp_path_factory, prometheus_tools):
+def api(tmp_path_factory):
     """A session with the management token at the authoritative one of two regions; a real Nomad if one is here."""
-    base, nomad = free_base(), newest_nomad()
-    settings = LocalSettings(
-        directory=tmp_path_factory.mktemp("federation"),
-        tools=prometheus_tools,
-        servers=1,
-        clients=0,
-        far_servers=1,
-        acl_token=str(uuid.uuid4()),
-        port_base=base,
-        prometheus_port=base + 90,
-        alertmanager_port=base + 93,
-        receiver_port=base + 95,
-        nomad=nomad and Path(nomad),
+    sizes = {"servers": 1, "clients": 0, "far_servers": 1, "has_watchers": False}
+    settings = local_settings(
+        tmp_path_factory.mktemp("federation"), acl_token=str(uuid.uuid4()), nomad=newest_nomad(), **sizes
     )
-    cluster = LocalCluster(settings)
-    try:
-        cluster.start()
-        cluster.end(["prometheus", "alertmanager", "receiver"])
-        wait_until(cluster.probes.has_token, 180, "both regions know the token")
-        with NomadApi(api_of(settings, settings.server_agents[0], 30.0)) as session:
-            yield session
-    finally:
-        cluster.stop()
+    with watched(settings), NomadApi(api_of(settings, settings.server_agents[0], 30.0)) as session:
+        yield session
 
 
 @pytest.fixture

@@ -5,57 +5,42 @@ import os
 import shutil
 import subprocess
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 
 from compose.drill.observe import RecordTail
-from compose.local.cluster import LocalCluster
-from compose.local.settings import LocalRole, LocalSettings, default_agent_command
+from compose.local.settings import LocalRole, default_agent_command
 from compose.local.tls import api_of, credential_flags
 from compose.serve.files import policy_text
 from compose.settings.serve import DEFAULT_ADDRESS
 from telemetry.apis.nomad_api import NomadApi
-from tests.compose.free_ports import free_base
+from tests.harness.cluster import local_settings, watched
+from tests.harness.waiting import wait_until
 from tests.integration.test_check import OF_THE_MACHINE
-from tests.integration.test_real_nomad import newest_nomad
-from tests.integration.watch import wait_until
+from tests.tools import newest_nomad
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 
 
 @pytest.fixture(params=[pytest.param("open", marks=pytest.mark.slow), "secured"])
-def cluster(request, tmp_path, prometheus_tools):
+def cluster(request, tmp_path):
     """Three servers and a client, beside a Prometheus and an Alertmanager that know nothing of Nomad."""
     nomad = newest_nomad()
     if nomad is None:
         pytest.skip("there is no real Nomad here: `make nomad` fetches one")
-    base, is_secured = free_base(), request.param == "secured"
+    is_secured = request.param == "secured"
     with_acl = ("sh", "-c", 'exec "$@" -acl-enabled', "sh")
-    settings = LocalSettings(
-        directory=tmp_path / "cluster",
-        tools=prometheus_tools,
-        clients=1,
-        port_base=base,
-        prometheus_port=base + 90,
-        alertmanager_port=base + 93,
-        receiver_port=base + 95,
-        tls=is_secured,
-        nomad=Path(nomad),
-    )
-    running = LocalCluster(replace(settings, launchers={each.name: with_acl for each in settings.agents if is_secured}))
-    try:
-        running.start()
+    settings = local_settings(tmp_path / "cluster", clients=1, tls=is_secured, nomad=nomad)
+    launchers = {each.name: with_acl for each in settings.agents if is_secured}
+    with watched(replace(settings, launchers=launchers), wait=False) as cluster:
         config = settings.directory / "config"
         (config / "prometheus.yml").write_text("global: {scrape_interval: 5s}\n")
         (config / "alertmanager.yml").write_text(
-            f"route: {{receiver: ops}}\nreceivers: [{{name: ops, webhook_configs: [{{url: 'http://127.0.0.1:{base + 95}/'}}]}}]\n"
+            f"route: {{receiver: ops}}\nreceivers: [{{name: ops, webhook_configs: [{{url: 'http://127.0.0.1:{settings.receiver_port}/'}}]}}]\n"
         )
-        restart_watchers(running)
-        wait_until(lambda: "node registration complete" in running.log("client-1").read_text(), 120, "a client")
-        yield running
-    finally:
-        running.stop()
+        restart_watchers(cluster)
+        wait_until(lambda: "node registration complete" in cluster.log("client-1").read_text(), 120, "a client")
+        yield cluster
 
 
 def restart_watchers(cluster):

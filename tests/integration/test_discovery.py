@@ -2,7 +2,6 @@
 
 import os
 import signal
-import socket
 import subprocess
 import sys
 import threading
@@ -16,6 +15,7 @@ from compose.settings.file import parse_settings
 from telemetry.scrape.configuration import prometheus_config, target_files
 from telemetry.scrape.endpoint import write_groups
 from telemetry.shared.clock import SystemClock
+from tests.harness.monitoring import run_prometheus
 from tests.telemetry.scrape.recorded_nomad import RecordedNomad, member, stub
 from tests.tools import find_or_explain
 
@@ -109,19 +109,6 @@ def configure(folder: Path, settings: str, url: str) -> Path:
     return path
 
 
-def run_prometheus(start, program, config: Path) -> str:
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
-    start(
-        program.path,
-        f"--config.file={config}",
-        f"--storage.tsdb.path={config.parent / 'data'}",
-        f"--web.listen-address=127.0.0.1:{port}",
-        "--log.level=error",
-    )
-    return f"http://127.0.0.1:{port}"
-
-
 def targets(url: str, how: str) -> list[tuple[str, str, str]]:
     """Return role, instance and host of every target that was found by *how*."""
     found = []
@@ -150,18 +137,18 @@ def test_prometheus_finds_all_agents_and_keeps_them_when_the_cluster_is_gone(pro
     file.write_text(settings + "discovery: file\n")
     endpoint, url = serve(start, file, "127.0.0.1:0")
     start(OUTRIDER, "discovery", "write", "-f", file, "-o", tmp_path, "--interval", "1s")
-    prometheus = run_prometheus(start, program, configure(tmp_path, settings, url))
-    until(lambda: targets(prometheus, "http") == sorted(FOUND))
-    until(lambda: targets(prometheus, "file") == sorted(FOUND))
+    with run_prometheus(program.path, configure(tmp_path, settings, url), tmp_path / "data") as prometheus:
+        until(lambda: targets(prometheus.url, "http") == sorted(FOUND))
+        until(lambda: targets(prometheus.url, "file") == sorted(FOUND))
 
-    nomad.stop()
-    stop(endpoint)
-    serve(start, file, url.split("/")[2])
-    until(lambda: requests.get(url, timeout=10).status_code == 503)
-    until(lambda: refused(prometheus))
+        nomad.stop()
+        stop(endpoint)
+        serve(start, file, url.split("/")[2])
+        until(lambda: requests.get(url, timeout=10).status_code == 503)
+        until(lambda: refused(prometheus.url))
 
-    assert sorted(FOUND) == targets(prometheus, "http")
-    assert sorted(FOUND) == targets(prometheus, "file")
+        assert sorted(FOUND) == targets(prometheus.url, "http")
+        assert sorted(FOUND) == targets(prometheus.url, "file")
 
 
 def test_one_write_says_whether_the_cluster_answered(nomad, tmp_path):

@@ -16,22 +16,19 @@ from compose.commands.discovery import discovery_group
 from compose.drill.churn import Churn
 from compose.drill.fault import Setup
 from compose.drill.jobs import job
-from compose.drill.local_stage import LocalStage, StageSettings
 from compose.drill.matrix import find
 from compose.drill.observe import active_alerts
-from compose.drill.pause import Pause
-from compose.drill.ports import PortBlocks
-from compose.drill.runner import times_of
+from compose.drill.ports import BLOCK
 from compose.drill.scoreboard import from_json
 from compose.local.settings import default_agent_command
 from telemetry.shared.clock import SystemClock
 from tests.figures import record
-from tests.integration.watch import wait_until
-from tests.ports import lane
+from tests.harness.cluster import drill_stage
+from tests.harness.ports import free_ports
+from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 
-PORT_BASE = lane(32_000)
 SEED = 3
 CLIENTS = 3
 DRAIN_SECONDS_MAX = 60
@@ -39,7 +36,17 @@ DRAIN_SECONDS_MAX = 60
 
 def command(*arguments, out, tools):
     """Return the command of a fast drill on three servers whose results are in *out*."""
-    fixed = ["--fast", "--servers", "3", "--clients", str(CLIENTS), "--seed", str(SEED), "--port-base", str(PORT_BASE)]
+    fixed = [
+        "--fast",
+        "--servers",
+        "3",
+        "--clients",
+        str(CLIENTS),
+        "--seed",
+        str(SEED),
+        "--port-base",
+        str(free_ports(2 * BLOCK)[0]),
+    ]
     return [*default_agent_command(), "drill", *arguments, *fixed, "--out", str(out), "--tools", str(tools)]
 
 
@@ -120,26 +127,11 @@ def test_healthy_change_is_silent(tmp_path, prometheus_tools):
 
 
 @pytest.fixture(scope="module")
-def stage(tmp_path_factory, prometheus_tools):
+def stage(tmp_path_factory):
     """An open stage of three servers and two clients that speak TLS, behind relays; its tests leave it as it was."""
-    clock = SystemClock()
-    settings = StageSettings(
-        directory=tmp_path_factory.mktemp("drill") / "stage",
-        ports=PortBlocks(PORT_BASE).take(),
-        servers=3,
-        clients=2,
-        times=times_of(fast=True),
-        resend_delay_seconds=1.0,
-        setup=Setup.TLS,
-        tools=prometheus_tools,
-    )
-    made = LocalStage(settings, random.Random(SEED), Pause(clock), clock)
-    made.open()
-    try:
-        made.wait_well()
-        yield made
-    finally:
-        made.close()
+    with drill_stage(tmp_path_factory.mktemp("drill") / "stage", SEED, setup=Setup.TLS) as stage:
+        stage.wait_well()
+        yield stage
 
 
 def test_clients_of_a_drill_are_drained_and_given_back(stage):

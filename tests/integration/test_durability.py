@@ -6,13 +6,15 @@ import shutil
 import signal
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
 
 import pytest
 
 from tests.figures import record
-from tests.integration.agents import STARTED, batch_job, leader_of, server_agents
-from tests.integration.watch import wait_until
-from tests.integration.writers import Writer, agreed, jobs, start_all
+from tests.harness.agents import STARTED, batch_job, leader_of, server_agents
+from tests.harness.cluster import running, start_all
+from tests.harness.waiting import wait_until
+from tests.integration.writers import Writer, agreed, jobs
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
@@ -24,16 +26,9 @@ FILE_BYTES_MAX = 300_000
 
 @pytest.fixture
 def cluster(tmp_path):
-    """Return a function that makes servers; all are ended after the test."""
-    made = []
-
-    def make(count, extra=""):
-        made.extend(server_agents(tmp_path, count, extra))
-        return made
-
-    yield make
-    for agent in made:
-        agent.close()
+    """Return a function that starts servers; all are ended after the test."""
+    with ExitStack() as stack:
+        yield lambda count, extra="": stack.enter_context(running(*server_agents(tmp_path, count, extra)))
 
 
 def test_no_acknowledged_job_is_lost_by_kills(cluster):
@@ -45,7 +40,6 @@ def test_no_acknowledged_job_is_lost_by_kills(cluster):
     print(f"replay: {SEED_VARIABLE}={seed}")
     rng = random.Random(seed)
     agents = cluster(3)
-    start_all(agents)
 
     with Writer(agents) as writer:
         for round_ in range(KILLS):
@@ -74,7 +68,6 @@ def test_a_short_log_is_cut_and_nothing_is_lost(cluster):
     and has every job after a kill.
     """
     (agent,) = cluster(1, "server { raft_snapshot_threshold = 20 raft_trailing_logs = 5 }\n")
-    start_all([agent])
 
     for number in range(30):
         assert 200 == agent.put("/v1/jobs", batch_job(f"job-{number:02}")).status_code
@@ -94,6 +87,7 @@ def test_a_write_that_fails_ends_the_server(cluster):
     there when it can write again. Of a full disk `test_full_disk` tells.
     """
     (agent,) = cluster(1)
+    agent.close()
     agent.start(file_bytes_max=FILE_BYTES_MAX).ready().leads()
 
     with Writer([agent]) as writer:

@@ -8,8 +8,10 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from compose.local.settings import default_agent_command
 from telemetry.catalogue import exporter, outrider
-from tests.integration.agents import dev_agent
-from tests.integration.watch import free_ports, wait_until
+from tests.harness.agents import dev_agent
+from tests.harness.cluster import running
+from tests.harness.ports import free_ports
+from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
 
@@ -21,10 +23,9 @@ def agents(tmp_path):
     for name in ("first", "second"):
         folder = tmp_path / name
         folder.mkdir()
-        found.append(dev_agent(folder, f'name = "{name}"\n', name=name).start().ready().leads())
-    yield found
-    for agent in found:
-        agent.close()
+        found.append(dev_agent(folder, f'name = "{name}"\n', name=name))
+    with running(*found):
+        yield found
 
 
 @pytest.fixture

@@ -2,13 +2,15 @@
 
 import contextlib
 import subprocess
+from contextlib import ExitStack
 
 import pytest
 
 from tests.figures import record
-from tests.integration.agents import batch_job, leader_of, server_agents
-from tests.integration.watch import wait_until
-from tests.integration.writers import Writer, agreed, jobs, start_all
+from tests.harness.agents import batch_job, leader_of, server_agents
+from tests.harness.cluster import running, start_all
+from tests.harness.waiting import wait_until
+from tests.integration.writers import Writer, agreed, jobs
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
@@ -58,16 +60,8 @@ def disks(tmp_path):
 @pytest.fixture
 def cluster(tmp_path):
     """Return a function that starts servers; all are ended after the test."""
-    made = []
-
-    def start(count):
-        made.extend(server_agents(tmp_path, count))
-        start_all(made)
-        return made
-
-    yield start
-    for agent in made:
-        agent.close()
+    with ExitStack() as stack:
+        yield lambda count: stack.enter_context(running(*server_agents(tmp_path, count)))
 
 
 def test_a_server_alone_says_that_its_disk_is_full_and_goes_on_with_room(disks, cluster):

@@ -8,8 +8,9 @@ import pytest
 
 from compose.local.settings import default_agent_command
 from tests.clocks import Stopwatch
-from tests.integration.agents import ADVERTISE, Agent, Ports, mend, server_agents, shared_servers
-from tests.integration.watch import wait_until
+from tests.harness.agents import ADVERTISE, Agent, Ports, server_agents
+from tests.harness.cluster import running, start_all
+from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(180)]
 
@@ -41,14 +42,16 @@ def _seconds_until(agents, name, status, *others):
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory):
-    with shared_servers(tmp_path_factory.mktemp("servers"), LEAVES + f'server {{ encrypt = "{KEY}" }}\n') as agents:
+    with running(
+        *server_agents(tmp_path_factory.mktemp("servers"), 3, LEAVES + f'server {{ encrypt = "{KEY}" }}\n')
+    ) as agents:
         yield agents
 
 
 @pytest.fixture
 def three(shared):
     """Three servers that know each other; they leave on SIGINT, and gossip is encrypted."""
-    mend(shared)
+    start_all(shared)
     names = [f"{agent.name}.global" for agent in shared]
     wait_until(lambda: all(_all_see(shared, name, "alive") for name in names), 30, "all know each other")
     return shared
@@ -125,8 +128,7 @@ def test_a_server_with_another_key_is_refused_with_one_line(three, tmp_path):
         f'name = "stranger"\nbind_addr = "127.0.0.1"\n{ports}{ADVERTISE}data_dir = "{tmp_path}/stranger-data"\n'
         f'server {{ enabled = true bootstrap_expect = 1 encrypt = "{OTHER_KEY}" }}\n', ports,
     )  # fmt: skip
-    try:
-        stranger.start().ready()
+    with running(stranger):
         address = f"127.0.0.1:{three[0].ports.serf}"
         for _ in range(3):
             finished = _outrider(stranger, "server", "join", address)
@@ -137,8 +139,6 @@ def test_a_server_with_another_key_is_refused_with_one_line(three, tmp_path):
         said = [line for line in three[0].text().splitlines() if "gossip refused" in line]
         assert 1 == len(said), said
         assert "No installed keys" in said[0]
-    finally:
-        stranger.close()
 
 
 def test_a_server_of_another_region_is_joined_by_command(three, tmp_path):
@@ -149,15 +149,12 @@ def test_a_server_of_another_region_is_joined_by_command(three, tmp_path):
         f'name = "far"\nregion = "west"\nbind_addr = "127.0.0.1"\n{ports}{ADVERTISE}data_dir = "{tmp_path}/far-data"\n'
         f'server {{ enabled = true bootstrap_expect = 1 encrypt = "{KEY}" }}\n', ports,
     )  # fmt: skip
-    try:
-        far.start().ready().leads()
+    with running(far):
         joined = _outrider(far, "server", "join", f"127.0.0.1:{three[1].ports.serf}")
         assert "Joined 1 servers successfully" in joined.stdout, joined.stderr
         wait_until(lambda: _all_see(three, "far.west", "alive"), 30, "the region is known")
         assert ["global", "west"] == three[2].get("/v1/regions").json() == far.get("/v1/regions").json()
         assert {"s1.global", "s2.global", "s3.global", "far.west"} == set(_members(far))
-    finally:
-        far.close()
 
 
 def test_three_servers_that_know_one_address_bootstrap_and_come_back(tmp_path):
@@ -196,26 +193,15 @@ def test_three_servers_that_know_one_address_bootstrap_and_come_back(tmp_path):
 
 def test_a_voter_that_gossip_does_not_reach_is_shown_by_its_raft_connection(tmp_path):
     """Where only gossip is shut out, members still lists every configured server, alive while Raft hears it."""
-    agents = server_agents(tmp_path, 3)
-    try:
-        for agent in agents:
-            agent.start()
-        for agent in agents:
-            agent.ready().leads()
+    with running(*server_agents(tmp_path, 3)) as agents:
         for agent in agents:
             agent.kill()
             agent.wait()
             shutil.rmtree(tmp_path / f"data-{agent.name}/server/serf")  # whom gossip met before
         agents[2].file.write_text(agents[2].file.read_text() + 'server { gossip_label = "elsewhere" }\n')
-        for agent in agents:
-            agent.start()
-        for agent in agents:
-            agent.ready().leads()
+        start_all(agents)
         wait_until(lambda: _all_see(agents[:2], "s3.global", "alive"), 30, "s3 is shown")
         assert {"s1.global", "s2.global", "s3.global"} == set(_members(agents[0])) == set(_members(agents[2]))
         agents[2].kill(signal.SIGKILL)
         wait_until(lambda: _all_see(agents[:2], "s3.global", "failed"), 30, "s3 is shown as failed")
         assert agents[0].metric("nomad_serf_member_failed") is None
-    finally:
-        for agent in agents:
-            agent.close()

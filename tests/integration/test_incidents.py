@@ -1,12 +1,11 @@
 """A new incident is notified although Alertmanager never heard the end of the one before: real programs, short times."""
 
 import json
-import subprocess
 import threading
 import time
 import urllib.parse
 import urllib.request
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from datetime import UTC, datetime, timedelta
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
@@ -16,9 +15,11 @@ import yaml
 from compose.builder import generate
 from compose.settings.file import parse_settings
 from tests.alert_rules.asking import rules_in
-from tests.integration.alertmanagers import get, running
+from tests.harness.monitoring import run_alertmanager, run_prometheus
+from tests.harness.ports import free_ports
+from tests.harness.waiting import wait_until
+from tests.integration.alertmanagers import get
 from tests.integration.notification_fakes import fakes
-from tests.integration.watch import free_ports, wait_until
 from tests.tools import find_or_explain
 
 ALERTMANAGERS, NO_ALERTMANAGER = find_or_explain("alertmanager")
@@ -93,7 +94,9 @@ class World:
         self.port, *self.alertmanagers = free_ports(1 + len(ALERTMANAGERS))
         for program, port in zip(ALERTMANAGERS, self.alertmanagers, strict=True):
             configure(self.home(port), self.found.url(f"/{port}"), port)
-            stack.enter_context(running(program.path, self.home(port) / "alertmanager.yml", self.home(port), port))
+            stack.enter_context(
+                run_alertmanager(program.path, self.home(port) / "alertmanager.yml", self.home(port) / "data", port)
+            )
         self.write_prometheus()
 
     def home(self, port):
@@ -137,18 +140,12 @@ class World:
         }
         (self.folder / "prometheus.yml").write_text(yaml.safe_dump(config))
 
-    @contextmanager
     def prometheus(self):
         """Run Prometheus on the data it had before."""
-        options = [f"--config.file={self.folder}/prometheus.yml", f"--storage.tsdb.path={self.folder}/db"]
-        options += [f"--web.listen-address=127.0.0.1:{self.port}", f"--rules.alert.resend-delay={RESEND}s"]
-        with (self.folder / "log").open("a") as log:
-            process = subprocess.Popen([self.program.path, *options], stdout=log, stderr=log)
-        try:
-            yield
-        finally:
-            process.terminate()
-            process.wait(60)
+        flags = [f"--rules.alert.resend-delay={RESEND}s"]
+        return run_prometheus(
+            self.program.path, self.folder / "prometheus.yml", self.folder / "db", self.port, flags=flags
+        )
 
     def query(self, expr):
         """Return the value by alert, region and instance; nothing while Prometheus does not answer."""

@@ -9,9 +9,11 @@ from alert_rules.alertmanager.routes import START_DELAY
 from compose.builder import generate
 from compose.settings.file import parse_settings
 from compose.tools import has_start_delay
-from tests.integration.alertmanagers import post, running
+from tests.harness.monitoring import run_alertmanager
+from tests.harness.ports import free_ports
+from tests.harness.waiting import wait_until
+from tests.integration.alertmanagers import post
 from tests.integration.notification_fakes import fakes
-from tests.integration.watch import free_ports, wait_until
 from tests.tools import find_or_explain
 
 ALERTMANAGERS, ABSENT = find_or_explain("alertmanager")
@@ -68,7 +70,7 @@ def test_each_job_is_one_incident_and_jobs_that_fail_together_are_one_list(progr
                 each.body["payload"]["custom_details"]["firing"] or "" for each in found.to("/pagerduty/ops")
             )
 
-        with running(str(program.path), tmp_path / "out/alertmanager.yml", tmp_path / "data", port):
+        with run_alertmanager(str(program.path), tmp_path / "out/alertmanager.yml", tmp_path / "data", port):
             text = after(
                 down(ODD),
                 down(ODD, "db"),
@@ -112,12 +114,12 @@ def test_only_the_start_delay_keeps_a_restarted_alertmanager_from_resolving_a_li
 
     with fakes() as found:
         generate.build(parse_settings(SETTINGS.format(key=tmp_path / "key", http=found.url(""))), tmp_path / "out")
-        with running(*place):
+        with run_alertmanager(*place):
             post(port, down("a", together="yes"))
             wait_until(lambda: found.requests, 30, "the page arrives")
             time.sleep(0.5)  # until Alertmanager has noted that
         found.requests.clear()
-        with running(*place, flags=[f"{START_DELAY.partition('=')[0]}={delay}"]):
+        with run_alertmanager(*place, flags=[f"{START_DELAY.partition('=')[0]}={delay}"]):
             post(port, down("b", together="yes", ended=True) | old)
             time.sleep(0.5)
             post(port, *(down(job, together="yes") | old for job in "ac"))

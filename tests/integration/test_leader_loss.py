@@ -10,8 +10,9 @@ import requests
 
 from tests.clocks import Stopwatch
 from tests.figures import record
-from tests.integration.agents import batch_job, leader_of, mend, shared_servers
-from tests.integration.watch import wait_until
+from tests.harness.agents import batch_job, leader_of, server_agents
+from tests.harness.cluster import running, start_all
+from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
@@ -21,14 +22,14 @@ AT_ONCE_SECONDS = 1.0
 
 @pytest.fixture(scope="module")
 def shared(tmp_path_factory):
-    with shared_servers(tmp_path_factory.mktemp("servers")) as agents:
+    with running(*server_agents(tmp_path_factory.mktemp("servers"), 3)) as agents:
         yield agents
 
 
 @pytest.fixture
 def servers(shared):
     """Three servers with a leader."""
-    mend(shared)
+    start_all(shared)
     return shared
 
 

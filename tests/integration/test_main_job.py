@@ -11,18 +11,14 @@ import time
 
 import pytest
 
-from compose.drill.network import Network
-from compose.local.cluster import LocalCluster
 from compose.local.links import Cut
-from compose.local.settings import LocalSettings
 from tests.figures import record
-from tests.integration.watch import OF_A_BUSY_MACHINE, Watch, wait_until
-from tests.ports import lane
+from tests.harness.cluster import FAST, behind_relays, local_settings, watched
+from tests.harness.waiting import wait_until
+from tests.integration.watch import OF_A_BUSY_MACHINE, Watch
 
 pytestmark = [pytest.mark.integration, pytest.mark.main_job, pytest.mark.timeout(1_200)]
 
-PORT_BASE = lane(27_100)
-RELAY_BASE = lane(27_300)
 LOSS = ("NomadQuorumLost", "NomadNoLeader")
 IS_BESIDE_OTHERS = "PYTEST_XDIST_WORKER" in os.environ
 """Whether other tests take processors meanwhile; `make main-job` runs it alone, and nothing is forgiven."""
@@ -79,37 +75,13 @@ class Proof:
 
 
 @pytest.fixture(scope="module")
-def proof(tmp_path_factory, prometheus_tools):
-    directory = tmp_path_factory.mktemp("main-job")
-
-    def pids():
-        return cluster.agent_pids()
-
-    network = Network(LocalSettings(port_base=PORT_BASE), RELAY_BASE, pids)
-    settings = LocalSettings(
-        directory=directory,
-        tools=prometheus_tools,
-        port_base=PORT_BASE,
-        prometheus_port=PORT_BASE + 90,
-        alertmanager_port=PORT_BASE + 93,
-        receiver_port=PORT_BASE + 95,
-        scrape_interval_seconds=1,
-        evaluation_interval_seconds=1,
-        group_wait_seconds=1,
-        group_interval_seconds=2,
-        resend_delay_seconds=1,
-        rpc_routes=network.routes.rpc,
-    )
-    cluster = LocalCluster(settings)
-    with network:
-        try:
-            started = time.monotonic()
-            cluster.start()
-            cluster.wait_ready(120)
-            Proof(cluster, network).say("up_to_watched_cluster", time.monotonic() - started)
-            yield Proof(cluster, network)
-        finally:
-            cluster.stop()
+def proof(tmp_path_factory):
+    directory, started = tmp_path_factory.mktemp("main-job"), time.monotonic()
+    settings, network = behind_relays(local_settings(directory, **FAST), lambda: cluster.agent_pids())  # noqa: PLW0108 - the cluster comes later
+    with network, watched(settings) as cluster:
+        proof = Proof(cluster, network)
+        proof.say("up_to_watched_cluster", time.monotonic() - started)
+        yield proof
     shutil.rmtree(directory, ignore_errors=True)
 
 

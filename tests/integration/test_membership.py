@@ -13,8 +13,9 @@ import requests
 from agent.gossip import wire
 from agent.gossip.sealing import NONCE_BYTES, Keyring, Purpose, Seal
 from compose.local.settings import default_agent_command
-from tests.integration.agents import batch_job, leader_of, server_agents
-from tests.integration.watch import wait_until
+from tests.harness.agents import batch_job, leader_of, server_agents
+from tests.harness.cluster import running
+from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(180)]
 
@@ -46,12 +47,7 @@ def _statuses(agent):
 
 def test_servers_leave_come_back_and_are_removed(tmp_path):
     """A leave of one of three leaves two voters; it comes back and votes again; a dead one is removed by command."""
-    agents = server_agents(tmp_path, 3, SETTINGS)
-    try:
-        for agent in agents:
-            agent.start()
-        for agent in agents:
-            agent.ready().leads()
+    with running(*server_agents(tmp_path, 3, SETTINGS)) as agents:
         _, leader = wait_until(lambda: leader_of(agents), 20, "a leader")
         wait_until(lambda: _peers(leader) == dict.fromkeys(("s1.global", "s2.global", "s3.global"), True), 20, "three")
         leaves, stays = (agent for agent in agents if agent is not leader)
@@ -78,19 +74,11 @@ def test_servers_leave_come_back_and_are_removed(tmp_path):
         assert f'id "{gone}" was not found in the Raft configuration' in again.stderr
         assert {leader.name, leaves.name} == {server["Node"].removesuffix(".global") for server in listed}
         assert 2 == leader.metric("nomad_raft_peers")
-    finally:
-        for agent in agents:
-            agent.close()
 
 
 def test_a_forged_leave_costs_a_live_server_neither_its_vote_nor_its_place(tmp_path):
     """Where gossip is not encrypted, anybody can say that a server left: Raft hears it, and it objects."""
-    agents = server_agents(tmp_path, 3)
-    try:
-        for agent in agents:
-            agent.start()
-        for agent in agents:
-            agent.ready().leads()
+    with running(*server_agents(tmp_path, 3)) as agents:
         _, leader = wait_until(lambda: leader_of(agents), 20, "a leader")
         victim = next(agent for agent in agents if agent is not leader)
         before = _peers(leader)
@@ -114,17 +102,12 @@ def test_a_forged_leave_costs_a_live_server_neither_its_vote_nor_its_place(tmp_p
         wait_until(lambda: _statuses(leader) == ["alive"] * 3, 10, "it is a member")
         assert before == _peers(leader)
         assert "autopilot: removed" not in leader.text()
-    finally:
-        for agent in agents:
-            agent.close()
 
 
 def test_a_new_cluster_begins_with_the_autopilot_block(tmp_path):
     """The block counts once; what an operator sets afterwards outlives a restart with the same file."""
     block = 'autopilot {\n last_contact_threshold = "350ms"\n min_quorum = 1\n cleanup_dead_servers = false\n}\n'
-    (agent,) = server_agents(tmp_path, 1, block)
-    try:
-        agent.start().ready().leads()
+    with running(*server_agents(tmp_path, 1, block)) as (agent,):
         body = agent.get("/v1/operator/autopilot/configuration").json()
         assert ("350ms", 1, False) == (body["LastContactThreshold"], body["MinQuorum"], body["CleanupDeadServers"])
         assert ("10s", 250) == (body["ServerStabilizationTime"], body["MaxTrailingLogs"])
@@ -138,5 +121,3 @@ def test_a_new_cluster_begins_with_the_autopilot_block(tmp_path):
         again = agent.get("/v1/operator/autopilot/configuration").json()
         assert {**body, "MaxTrailingLogs": 99, "ModifyIndex": again["ModifyIndex"]} == again
         assert again["ModifyIndex"] > body["ModifyIndex"]
-    finally:
-        agent.close()

@@ -18,7 +18,6 @@ from html.parser import HTMLParser
 from urllib.parse import parse_qs, unquote, urlsplit
 
 import pytest
-import requests
 from click.testing import CliRunner
 from markdown_it import MarkdownIt
 
@@ -43,9 +42,11 @@ from telemetry.shared.finding import Finding, Weight
 from tests.agent.cli.conftest import Recordings, listening, recorded_body
 from tests.compose.check.fakes import serving
 from tests.compose.top_bodies import prometheus_paths
-from tests.integration.alertmanagers import get, is_ready, post, running
+from tests.harness.monitoring import run_alertmanager, run_prometheus
+from tests.harness.ports import free_ports
+from tests.harness.waiting import wait_until
+from tests.integration.alertmanagers import get, post
 from tests.integration.notification_fakes import fakes
-from tests.integration.watch import free_ports, wait_until
 from tests.tools import find
 
 PLAIN = "ordinary"
@@ -115,8 +116,7 @@ def alert_rules():
 @pytest.fixture(scope="module")
 def evaluated(tmp_path_factory):
     """A Prometheus that has the series of all names, and its alerts by their name and the number of the name."""
-    folder, [port] = tmp_path_factory.mktemp("prometheus"), free_ports(1)
-    url = f"http://127.0.0.1:{port}"
+    folder = tmp_path_factory.mktemp("prometheus")
     rules = [rule for number, name in enumerate(NAMES) for rule in series(number, name)]
     rules += [*alert_rules(), {"record": "evaluated", "expr": "vector(1)"}]
 
@@ -125,27 +125,17 @@ def evaluated(tmp_path_factory):
 
     write("1s")
     (folder / "config.yml").write_text("rule_files: [rules.yml]")
-    command = [
-        PROMETHEUSES[-1].path,
-        "--config.file=config.yml",
-        "--storage.tsdb.path=data",
-        "--query.lookback-delta=1h",
-        f"--web.listen-address=127.0.0.1:{port}",
-    ]
-    with subprocess.Popen(command, cwd=folder, stderr=subprocess.DEVNULL) as process, requests.Session() as session:
-        try:
-            wait_until(lambda: is_ready(port) and Prometheus(url).query("evaluated", time.time()), 60, "the rules ran")
-            session.trust_env = False
-            found = session.get(f"{url}/api/v1/alerts", timeout=30).json()["data"]["alerts"]
-            # Writing all descriptions each second would keep a processor busy.
-            write("1d")
-            process.send_signal(signal.SIGHUP)
-            yield (
-                Prometheus(url),
-                {(each["labels"]["alertname"], int(each["labels"]["region"])): each for each in found},
-            )
-        finally:
-            process.kill()
+    flags = ["--query.lookback-delta=1h"]
+    with run_prometheus(PROMETHEUSES[-1].path, folder / "config.yml", folder / "data", flags=flags) as server:
+        wait_until(lambda: Prometheus(server.url).query("evaluated", time.time()), 60, "the rules ran")
+        found = json.loads(server.get("/api/v1/alerts"))["data"]["alerts"]
+        # Writing all descriptions each second would keep a processor busy.
+        write("1d")
+        server.process.send_signal(signal.SIGHUP)
+        yield (
+            Prometheus(server.url),
+            {(each["labels"]["alertname"], int(each["labels"]["region"])): each for each in found},
+        )
 
 
 @pytest.fixture(scope="module")
@@ -208,7 +198,7 @@ def test_a_silence_from_a_runbook_is_for_that_name_alone(tmp_path):
     script = f'amtool() {{ "{find("amtool")[-1].path}" "$@" -a me; }}; ALERTMANAGER=http://127.0.0.1:{port}\n'
     script += "\n".join([f"read -r JOB\n{names[0]}", command(""), *map(command, names[1:])])
 
-    with running(str(ALERTMANAGERS[-1].path), tmp_path / "config.yml", tmp_path / "data", port):
+    with run_alertmanager(str(ALERTMANAGERS[-1].path), tmp_path / "config.yml", tmp_path / "data", port):
         subprocess.run(["bash"], input=script, text=True, cwd=tmp_path, capture_output=True, timeout=60, check=False)
         matchers = [each for silence in get(port, "silences") for each in silence["matchers"]]
 
@@ -341,7 +331,10 @@ def notified(request, alerts, tmp_path_factory):
     """What a reader sees, by field, state, kind of notification and number of the name."""
     folder, [port] = tmp_path_factory.mktemp("alertmanager"), free_ports(1)
     count, seen = len(NAMES) * len(NOTIFIED), {}
-    with fakes() as found, running(str(request.param.path), configuration(found, folder), folder / "data", port):
+    with (
+        fakes() as found,
+        run_alertmanager(str(request.param.path), configuration(found, folder), folder / "data", port),
+    ):
         for turn, is_over in enumerate((False, True), start=1):
             post(port, *posted(alerts, is_over=is_over))
             # Opsgenie gets three requests for an alert that fires, and one for its end.

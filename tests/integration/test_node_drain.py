@@ -6,15 +6,14 @@ import re
 import signal
 import subprocess
 
-import psutil
 import pytest
 import requests
 
-from compose.local.cluster import tasks_below
 from compose.local.settings import default_agent_command
 from tests.figures import record
-from tests.integration.agents import ADVERTISE, Agent, Ports, leader_of, server_agents
-from tests.integration.watch import wait_until
+from tests.harness.agents import client_of, leader_of, server_agents
+from tests.harness.cluster import running
+from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
@@ -28,27 +27,7 @@ class Cluster:
     def __init__(self, folder):
         self.folder = folder
         self.servers = server_agents(folder, 3)
-        addresses = ", ".join(f'"127.0.0.1:{agent.ports.rpc}"' for agent in self.servers)
-        self.clients = [self._client(folder, name, addresses) for name in ("c1", "c2")]
-
-    @staticmethod
-    def _client(folder, name, servers):
-        ports = Ports.free()
-        config = (
-            f'name = "{name}"\nbind_addr = "127.0.0.1"\nports {{ http = {ports.http} }}\n{ADVERTISE}'
-            f'data_dir = "{folder}/data-{name}"\nclient {{ enabled = true servers = [{servers}] }}\n'
-            'plugin "raw_exec" { config { enabled = true } }\n'
-        )
-        return Agent(folder, name, config, ports)
-
-    def start(self):
-        for agent in (*self.servers, *self.clients):
-            agent.start()
-        for agent in (*self.servers, *self.clients):
-            agent.ready()
-        wait_until(lambda: leader_of(self.servers), WAIT_SECONDS, "a leader")
-        wait_until(lambda: len(self.ready()) == 2, WAIT_SECONDS, "both clients are ready")
-        return self
+        self.clients = [client_of(folder, self.servers, name) for name in ("c1", "c2")]
 
     def get(self, path):
         """Return the JSON at *path* from the first server that gives it."""
@@ -109,21 +88,13 @@ class Cluster:
         """Return how many clients drain, by each server that lives."""
         return {a.metric("outrider_nodes_draining") for a in self.servers if a.process.poll() is None}
 
-    def close(self):
-        for agent in (*self.servers, *self.clients):
-            agent.close()
-        for process in tasks_below(self.folder):
-            with contextlib.suppress(psutil.NoSuchProcess):
-                process.kill()
-
 
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
     made = Cluster(tmp_path_factory.mktemp("drain"))
-    try:
-        yield made.start()
-    finally:
-        made.close()
+    with running(*made.servers, *made.clients):
+        wait_until(lambda: len(made.ready()) == 2, WAIT_SECONDS, "both clients are ready")
+        yield made
 
 
 def test_a_drained_client_hands_its_work_over_and_stays_ineligible(cluster):

@@ -8,8 +8,9 @@ import pytest
 
 from compose.local.settings import default_agent_command
 from tests.figures import record
-from tests.integration.agents import dev_agent
-from tests.integration.watch import wait_until
+from tests.harness.agents import dev_agent
+from tests.harness.cluster import running
+from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
 
@@ -38,9 +39,7 @@ def series(agent):
 
 def test_a_client_is_taken_out_of_scheduling_and_back(tmp_path):
     """Command, list and the server's count agree at once, and the client's own series within a heartbeat or two."""
-    agent = dev_agent(tmp_path, CONFIG, "-node=dev").start()
-    try:
-        agent.ready().leads()
+    with running(dev_agent(tmp_path, CONFIG, "-node=dev")) as (agent,):
         wait_until(lambda: series(agent)[0] == {"eligible"}, 30, "the client is ready")
         for flag, word in (("-disable", "ineligible"), ("-enable", "eligible")):
             said = outrider(agent, "eligibility", "-self", flag)
@@ -50,7 +49,5 @@ def test_a_client_is_taken_out_of_scheduling_and_back(tmp_path):
             if word == "ineligible":
                 # The series with the former label stays for a minute, as on a Nomad.
                 took, _ = wait_until(lambda: "ineligible" in series(agent)[0], 30, "the client knows")
-    finally:
-        agent.close()
 
     record("eligibility.label", took)

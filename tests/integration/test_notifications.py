@@ -10,9 +10,11 @@ import yaml
 from alert_rules.rule_set import rule_set
 from compose.builder import generate
 from compose.settings.file import parse_settings
-from tests.integration.alertmanagers import alert_of, post, running
+from tests.harness.monitoring import run_alertmanager
+from tests.harness.ports import free_ports
+from tests.harness.waiting import wait_until
+from tests.integration.alertmanagers import alert_of, post
 from tests.integration.notification_fakes import fakes
-from tests.integration.watch import free_ports, wait_until
 from tests.tools import find_or_explain
 
 ALERTMANAGERS, ABSENT = find_or_explain("alertmanager")
@@ -189,17 +191,17 @@ def delivered(request, tmp_path_factory):
                 if not got.of(name, alert, is_over=is_over)
             }
 
-        with running(request.param.path, folder / "out" / "alertmanager.yml", folder / "data", port) as process:
+        with run_alertmanager(request.param.path, folder / "out" / "alertmanager.yml", folder / "data", port) as server:
             start = datetime.now(UTC)
             for ended in (False, True):
                 send(start, ended=ended)
                 try:
                     wait_until(
-                        lambda is_over=ended: not untold(is_over=is_over) or process.poll() is not None,
+                        lambda is_over=ended: not untold(is_over=is_over) or server.process.poll() is not None,
                         DELIVERY_SECONDS,
                         "all are told",
                     )
-                    assert process.poll() is None, "Alertmanager ended"
+                    assert server.process.poll() is None, "Alertmanager ended"
                 except AssertionError as error:
                     log = (folder / "data" / "log").read_text()[-3000:]
                     raise AssertionError(f"{error}; missing with {ended=}: {untold(is_over=ended)}\n{log}") from None

@@ -6,12 +6,13 @@ import pytest
 from click.testing import CliRunner
 
 from compose.commands.drill import drill_command
+from compose.drill.ports import BLOCK
 from compose.drill.randomized.judge import judge
 from compose.drill.randomized.record import Record
 from compose.local.cluster import tasks_below
 from tests.figures import record
-from tests.integration.test_real_nomad import newest_nomad
-from tests.ports import lane
+from tests.harness.ports import free_ports
+from tests.tools import newest_nomad
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 
@@ -27,7 +28,9 @@ def test_three_random_minutes_keep_the_promises(tmp_path, prometheus_tools):
     options = {"random": SEED, "minutes": 3, "nomad": nomad, "out": tmp_path, "tools": prometheus_tools}
     arguments = [f"--{name}={value}" for name, value in options.items()]
 
-    result = CliRunner().invoke(drill_command, [*arguments, f"--port-base={lane(30_500)}"], catch_exceptions=False)
+    result = CliRunner().invoke(
+        drill_command, [*arguments, f"--port-base={free_ports(2 * BLOCK)[0]}"], catch_exceptions=False
+    )
 
     assert 0 == result.exit_code, result.output
     assert [] == tasks_below(tmp_path)

@@ -1,24 +1,16 @@
 """A live cluster of a real Nomad under the shipped rules: what a receiver gets while it loses its quorum and recovers."""
 
-import random
-import shutil
-from pathlib import Path
-
 import pytest
 
 from compose.drill.jobs import job
-from compose.drill.local_stage import LocalStage, StageSettings
-from compose.drill.pause import Pause
-from compose.drill.ports import PortBlocks
-from compose.drill.runner import times_of
 from telemetry.shared.clock import SystemClock
 from tests.figures import record
+from tests.harness.cluster import drill_stage
 from tests.integration.watch import OF_A_BUSY_MACHINE
-from tests.ports import lane
+from tests.tools import newest_nomad
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(900)]
 
-PORT_BASE = lane(31_500)
 CHANGES = 10
 TOLD_SECONDS_MAX = 240
 """Several times as long as the rules promise: this machine may be busy."""
@@ -26,36 +18,14 @@ BROUGHT = {"NomadQuorumAtRisk", "NomadQuorumLost"}
 """By the first dead server and by the second, in the order of the alphabet."""
 
 
-def newest_nomad():
-    """Return the newest Nomad that was fetched for this project, else the one on PATH; None without any."""
-    fetched = Path(__file__).parents[2].glob(".outrider/nomad/*/bin/nomad")
-    by_version = {tuple(int(part) for part in path.parts[-3].split(".")): path for path in fetched}
-    return by_version[max(by_version)] if by_version else shutil.which("nomad")
-
-
 @pytest.fixture
-def stage(tmp_path, prometheus_tools):
+def stage(tmp_path):
     """A cluster of three servers and two clients, scraped each second."""
     nomad = newest_nomad()
     if nomad is None:
         pytest.skip("there is no real Nomad here: `make nomad` fetches one")
-    clock = SystemClock()
-    settings = StageSettings(
-        directory=tmp_path / "stage",
-        ports=PortBlocks(PORT_BASE).take(),
-        servers=3,
-        clients=2,
-        times=times_of(fast=True),
-        resend_delay_seconds=1.0,
-        tools=prometheus_tools,
-        nomad=Path(nomad),
-    )
-    made = LocalStage(settings, random.Random(1), Pause(clock), clock)
-    try:
-        made.open()
-        yield made
-    finally:
-        made.close()
+    with drill_stage(tmp_path / "stage", 1, nomad=nomad) as stage:
+        yield stage
 
 
 def told(stage):

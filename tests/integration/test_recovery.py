@@ -4,12 +4,14 @@ import json
 import re
 import shutil
 import signal
+from contextlib import ExitStack
 
 import pytest
 
 from agent.consensus.wal_replay import read_vote
-from tests.integration.agents import Agent, batch_job, server_agents
-from tests.integration.watch import wait_until
+from tests.harness.agents import Agent, batch_job, server_agents
+from tests.harness.cluster import running
+from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
 
@@ -17,26 +19,22 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
 @pytest.fixture
 def group(tmp_path):
     """Return a function that starts servers of one group whose state lies in server.data_dir; it knows its id."""
-    agents = []
+    stack = ExitStack()
 
     def begin(name, count):
         folder = tmp_path / name
         folder.mkdir()
         mine = server_agents(folder, count)
-        agents.extend(mine)
         for agent in mine:
             config = agent.file.read_text()
             agent.file.write_text(config.replace("server {", f'server {{ data_dir = "{_state(agent)}"'))
-            agent.start()
-        for agent in mine:
-            agent.ready().leads()
+        for agent in stack.enter_context(running(*mine)):
             wait_until(lambda: read_vote(_state(agent) / "raft").cluster_id, 20, "the id of the cluster")  # noqa: B023 - at once
         assert 200 == mine[0].put("/v1/jobs", batch_job(f"of-{name}")).status_code
         return mine
 
-    yield begin
-    for agent in agents:
-        agent.close()
+    with stack:
+        yield begin
 
 
 def _state(agent):

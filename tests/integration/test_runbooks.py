@@ -49,12 +49,12 @@ RECORDED = {}
 
 
 @pytest.fixture(scope="module")
-def bench(tmp_path_factory, prometheus_tools):
+def bench(tmp_path_factory):
     if not NOMAD.exists():
         pytest.skip("there is no real Nomad here: `make nomad` fetches one")
     began = time.monotonic()
     directory = tmp_path_factory.mktemp("runbooks")
-    bench = Bench(directory, prometheus_tools, NOMAD, with_disks=MODE != "quick")
+    bench = Bench(directory, NOMAD, with_disks=MODE != "quick")
     try:
         bench.start()
         yield bench

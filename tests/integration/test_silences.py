@@ -11,9 +11,11 @@ from alert_rules.rule_set import rule_set
 from compose.builder import generate
 from compose.local.settings import default_agent_command
 from compose.settings.file import parse_settings
-from tests.integration.alertmanagers import alert_of, get, post, running
+from tests.harness.monitoring import run_alertmanager
+from tests.harness.ports import free_ports
+from tests.harness.waiting import wait_until
+from tests.integration.alertmanagers import alert_of, get, post
 from tests.integration.notification_fakes import fakes
-from tests.integration.watch import free_ports, wait_until
 from tests.tools import find_or_explain
 
 ALERTMANAGERS, ABSENT = find_or_explain("alertmanager")
@@ -81,9 +83,9 @@ def world(stack, alertmanager, folder, count):
     file = folder / "outrider.yaml"
     file.write_text(SETTINGS.format(addresses=addresses, url=found.url("/hook")))
     generate.build(parse_settings(file.read_text()), folder / "out")
-    processes = [
+    servers = [
         stack.enter_context(
-            running(
+            run_alertmanager(
                 alertmanager.path,
                 folder / "out" / "alertmanager.yml",
                 folder / f"data-{number}",
@@ -94,7 +96,7 @@ def world(stack, alertmanager, folder, count):
         )
         for number, port in enumerate(ports)
     ]
-    return World(file, ports, found), processes
+    return World(file, ports, found), [each.process for each in servers]
 
 
 @pytest.fixture

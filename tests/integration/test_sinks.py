@@ -9,8 +9,8 @@ import time
 
 import pytest
 
-from tests.integration.agents import Agent, Ports, batch_job, dev_agent
-from tests.integration.watch import wait_until
+from tests.harness.agents import Agent, Ports, batch_job, dev_agent
+from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
 

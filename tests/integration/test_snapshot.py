@@ -6,8 +6,9 @@ import subprocess
 import pytest
 
 from compose.local.settings import default_agent_command
-from tests.integration.agents import batch_job, leader_of, server_agents
-from tests.integration.watch import wait_until
+from tests.harness.agents import batch_job, leader_of, server_agents
+from tests.harness.cluster import running
+from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 
@@ -15,18 +16,8 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 @pytest.fixture(scope="module")
 def servers(tmp_path_factory):
     """Three servers of one cluster, with a leader."""
-    agents = server_agents(tmp_path_factory.mktemp("servers"), 3)
-    try:
-        for agent in agents:
-            agent.start()
-        for agent in agents:
-            agent.ready(90)
-        for agent in agents:
-            agent.leads(90)
+    with running(*server_agents(tmp_path_factory.mktemp("servers"), 3)) as agents:
         yield agents
-    finally:
-        for agent in agents:
-            agent.close()
 
 
 def snapshot(agent, *words):

@@ -10,8 +10,10 @@ import pytest
 
 from compose.tools import ToolError, fetch_package
 from telemetry.shared.scraped import read_exposition
-from tests.integration.agents import dev_agent
-from tests.integration.watch import wait_until
+from tests.harness.agents import dev_agent
+from tests.harness.cluster import running
+from tests.harness.ports import free_port
+from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
 
@@ -45,9 +47,7 @@ class Collectd:
     """A running collectd; asked over its socket for what it was told."""
 
     def __init__(self, folder):
-        with closing(socket.socket(socket.AF_INET, socket.SOCK_DGRAM)) as free:
-            free.bind(("127.0.0.1", 0))
-            self.port = free.getsockname()[1]
+        self.port = free_port()
         self._folder = folder
         file = folder / "collectd.conf"
         file.write_text(CONFIG.format(folder=folder, unpacked=UNPACKED, port=self.port))
@@ -98,10 +98,8 @@ def test_a_statsd_server_understands_every_line(collectd, tmp_path):
     itself sends is not understood.
     """
     host = socket.gethostname()
-    with closing(
-        dev_agent(tmp_path, f'telemetry {{ statsd_address = "127.0.0.1:{collectd.port}" }}\n', "-node", "n1")
-    ) as agent:
-        agent.start().ready().leads()
+    block = f'telemetry {{ statsd_address = "127.0.0.1:{collectd.port}" }}\n'
+    with running(dev_agent(tmp_path, block, "-node", "n1")) as (agent,):
         wanted = {
             f"derive-nomad.raft.apply.{host}",
             f"latency-nomad.nomad.worker.dequeue_eval.{host}-average",

@@ -11,15 +11,15 @@ import subprocess
 import pytest
 import requests
 
-from compose.local.cluster import tasks_below
 from compose.local.settings import default_agent_command
 from telemetry.catalogue import Role, metrics_of
 from telemetry.catalogue.comparison import AgentState, compare, seen_names
 from telemetry.shared.scraped import read_exposition
 from tests.certificates import Authority, plain_context
 from tests.figures import record
-from tests.integration.agents import ADVERTISE, Agent, Ports, batch_job
-from tests.integration.watch import wait_until
+from tests.harness.agents import ADVERTISE, Agent, Ports, batch_job
+from tests.harness.cluster import running
+from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
@@ -68,15 +68,6 @@ class Cluster:
         agent.give(files, **keys)
         return agent
 
-    def start(self):
-        for agent in self.agents:
-            agent.start()
-        for agent in self.agents:
-            agent.ready(60)
-        self.servers[0].leads(40)
-        wait_until(lambda: self.nodes() == ["ready"], 40, "the client is ready")
-        return self
-
     def nodes(self):
         with contextlib.suppress(requests.RequestException, ValueError):
             return [node["Status"] for node in self.servers[0].get("/v1/nodes").json()]
@@ -92,13 +83,6 @@ class Cluster:
     def term(self):
         stats = self.servers[0].get("/v1/agent/self").json()["stats"]
         return int(stats["raft"]["term"])
-
-    def close(self):
-        for agent in self.agents:
-            agent.close()
-        # They outlive a client that is killed.
-        for task in tasks_below(self.client.folder):
-            task.kill()
 
     def outrider(self, *words, **environment):
         """Run the command line with Nomad's variables for this cluster."""
@@ -153,13 +137,12 @@ class TlsAgent(Agent):
 @pytest.fixture(scope="module")
 def cluster(tmp_path_factory):
     made = Cluster(tmp_path_factory.mktemp("tls"))
-    try:
-        yield made.start()
-    finally:
-        made.close()
+    with running(*made.agents):
+        wait_until(lambda: made.nodes() == ["ready"], 40, "the client is ready")
+        yield made
 
 
-def running(cluster, job):
+def running_allocations(cluster, job):
     with contextlib.suppress(requests.RequestException, ValueError):
         found = cluster.servers[0].get(f"/v1/job/{job}/allocations").json()
         return [alloc["ID"] for alloc in found if alloc["ClientStatus"] == "running"]
@@ -171,7 +154,7 @@ def test_a_job_runs_and_the_command_line_gets_in(cluster):
     Election, registration, scheduling and heartbeats go over TLS, and so do the commands, by variables and by flags.
     """
     assert 200 == cluster.servers[2].put("/v1/jobs", batch_job("web", 1, "/bin/sleep", "3600")).status_code
-    wait_until(lambda: len(running(cluster, "web")) == 1, 40, "the allocation runs")
+    wait_until(lambda: len(running_allocations(cluster, "web")) == 1, 40, "the allocation runs")
 
     members = cluster.outrider("server", "members")
     flags = ["-ca-cert", str(cluster.authority.file), "-client-cert", str(cluster.cli.certificate)]
@@ -386,7 +369,7 @@ def test_a_new_authority_in_three_rounds(cluster, tmp_path):
     assert (leader, term) == (cluster.leader(), cluster.term())
     assert lost == sum(server.text().count("raft: no connection") for server in cluster.servers)
     assert 200 == cluster.servers[1].put("/v1/jobs", batch_job("after", 1, "/bin/sleep", "3600")).status_code
-    wait_until(lambda: len(running(cluster, "after")) == 1, 40, "new work runs")
+    wait_until(lambda: len(running_allocations(cluster, "after")) == 1, 40, "new work runs")
     wait_until(lambda: cluster.client.metric("nomad_agent_tls_cert_expiration_seconds") > 8 * 86_400, 30, "measured")
     at = len(cluster.servers[0].text())
     assert b"refused" == heard(

@@ -5,9 +5,9 @@ from pathlib import Path
 import psutil
 import pytest
 
-from tests.integration.agents import batch_job, server_agents
+from tests.harness.agents import batch_job, server_agents
+from tests.harness.waiting import wait_until
 from tests.integration.upgrade import end
-from tests.integration.watch import wait_until
 from tests.releases.stored import BOTH_ROLES, record
 from tests.unpacking import unpack
 

@@ -16,8 +16,9 @@ from compose.serve.service import Service
 from compose.settings.serve import HistorySettings, ServeSettings
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.shared.clock import SystemClock
-from tests.integration.agents import ROOT, dev_agent
-from tests.integration.watch import wait_until
+from tests.harness.agents import ROOT, dev_agent
+from tests.harness.cluster import running
+from tests.harness.waiting import wait_until
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
@@ -25,10 +26,7 @@ pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 def test_a_purged_job_is_explained_to_those_who_may_read_it(tmp_path):
     """Its log lines go only to a token with read-logs, and a token for another namespace gets nothing."""
     with ExitStack() as stack:
-        agent = dev_agent(tmp_path, "acl {\n enabled = true\n}")
-        stack.callback(agent.close)
-        agent.start().ready(120)
-        agent.leads(120)
+        (agent,) = stack.enter_context(running(dev_agent(tmp_path, "acl {\n enabled = true\n}")))
         agent.bootstrap()
 
         def token(name, rules):

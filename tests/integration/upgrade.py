@@ -14,9 +14,10 @@ from pathlib import Path
 import psutil
 
 from agent.shared.mounts import unmount_below
-from tests.integration.agents import ADVERTISE, Agent, Ports, batch_job, leader_of, server_agents
-from tests.integration.watch import wait_until
-from tests.integration.writers import Writer, agreed, start_all
+from tests.harness.agents import batch_job, client_of, leader_of, server_agents
+from tests.harness.cluster import running
+from tests.harness.waiting import wait_until
+from tests.integration.writers import Writer, agreed
 from tests.unpacking import check_out
 
 RELEASED = "28eb2f2"
@@ -28,17 +29,6 @@ def code_of(commit, folder):
     check_out(commit, folder)
     # Without -P the working directory would come first, and with it today's code.
     return ("env", f"PYTHONPATH={folder}", sys.executable, "-P", "-c", "from compose.cli import main; main()")
-
-
-def client_of(folder, servers):
-    """Return a client of *servers* that runs processes."""
-    ports = Ports.free()
-    joins = ", ".join(f'"127.0.0.1:{server.ports.rpc}"' for server in servers)
-    config = (
-        f'name = "c1"\nbind_addr = "127.0.0.1"\n{ports}{ADVERTISE}data_dir = "{folder}/data-c1"\n'
-        f'client {{ enabled = true servers = [{joins}] }}\nplugin "raw_exec" {{ config {{ enabled = true }} }}\n'
-    )
-    return Agent(folder, "c1", config, ports)
 
 
 def is_healthy(agent):
@@ -108,8 +98,7 @@ def main():
         client = client_of(folder, servers)
         for agent in (*servers, client):
             agent.command = lambda: old
-            ends.callback(agent.close)
-        start_all([*servers, client])
+        ends.enter_context(running(*servers, client))
         servers[0].put("/v1/jobs", batch_job("task", 1, "/bin/sh", "-c", "while sleep 1; do :; done", str(folder)))
         _, task = wait_until(lambda: task_of(folder), HEALTHY_SECONDS, "the task")
         ends.callback(end, task)

@@ -1,25 +1,19 @@
 """Waiting for what a receiver got: the notifications of a cluster, as they arrived."""
 
-import contextlib
-import itertools
-import socket
 import threading
 import time
 from dataclasses import dataclass
 from pathlib import Path
 
 from compose.local.receiver import read_records
-from tests.ports import lane
+from tests.harness.waiting import POLL_SECONDS
 
-POLL_SECONDS = 0.05
 WATCHDOG = "Watchdog"
 OF_A_BUSY_MACHINE = frozenset({
     "NomadCommitSlow", "NomadFollowersSlow", "NomadLeaseLost", "NomadLeaderFlapping", "NomadScrapeSlow",
     "OutriderRulesFailing",
 })  # fmt: skip
 """What is true while other tests take the processors: slow commits, heartbeats and scrapes, and skipped evaluations."""
-
-_PORTS = itertools.cycle(range(lane(23_400), lane(25_000)))
 
 
 @dataclass(frozen=True)
@@ -85,31 +79,3 @@ class Watch:
     def quiet(self, seconds):
         """Let *seconds* pass."""
         self._sleep(seconds)
-
-
-def wait_until(condition, seconds, what):
-    """Return how long it took until *condition* gave something true, and what; fails after *seconds*."""
-    started = time.monotonic()
-    pause = threading.Event().wait
-    while True:
-        found = condition()
-        if found:
-            return time.monotonic() - started, found
-        if time.monotonic() - started > seconds:
-            raise AssertionError(f"{what}: not within {seconds} s")
-        pause(POLL_SECONDS)
-
-
-def free_ports(count):
-    """Return *count* ports on loopback that were free a moment ago, not again before a thousand others were.
-
-    They lie below those that the system gives to connections, or one might have it while its agent is restarted.
-    """
-    return list(itertools.islice(filter(_is_free, _PORTS), count))
-
-
-def _is_free(port):
-    with socket.socket() as probe, contextlib.suppress(OSError):
-        probe.bind(("127.0.0.1", port))
-        return True
-    return False

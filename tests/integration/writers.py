@@ -4,8 +4,8 @@ import threading
 
 import requests
 
-from tests.integration.agents import batch_job
-from tests.integration.watch import wait_until
+from tests.harness.agents import batch_job
+from tests.harness.waiting import wait_until
 
 
 class Writer:
@@ -47,16 +47,6 @@ def jobs(agent):
     """Return the ids and versions of the jobs that *agent* itself knows."""
     answer = agent.get("/v1/jobs?stale")
     return sorted((job["ID"], job["ModifyIndex"]) for job in answer.json())
-
-
-def start_all(agents):
-    for agent in agents:
-        if agent.process is None or agent.process.poll() is not None:
-            agent.start()
-    for agent in agents:
-        agent.ready()
-    for agent in agents:
-        agent.leads()
 
 
 def agreed(agents):

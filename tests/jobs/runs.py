@@ -13,9 +13,9 @@ from urllib.parse import quote
 
 import requests
 
-from tests.integration.test_real_nomad import newest_nomad
-from tests.integration.watch import wait_until
+from tests.harness.waiting import wait_until
 from tests.jobs.stage import drivers_of, stage
+from tests.tools import newest_nomad
 
 CORPUS = {
     path.name.partition(".")[0]: path.read_text() for path in sorted(Path(__file__).with_name("corpus").iterdir())

@@ -11,8 +11,9 @@ import threading
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 
-from tests.integration.agents import ACL, Agent, Ports
-from tests.integration.watch import wait_until
+from tests.harness.agents import ACL, Agent, Ports
+from tests.harness.cluster import running
+from tests.harness.waiting import wait_until
 
 _CONFIG = """
 ports {{ http = {ports.http} rpc = {ports.rpc} serf = {ports.serf} {raft} }}
@@ -64,8 +65,7 @@ def stage(nomad=None, first_port=61_000, *, small_chroot=True, acl=False, more="
         agent = Agent(folder, "dev", config, ports, "-dev")
         if nomad:
             agent.command = lambda: [str(nomad)]
-        stack.callback(agent.close)
-        agent.start().ready(90).leads()
+        stack.enter_context(running(agent))
         stack.callback(agent.wait, 90)
         stack.callback(agent.kill, signal.SIGINT)
         if acl:

@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from agent.client import bridge
-from tests.integration.watch import wait_until
+from tests.harness.waiting import wait_until
 from tests.jobs.runs import CORPUS, Run
 from tests.jobs.stage import drivers_of, stage
 

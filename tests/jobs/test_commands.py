@@ -8,12 +8,12 @@ import pytest
 
 from compose.local.settings import default_agent_command
 from telemetry.catalogue import client as catalogue
-from tests.integration.agents import server_agents
-from tests.integration.test_real_nomad import newest_nomad
-from tests.integration.upgrade import client_of
-from tests.integration.watch import wait_until
+from tests.harness.agents import client_of, server_agents
+from tests.harness.cluster import running
+from tests.harness.waiting import wait_until
 from tests.jobs.runs import CORPUS, Run
 from tests.jobs.stage import drivers_of
+from tests.tools import newest_nomad
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
 
@@ -30,17 +30,12 @@ def agents(tmp_path_factory):
     [server] = server_agents(folder, 1)
     client = client_of(folder, [server])
     client.file.write_text(client.file.read_text() + _CLIENT)
-    try:
-        server.start().ready().leads()
-        client.start().ready()
+    with running(server, client):
         wait_until(lambda: server.get("/v1/nodes").json(), 30, "a node")
         yield server, client
         client.kill(signal.SIGTERM)
         client.wait(60)
         assert "Traceback" not in server.text() + client.text()
-    finally:
-        client.close()
-        server.close()
 
 
 @pytest.fixture(params=["outrider", "nomad"])

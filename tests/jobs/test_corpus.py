@@ -5,10 +5,10 @@ import json
 
 import pytest
 
-from tests.integration.test_real_nomad import newest_nomad
-from tests.integration.watch import wait_until
+from tests.harness.waiting import wait_until
 from tests.jobs.runs import CORPUS, RECORDED, started
 from tests.jobs.stage import stage
+from tests.tools import newest_nomad
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
 

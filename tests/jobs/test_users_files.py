@@ -11,8 +11,9 @@ from click.testing import CliRunner
 
 from agent.cli.job_commands import job
 from agent.cli.var_commands import var
-from tests.integration.agents import ACL, ROOT, Agent, Ports
-from tests.integration.watch import wait_until
+from tests.harness.agents import ACL, ROOT, Agent, Ports
+from tests.harness.cluster import running
+from tests.harness.waiting import wait_until
 
 pytestmark = pytest.mark.integration
 
@@ -63,19 +64,14 @@ plugin "raw_exec" {{ config {{ enabled = true }} }}
 def agent(tmp_path_factory):
     """An agent with ACLs that runs the job. `pids` are those of its tasks, and `ports_of` what each task printed."""
     folder, ports = tmp_path_factory.mktemp("files"), Ports.free()
-    running = Agent(folder, "both", CONFIG.format(folder=folder, ports=ports) + ACL, ports)
-    running.ports_of, running.pids = {}, []
-    try:
-        running.start().ready(90).leads().bootstrap()
-        assert 0 == run(running, job, "run", "-detach", "-var", "v=a b", "-", stdin=JOB).exit_code
+    with running(Agent(folder, "both", CONFIG.format(folder=folder, ports=ports) + ACL, ports)) as (agent,):
+        agent.bootstrap()
+        agent.ports_of, agent.pids = {}, []
+        assert 0 == run(agent, job, "run", "-detach", "-var", "v=a b", "-", stdin=JOB).exit_code
         for name in ("front", "back"):
-            _, (pid, *running.ports_of[name]) = wait_until(lambda name=name: printed(running, name), 60, "its output")
-            running.pids.append(psutil.Process(pid))
-        yield running
-    finally:
-        running.close()
-        for each in filter(psutil.Process.is_running, running.pids):
-            each.kill()
+            _, (pid, *agent.ports_of[name]) = wait_until(lambda name=name: printed(agent, name), 60, "its output")
+            agent.pids.append(psutil.Process(pid))
+        yield agent
 
 
 def printed(agent, task):

@@ -6,9 +6,9 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from agent.shared.mounts import unmount_below
-from tests.integration.agents import batch_job, server_agents
+from tests.harness.agents import batch_job, server_agents
+from tests.harness.waiting import wait_until
 from tests.integration.upgrade import code_of, end, task_of
-from tests.integration.watch import wait_until
 
 BOTH_ROLES = 'client { enabled = true }\nplugin "raw_exec" { config { enabled = true } }\n'
 _SNAPSHOTS = "server { raft_snapshot_threshold = 16 }\n"

@@ -8,7 +8,7 @@ import re
 from pathlib import Path
 from urllib.parse import quote
 
-from tests.integration.agents import ROOT
+from tests.harness.agents import ROOT
 from tests.sequences.generator import SCRIPT
 
 _ENDED = {"complete", "failed", "lost"}

@@ -1,4 +1,4 @@
-"""The catalogue both ways: `python -m tests.telemetry.both_ways [FOLDER] [--port-base N] [--recorded]`.
+"""The catalogue both ways: `python -m tests.telemetry.both_ways [FOLDER] [--recorded]`.
 
 Compares every recorded scrape of a real Nomad with the catalogue, then runs a cluster of ours through the steps of
 `tests.telemetry.life` and compares what it exports all the way. Prints how much is unknown, missing and unseen, which
@@ -16,13 +16,11 @@ from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 
-from compose.local.cluster import LocalCluster
-from compose.local.settings import LocalSettings
 from telemetry.catalogue import MODULES, Role, find, metrics_of
 from telemetry.catalogue.cardinality import ClusterSize, series
 from telemetry.catalogue.comparison import AgentState, Difference, Problem, compare, find_scraped, unseen
 from telemetry.shared.scraped import Scrape, read_exposition
-from tests.compose.free_ports import free_base
+from tests.harness.cluster import local_settings, watched
 from tests.telemetry.life.checks import Lived
 from tests.telemetry.life.elsewhere import PROVEN, UNCHECKED
 from tests.telemetry.life.judged import judged, unseen_by_step
@@ -56,7 +54,6 @@ def main(arguments: list[str]) -> int:
     """Compare, print, and return the exit code."""
     parser = argparse.ArgumentParser(prog="python -m tests.telemetry.both_ways")
     parser.add_argument("folder", nargs="?", type=Path)
-    parser.add_argument("--port-base", type=int)
     parser.add_argument("--recorded", action="store_true", help="only what is recorded, without a cluster")
     chosen = parser.parse_args(arguments)
     good = _recorded("at rest", _at_rest())
@@ -68,7 +65,7 @@ def main(arguments: list[str]) -> int:
     else:
         good &= _recorded("under faults", under_faults(chosen.folder))
     if not chosen.recorded:
-        good &= _live(chosen.port_base or free_base())
+        good &= _live()
     return 0 if good else 1
 
 
@@ -131,28 +128,14 @@ def _list(found: list[Difference]) -> None:
         print(f"  {place}: {seen} ({many} times)")
 
 
-def _live(port_base: int) -> bool:
+def _live() -> bool:
     with tempfile.TemporaryDirectory(prefix="both-ways-") as folder:
-        settings = LocalSettings(
-            directory=Path(folder),
-            tools=ROOT / ".outrider/tools",
-            port_base=port_base,
-            prometheus_port=port_base + 90,
-            alertmanager_port=port_base + 93,
-            receiver_port=port_base + 95,
-            leave_on_interrupt=True,
-            # Elections that nobody asked for disturb what is counted, and take from the script what it holds.
-            raft_multiplier=5,
-        )
-        cluster = LocalCluster(settings)
-        try:
-            cluster.start()
-            cluster.wait_ready(120)
+        # Elections that nobody asked for disturb what is counted, and take from the script what it holds.
+        settings = local_settings(Path(folder), leave_on_interrupt=True, raft_multiplier=5)
+        with watched(settings) as cluster:
             life = Life(cluster)
             life.run(STEPS)
             logs = {agent.name: cluster.log(agent.name).read_text("utf-8") for agent in settings.agents}
-        finally:
-            cluster.stop()
     print(f"live: {len(life.seen)} scrapes, {sum(len(s.samples) for _, s in life.seen)} samples: {_counts(life.found)}")
     _list(life.found)
     lived = Lived(tuple(life.records), tuple(life.moments), logs)

@@ -10,8 +10,8 @@ from collections import defaultdict
 from telemetry.catalogue import client, find, state
 from telemetry.catalogue.job import RESCHEDULE_LIMIT, SUMMARY_RUNNING
 from telemetry.shared.scraped import read_exposition
-from tests.integration.agents import ROOT
-from tests.integration.watch import wait_until
+from tests.harness.agents import ROOT
+from tests.harness.waiting import wait_until
 from tests.jobs.stage import drivers_of, stage
 
 TELEMETRY = 'telemetry { collection_interval = "1s" disable_hostname = true }\n'

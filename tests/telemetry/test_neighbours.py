@@ -1,14 +1,14 @@
 """What the catalogue says of Prometheus and Alertmanager, against every version of them on this machine."""
 
-import contextlib
-import subprocess
-import urllib.request
+import re
 
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
 from telemetry.catalogue import CATALOGUE, Kind, Presence, Role
-from tests.integration.watch import free_ports, wait_until
+from tests.harness.monitoring import run_alertmanager, run_prometheus
+from tests.harness.ports import free_port
+from tests.harness.waiting import wait_until
 from tests.tools import find
 
 pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
@@ -24,37 +24,6 @@ ALERTMANAGER_YML = """
 route: {receiver: r}
 receivers: [{name: r, webhook_configs: [{url: 'http://127.0.0.1:9/'}]}]
 """
-
-
-@contextlib.contextmanager
-def running(folder, command, port):
-    """Run a neighbour that listens on *port*, and yield how to fetch its series.
-
-    Skips a Debian Alertmanager that was copied here without its templates, which it wants below /usr/share.
-    """
-    with (folder / "log").open("wb") as log:
-        process = subprocess.Popen(command, cwd=folder, stdout=log, stderr=log)
-
-    def series():
-        with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=5) as answer:
-            return answer.read().decode()
-
-    def answers():
-        if process.poll() is not None:
-            said = (folder / "log").read_text()
-            if "/usr/share/prometheus/alertmanager/default.tmpl: no such file" in said:
-                pytest.skip(f"{command[0]} has no templates here")
-            pytest.fail(said[-2000:])
-        with contextlib.suppress(OSError):
-            return series()
-        return ""
-
-    try:
-        wait_until(answers, 60, f"{command[0]} answers")
-        yield series
-    finally:
-        process.terminate()
-        process.wait(20)
 
 
 def families(text):
@@ -86,20 +55,19 @@ def wrong(prefix, found):
 @pytest.mark.parametrize("prometheus", find("prometheus"), ids=str)
 def test_prometheus_says_what_the_catalogue_says(prometheus, tmp_path):
     """Each entry is there once rules are evaluated, of its kind and with its labels."""
-    (port,) = free_ports(1)
+    port = free_port()
     (tmp_path / "prometheus.yml").write_text(PROMETHEUS_YML.replace("PORT", str(port)))
     (tmp_path / "rules.yml").write_text(RULES_YML)
-    command = [
-        prometheus.path, "--config.file=prometheus.yml", "--storage.tsdb.path=db",
-        f"--web.listen-address=127.0.0.1:{port}",
-    ]  # fmt: skip
+    evaluated = r'prometheus_rule_group_iterations_total\{rule_group=".*rules.yml;g"\} ([2-9]|\d\d)'
 
-    with running(tmp_path, command, port) as series:
+    with run_prometheus(prometheus.path, tmp_path / "prometheus.yml", tmp_path / "db", port) as server:
+        wait_until(lambda: re.search(evaluated, server.get("/metrics")), 60, "rules")
         wait_until(
-            lambda: 'prometheus_rule_group_iterations_total{rule_group="rules.yml;g"} 2' in series(), 60, "rules"
+            lambda: 'prometheus_target_scrape_pool_targets{scrape_job="self"} 1' in server.get("/metrics"),
+            60,
+            "a target",
         )
-        wait_until(lambda: 'prometheus_target_scrape_pool_targets{scrape_job="self"} 1' in series(), 60, "a target")
-        found = families(series())
+        found = families(server.get("/metrics"))
 
     assert [] == wrong("prometheus_", found)
 
@@ -108,16 +76,11 @@ def test_prometheus_says_what_the_catalogue_says(prometheus, tmp_path):
 @pytest.mark.parametrize("alertmanager", find("alertmanager"), ids=str)
 def test_alertmanager_says_what_the_catalogue_says(alertmanager, clustered, tmp_path):
     """Each entry is there, of its kind and with its labels; what belongs to a cluster where it listens for others."""
-    port, gossip = free_ports(2)
     (tmp_path / "alertmanager.yml").write_text(ALERTMANAGER_YML)
-    listen = f"127.0.0.1:{gossip}" if clustered else ""
-    command = [
-        alertmanager.path, "--config.file=alertmanager.yml", "--storage.path=data", f"--web.listen-address=127.0.0.1:{port}",
-        f"--cluster.listen-address={listen}", *([f"--cluster.advertise-address={listen}"] if clustered else []),
-    ]  # fmt: skip
+    gossip = free_port() if clustered else None
 
-    with running(tmp_path, command, port) as series:
-        found = families(series())
+    with run_alertmanager(alertmanager.path, tmp_path / "alertmanager.yml", tmp_path / "data", gossip=gossip) as server:
+        found = families(server.get("/metrics"))
 
     clusters = {metric.name for metric in CATALOGUE if metric.present is Presence.WHEN_CONFIGURED}
     assert [] == wrong("alertmanager_", found)

@@ -8,8 +8,9 @@ import pytest
 from agent.jobspec.parser import parse_job
 from telemetry.catalogue import vault as catalogue
 from telemetry.exporting.job_bodies import is_about_vault
-from tests.integration.agents import ACL, ROOT, Agent, Ports, batch_job
-from tests.integration.watch import wait_until
+from tests.harness.agents import ACL, ROOT, Agent, Ports, batch_job
+from tests.harness.cluster import running
+from tests.harness.waiting import wait_until
 from tests.jobs.test_users_files import CONFIG
 from tests.vault import vault as vaults
 
@@ -32,9 +33,9 @@ vault {{
 @pytest.fixture(scope="module")
 def vault(tmp_path_factory):
     """A Vault."""
-    running = vaults.start(tmp_path_factory.mktemp("vault"))
-    yield running
-    running.close()
+    vault = vaults.start(tmp_path_factory.mktemp("vault"))
+    yield vault
+    vault.close()
 
 
 @pytest.fixture(scope="module")
@@ -42,14 +43,11 @@ def agent(tmp_path_factory, vault):
     """An agent that Vault trusts. Its tasks end with the tests."""
     folder, ports = tmp_path_factory.mktemp("agent"), Ports.free()
     config = CONFIG.format(folder=folder, ports=ports) + ACL + BLOCKS.format(place=vault.block)
-    running = Agent(folder, "both", config, ports)
-    try:
-        running.start().ready(90).leads().bootstrap()
-        vault.trust(running.url("/.well-known/jwks.json"))
-        yield running
-    finally:
-        running.kill(signal.SIGINT)
-        running.wait(90)
+    with running(Agent(folder, "both", config, ports)) as (agent,):
+        vault.trust(agent.bootstrap().url("/.well-known/jwks.json"))
+        yield agent
+        agent.kill(signal.SIGINT)
+        agent.wait(90)
 
 
 def lines(agent, task, count=0):

@@ -12,7 +12,8 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import jwt
 import requests
 
-from tests.integration.watch import free_ports, wait_until
+from tests.harness.ports import free_ports
+from tests.harness.waiting import wait_until
 
 ROLE, AUDIENCE = "workloads", "vault.io"
 _DENIED = 403, {"errors": ["permission denied"]}

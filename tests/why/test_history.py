@@ -21,7 +21,7 @@ from telemetry.history.keeper import SLOW_SECONDS, Trouble
 from telemetry.history.records import KEPT_SECONDS
 from telemetry.history.store import FORMAT, ROWS_EACH_MAX, Store, StoreError
 from telemetry.shared.clock import ManualClock
-from tests.integration.watch import wait_until
+from tests.harness.waiting import wait_until
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.why.bodies import NOW, allocation, crash, event, unplaced
 

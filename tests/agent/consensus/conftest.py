@@ -13,7 +13,7 @@ from agent.consensus.replicator import Peer, RaftState
 from agent.consensus.transport import TcpTransport, TransportSettings
 from telemetry.shared.clock import SystemClock
 from tests.clocks import StallFreeClock
-from tests.integration.watch import free_ports
+from tests.harness.ports import free_port
 from tests.sim.raft_world import CountingRecorder
 
 RETRY = (0.01, 0.02)
@@ -38,10 +38,6 @@ class Ear:
 
     def on_silent(self, node):
         self.silent.append(node)
-
-
-def free_port():
-    return free_ports(1)[0]
 
 
 def poll_until(condition, *transports, rounds=400):

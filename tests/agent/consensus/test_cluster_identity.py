@@ -27,9 +27,10 @@ from agent.gossip.bootstrap import CLUSTER_TAG
 from agent.wiring.gossip import gossip_of
 from telemetry.metrics.recorder import NullRecorder
 from telemetry.shared.clock import ManualClock
-from tests.agent.consensus.conftest import free_port, poll_until
+from tests.agent.consensus.conftest import poll_until
 from tests.agent.consensus.test_pysyncobj_engine import Alone
 from tests.facts_in_text import Says
+from tests.harness.ports import free_port
 from tests.sim.crash_points import start
 from tests.sim.raft_world import RaftWorld
 

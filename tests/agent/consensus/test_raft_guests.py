@@ -4,7 +4,8 @@ import socket
 
 from agent.consensus.codec import TimeoutNow, encode_frame
 from agent.consensus.identity import hello_of
-from tests.agent.consensus.conftest import free_port, poll_until
+from tests.agent.consensus.conftest import poll_until
+from tests.harness.ports import free_port
 
 
 def test_a_server_that_waits_is_spoken_to_and_answers(linked):

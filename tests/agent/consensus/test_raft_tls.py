@@ -15,9 +15,10 @@ from agent.consensus.streams import TlsStream
 from agent.tls.contexts import TlsKeeper
 from agent.tls.identity import TlsRole
 from telemetry.shared.clock import ManualClock, SystemClock
-from tests.agent.consensus.conftest import free_port, poll_until
+from tests.agent.consensus.conftest import poll_until
 from tests.agent.tls.test_tls_contexts import tls_of
 from tests.certificates import Authority
+from tests.harness.ports import free_port
 
 SERVER = "server.global.nomad"
 

@@ -10,7 +10,8 @@ from agent.consensus import codec, transport
 from agent.consensus.codec import Accepted, FrameReader, Hello, Refused, TimeoutNow, decode_handshake, encode_frame
 from agent.consensus.identity import hello_of
 from agent.errors import ConfigError
-from tests.agent.consensus.conftest import free_port, poll_until
+from tests.agent.consensus.conftest import poll_until
+from tests.harness.ports import free_port
 
 
 def handshake(port, *frames):

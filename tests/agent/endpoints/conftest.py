@@ -11,7 +11,7 @@ from agent.consensus.replicator import Peer
 from agent.server.server import ServerAgent, ServerIdentity
 from telemetry.metrics.registry import Registry
 from telemetry.shared.clock import SystemClock
-from tests.integration.watch import free_ports
+from tests.harness.ports import free_ports
 
 CONFIG = """
 name = "alone"

@@ -24,7 +24,7 @@ from agent.gossip.timings import LAN
 from telemetry.shared.clock import SystemClock
 from tests.agent.gossip.gossip_world import Recorded
 from tests.clocks import StallFreeClock
-from tests.integration.watch import free_ports
+from tests.harness.ports import free_ports
 
 KEY, OTHER = b"k" * 32, b"o" * 32
 QUICK = replace(

@@ -28,7 +28,7 @@ from agent.rpc.methods import (
 from agent.rpc.service import EVERY_METHOD, RpcServer, join_host_port, peer_of
 from telemetry.catalogue import rpc as catalogue
 from telemetry.metrics.recorder import NullRecorder
-from tests.integration.watch import free_ports
+from tests.harness.ports import free_port
 
 LOGGER = logging.getLogger("test.rpc")
 HEARTBEAT = NodeUpdateStatusRequest(node_id="n", status="ready")
@@ -86,10 +86,6 @@ async def wired(answer, recorder=None, *, trunks=False):
     finally:
         await client.close()
         await server.stop(0)
-
-
-def free_port():
-    return free_ports(1)[0]
 
 
 def sample(kind):

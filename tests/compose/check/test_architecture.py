@@ -10,9 +10,9 @@ from compose.check.architecture import ARCHITECTURE_CHECKS, unmeasured
 from compose.check.check import looked_at
 from compose.commands.check import check_group
 from tests.compose.check.world import healthy, with_agent, with_body, with_region, with_samples
-from tests.integration.agents import ROOT
-from tests.integration.test_real_nomad import newest_nomad
+from tests.harness.agents import ROOT
 from tests.jobs.stage import stage
+from tests.tools import newest_nomad
 
 
 def in_zones(facts, zones, status="alive"):

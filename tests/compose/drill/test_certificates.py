@@ -19,10 +19,9 @@ from compose.drill.matrix import find
 from compose.drill.pause import Pause
 from compose.drill.runner import times_of
 from compose.local.cluster import LocalError
-from compose.local.settings import LocalSettings
 from compose.local.tls import CERTIFICATE_SECONDS, files_of, make_certificates
 from telemetry.shared.clock import ManualClock, SystemClock
-from tests.compose.free_ports import free_base
+from tests.harness.cluster import local_settings
 
 SERVER = "server-1"
 DAY_SECONDS = 86_400.0
@@ -33,7 +32,7 @@ class StandIn:
     """A cluster of one server whose API only makes handshakes, and that reads its certificate when it is told to."""
 
     def __init__(self, folder):
-        self.settings = LocalSettings(directory=folder, servers=1, clients=0, port_base=free_base(), tls=True)
+        self.settings = local_settings(folder, servers=1, clients=0, tls=True)
         make_certificates(self.settings, SystemClock().wall())
         self.signals = []
         self.reads = True

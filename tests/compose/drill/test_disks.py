@@ -11,7 +11,7 @@ from compose.drill.fault import LEADER
 from compose.drill.local_stage import LocalStage
 from compose.local.cluster import LocalError
 from telemetry.apis.nomad_api import ApiError
-from tests.integration.watch import wait_until
+from tests.harness.waiting import wait_until
 
 
 class NoDisks(LocalStage):

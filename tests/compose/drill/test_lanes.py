@@ -15,6 +15,7 @@ from compose.drill.ports import BLOCK, NoPorts, PortBlocks
 from compose.drill.watching import _without
 from compose.local.cluster import LocalError
 from telemetry.shared.clock import ManualClock
+from tests.harness.ports import free_ports
 
 TEN_MINUTES = 600.0
 
@@ -63,7 +64,7 @@ def test_a_fault_that_cannot_be_made_has_a_note_and_no_verdict():
 
 def test_blocks_of_ports_never_overlap_and_are_free():
     """What is lent is not lent again until it is given back, and a block with a port in use is passed over."""
-    blocks = PortBlocks(33_000)
+    blocks = PortBlocks(free_ports(3 * BLOCK)[0])
     first = blocks.take()
     with socket.create_server(("127.0.0.1", first + BLOCK + 7)):
         second = blocks.take()

@@ -9,9 +9,10 @@ from pathlib import Path
 import pytest
 
 from compose.drill.network import Network
-from compose.drill.ports import BLOCK, PortBlocks
+from compose.drill.ports import BLOCK
 from compose.local.links import Cut
 from compose.local.settings import LocalSettings
+from tests.harness.ports import free_ports
 
 pytestmark = pytest.mark.integration
 
@@ -88,7 +89,7 @@ class Agents:
 @pytest.fixture
 def world():
     """Two servers and two clients behind relays, and a second region of one."""
-    base = PortBlocks(33_000).take()
+    base = free_ports(BLOCK)[0]
     settings = LocalSettings(
         servers=2,
         clients=2,

@@ -20,6 +20,7 @@ from telemetry.apis.nomad_api import (
     with_overrides,
 )
 from telemetry.shared.clock import ManualClock
+from tests.harness.ports import free_port
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.telemetry.speaking import letters, speaking
 
@@ -124,15 +125,9 @@ def test_accepted_status(server, connect):
     assert (429, {"Healthy": False}) == (answer.status, answer.value)
 
 
-def closed_port():
-    with socket.socket() as found:
-        found.bind(("127.0.0.1", 0))
-        return found.getsockname()[1]
-
-
 def test_nobody_listens():
     """A refused connection is told in the words of Nomad's client."""
-    port = closed_port()
+    port = free_port()
 
     with NomadApi(ApiSettings(address=f"http://127.0.0.1:{port}")) as api, pytest.raises(ApiUnreachable) as caught:
         api.get("/v1/jobs", {"prefix": "we"})
@@ -182,7 +177,7 @@ def test_reads_are_tried_again_and_writes_are_not():
         pauses.append(seconds)
         clock.advance(seconds)
 
-    settings = ApiSettings(address=f"http://127.0.0.1:{closed_port()}", retry_seconds=1.0)
+    settings = ApiSettings(address=f"http://127.0.0.1:{free_port()}", retry_seconds=1.0)
     with NomadApi(settings, clock=clock, pause=pause) as api:
         with pytest.raises(ApiUnreachable):
             api.get("/v1/jobs")

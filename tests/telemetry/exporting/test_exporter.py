@@ -14,7 +14,7 @@ from telemetry.exporting.exporter import CONNECTIONS_MAX, Exporter
 from telemetry.exporting.settings import ExporterSettings
 from telemetry.scrape.description import Target
 from telemetry.shared.clock import SystemClock
-from tests.integration.watch import wait_until
+from tests.harness.waiting import wait_until
 from tests.telemetry.exporting.fake_nomad import FakeNomad, csi_plugin, csi_volume
 
 FOREVER = 60.0

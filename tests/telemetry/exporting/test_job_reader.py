@@ -9,7 +9,7 @@ from telemetry.exporting.check_readers import NomadChecksReader
 from telemetry.exporting.job_reader import JobsReader
 from telemetry.exporting.sight import Blindness, Sight
 from telemetry.exporting.workload import Workload
-from tests.integration.watch import wait_until
+from tests.harness.waiting import wait_until
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.telemetry.exporting.world import World
 

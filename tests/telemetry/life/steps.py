@@ -10,6 +10,7 @@ from agent.errors import RequestRefused
 from compose.local.settings import default_agent_command
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
 from telemetry.catalogue import Role, client
+from tests.harness.ports import free_ports
 from tests.telemetry.life.life import Life, Step
 from tests.telemetry.life.worker import Worker
 
@@ -330,8 +331,7 @@ def _leave(life: Life) -> None:
 
 def _neighbours(life: Life) -> None:
     life.find_leader()
-    base = life.cluster.settings.port_base
-    exporter, discovery = base + 81, base + 82
+    exporter, discovery = free_ports(2)
     servers = [
         word
         for agent in life.agents

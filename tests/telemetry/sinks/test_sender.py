@@ -14,6 +14,7 @@ from telemetry.sinks.channel import datagrams, stream
 from telemetry.sinks.lines import Series, statsd_line
 from telemetry.sinks.sender import QUEUE_MAX, RETRY_TURNS, Sender
 from tests.facts_in_text import Says
+from tests.harness.ports import free_port
 
 READY = statsd_line(Series(broker.TOTAL_READY, "", ()))
 APPLY = statsd_line(Series(raft.APPLY, "", ()))
@@ -37,12 +38,6 @@ def tcp():
 
 def address(sock):
     return "{}:{}".format(*sock.getsockname())
-
-
-def closed_address(kind=socket.SOCK_STREAM):
-    with contextlib.closing(socket.socket(socket.AF_INET, kind)) as sock:
-        sock.bind(("127.0.0.1", 0))
-        return address(sock)
 
 
 def test_values_of_one_turn_are_one_packet(udp):
@@ -116,7 +111,7 @@ def test_statsite_is_connected_anew(tcp):
 )
 def test_an_unreachable_receiver_is_told_once(caplog, name, connect, kind, turns):
     """Attempts follow every 5 s for ever; the log has one line, with the sink and the reason."""
-    sink = Sender(name, partial(connect, closed_address(kind)), statsd_line)
+    sink = Sender(name, partial(connect, f"127.0.0.1:{free_port()}"), statsd_line)
     with caplog.at_level(logging.INFO):
         for _ in range(3 * turns):
             sink.push(READY, 1.0)
@@ -130,7 +125,7 @@ def test_an_unreachable_receiver_is_told_once(caplog, name, connect, kind, turns
 
 def test_a_receiver_that_comes_back_is_told(caplog, tcp):
     """Two turns that go well after a failure are worth a line of the log; one may have gone into the void."""
-    addresses = [closed_address(), address(tcp)]
+    addresses = [f"127.0.0.1:{free_port()}", address(tcp)]
     sink = Sender("statsite", lambda: stream(addresses.pop(0)), statsd_line)
     with caplog.at_level(logging.INFO):
         for _ in range(RETRY_TURNS + 2):

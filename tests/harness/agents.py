@@ -4,7 +4,6 @@ import contextlib
 import os
 import resource
 import signal
-import socket
 import subprocess
 import uuid
 from dataclasses import dataclass
@@ -13,7 +12,8 @@ from pathlib import Path
 import requests
 
 from compose.local.settings import default_agent_command
-from tests.integration.watch import free_ports, wait_until
+from tests.harness.ports import free_ports
+from tests.harness.waiting import wait_until
 
 ADVERTISE = 'advertise { http = "127.0.0.1" rpc = "127.0.0.1" serf = "127.0.0.1" raft = "127.0.0.1" }\n'
 ACL = 'acl { enabled = true token_min_expiration_ttl = "1s" }\n'
@@ -33,26 +33,11 @@ class Ports:
 
     @classmethod
     def free(cls):
-        """Return four that were free a moment ago, the last three in a row as the agents expect of each other."""
-        while True:
-            http, rpc, serf, raft = free_ports(4)
-            if (rpc + 1, rpc + 2) == (serf, raft) and _are_free(serf, raft):
-                return cls(http, rpc, serf, raft)
+        """Return four consecutive free ports, as agents expect of each other."""
+        return cls(*free_ports(4))
 
     def __str__(self):
         return f"ports {{ http = {self.http} rpc = {self.rpc} serf = {self.serf} raft = {self.raft} }}\n"
-
-
-def _are_free(*ports):
-    """Whether nobody listens there now: gossip takes its port for TCP and UDP."""
-    for port in ports:
-        for kind in (socket.SOCK_STREAM, socket.SOCK_DGRAM):
-            with socket.socket(socket.AF_INET, kind) as each:
-                try:
-                    each.bind(("127.0.0.1", port))
-                except OSError:
-                    return False
-    return True
 
 
 class Agent:
@@ -198,28 +183,15 @@ def server_agents(folder, count, extra=""):
     return agents
 
 
-@contextlib.contextmanager
-def shared_servers(folder, extra=""):
-    """Three servers with a leader for the tests of a module; each begins with `mend`."""
-    agents = server_agents(folder, 3, extra)
-    try:
-        for agent in agents:
-            agent.start()
-        yield agents
-    finally:
-        for agent in agents:
-            agent.close()
-
-
-def mend(agents):
-    """Continue the agents that an earlier test paused, start those that it ended, and wait until all name a leader."""
-    for agent in agents:
-        if agent.process.poll() is None:
-            agent.resume()
-        else:
-            agent.start()
-    for agent in agents:
-        agent.ready().leads()
+def client_of(folder, servers, name="c1"):
+    """Return a client of *servers* that runs processes."""
+    ports = Ports.free()
+    joins = ", ".join(f'"127.0.0.1:{server.ports.rpc}"' for server in servers)
+    config = (
+        f'name = "{name}"\nbind_addr = "127.0.0.1"\n{ports}{ADVERTISE}data_dir = "{folder}/data-{name}"\n'
+        f'client {{ enabled = true servers = [{joins}] }}\nplugin "raw_exec" {{ config {{ enabled = true }} }}\n'
+    )
+    return Agent(folder, name, config, ports)
 
 
 def leader_of(agents):
