@@ -1,4 +1,4 @@
-"""Files are written, and YAML is loaded, in one place each."""
+"""Files are written, YAML is loaded, and the programs of a test are started in one place each."""
 
 import re
 from pathlib import Path
@@ -30,3 +30,23 @@ def test_commands_use_the_one_writer_and_the_one_loader(pattern, allowed):
     }
 
     assert set() == found
+
+
+@pytest.mark.parametrize(
+    ("pattern", "allowed"),
+    [
+        (r"--web\.listen-address", {"harness/monitoring.py"}),
+        (
+            r"\bLocalCluster\(",
+            {"harness/cluster.py", "compose/test_local_cluster.py", "agent/client/test_own_files.py"},
+        ),
+    ],
+    ids=["Prometheus and Alertmanager", "a watched cluster"],
+)
+def test_tests_use_the_harness(pattern, allowed):
+    """The exceptions test `LocalCluster` itself."""
+    tests = ROOT / "tests"
+
+    assert allowed == {
+        str(path.relative_to(tests)) for path in tests.rglob("*.py") if re.search(pattern, path.read_text())
+    }
