@@ -4,6 +4,7 @@ Cases of one alert share a grid: each row is a cluster, each column a region. Ca
 in a row and in a column with each other, so that a rule which forgets the cluster or the region mixes them up.
 """
 
+import re
 from collections.abc import Callable, Hashable, Iterator, Sequence
 from functools import cache
 from importlib import import_module
@@ -11,8 +12,12 @@ from itertools import count, cycle, islice, product
 from typing import TypeVar
 
 from alert_rules.alertmanager import WATCHDOG
+from alert_rules.recording.series import KNOWN
+from tests.alert_rules.asking import ask, rules_in
 from tests.alert_rules.case import Case, Place
-from tests.alert_rules.trial import CASES, CaseTrial, Part
+from tests.alert_rules.mutation_graph import name_of
+from tests.alert_rules.trial import CASES, CaseTrial, Part, files_of
+from tests.tools import Program
 
 FOREIGN = "elsewhere"
 """A cluster that the settings do not name."""
@@ -42,6 +47,27 @@ def case_trials() -> tuple[CaseTrial, ...]:
         foreign = tuple(Part(case, Place(FOREIGN, "r-0")) for case in islice(firing, 1))
         trials.append(CaseTrial(name, tuple(_grid(alike)), foreign))
     return (*trials, *_alone())
+
+
+def case_problems(promtool: Program, trial: CaseTrial) -> list[str]:
+    """Return where the shipped rule files contradict the cases of *trial*."""
+    # To evaluate all rules takes seconds, and a trial is about a few.
+    needed = trial.graph.ancestors(trial.subjects) - trial.given
+    files = [_only(needed, content) for content in files_of(trial.settings).values()]
+    answers = ask(promtool, files, trial.series, trial.step, trial.questions({}))
+    return [problem for _, problem in trial.problems(answers)]
+
+
+def _only(needed, content):
+    """Return the content of a rule file with the rules that write what is *needed*."""
+    kept = set(needed)
+    for rule in reversed(rules_in(content)):
+        if name_of(rule) in kept:  # the named parts of an alert stand above it
+            kept |= {name for name in re.findall(r"outrider:[\w:]+", rule["expr"]) if KNOWN.find(name) is None}
+    groups = [
+        group | {"rules": [rule for rule in group["rules"] if name_of(rule) in kept]} for group in content["groups"]
+    ]
+    return {"groups": [group for group in groups if group["rules"]]}
 
 
 def _sociable() -> list[Case]:

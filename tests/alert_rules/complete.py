@@ -1,12 +1,13 @@
 """Whether an alert or a recording rule is complete: `python -m tests.alert_rules.complete NAME`.
 
-Three steps, the fastest first: its parts exist, the tests of the rules pass, and its cases notice the wrong forms of its
-rule. The first step with a problem lists all of its problems, and the exit code is 1.
+Three steps: its parts exist, its cases pass on promtool, and the generated files are written. The first step with a
+problem lists all of its problems, and the exit code is 1. Other rules are not tested.
 """
 
 import difflib
 import subprocess
 import sys
+from dataclasses import replace
 
 from alert_rules.alerts import BY_NAME, blindness
 from alert_rules.recording.series import RECORDED
@@ -14,11 +15,11 @@ from alert_rules.settings import Choice
 from compose.drill.matrix import FAULTS
 from dashboards.render import DASHBOARDS
 from tests.alert_rules import runbook_rules
-from tests.alert_rules.collection import cases
-from tests.alert_rules.mutation import mutants_of
-from tests.alert_rules.mutation_running import Check
-from tests.alert_rules.prove import all_trials, known_survivors
+from tests.alert_rules.asking import RulesFailed
+from tests.alert_rules.collection import case_problems, case_trials, cases
+from tests.alert_rules.prove import problem_of
 from tests.alert_rules.trial import case_settings, rule_graph
+from tests.alert_rules.yields import held_trial, yield_trials
 from tests.tools import find_or_explain
 
 PANELS = {(board.view, panel.title) for board in DASHBOARDS for panel in board.panels}
@@ -32,15 +33,6 @@ PROVEN = {
     for arrival in arrivals
     for alert in arrival.alerts
 }
-TESTS = (
-    "tests/alert_rules",
-    "tests/house",
-    "tests/dashboards/test_render.py",
-    "tests/dashboards/test_uses.py",
-    "tests/compose/drill/test_matrix.py",
-    "tests/compose/check/test_silent.py",
-)
-"""The tests that go through all alerts."""
 
 
 def missing(spec):
@@ -88,31 +80,37 @@ def _parts(name):
         yield f"{name} needs a rule: add it to alert_rules/recording/rules.py or slow.py"
 
 
-def _tests(name):
-    """Run the unit tests, and of those that start promtool the ones about *name*."""
-    if subprocess.run(["make", "--no-print-directory", "generated"], stdout=subprocess.DEVNULL, check=False).returncode:
-        yield "`make generated` fails; see above"
-        return
-    chosen = f"not integration or {name if name in BY_NAME else 'recorded'}"
-    if subprocess.run([sys.executable, "-m", "pytest", "-k", chosen, *TESTS], check=False).returncode:
-        yield "tests fail; see above"
-
-
-def _wrong_forms(name):
+def _on_promtool(name):
+    """Run the cases about *name*; for an alert, also its `for` and its inhibitions."""
     promtools, absent = find_or_explain("promtool")
     if not promtools:
         yield absent
         return
-    accepted = known_survivors()
-    mutants, _ = mutants_of(rule_graph(case_settings()))
-    check = Check(promtools[0], [mutant for mutant in mutants if mutant.rule == name and str(mutant) not in accepted])
-    check.run(all_trials(promtools[0]))
-    yield from (f"no case notices this wrong form: {mutant}" for mutant in check.survivors)
-    if check.survivors:
-        yield f"add cases that do, or accept the wrong forms that make no difference: make rules-test ONLY={name}"
+    own = [trial for trial in case_trials() if name in trial.subjects]
+    if not own:
+        yield f"{name} needs a case: add it to tests/alert_rules/cases/recording.py"
+    try:
+        for trial in own:
+            yield from case_problems(promtools[0], _about(name, trial))
+    except RulesFailed as failed:
+        yield f"a rule cannot be evaluated: {failed}"
+    for trial in (held_trial(), *yield_trials()):
+        stands = tuple(stand for stand in trial.stands if stand.alert == name)
+        if stands and (problem := problem_of(promtools[0], replace(trial, stands=stands))):
+            yield problem
 
 
-STEPS = (("its parts", _parts), ("the tests of the rules", _tests), ("wrong forms of its rule", _wrong_forms))
+def _about(name, trial):
+    """Return *trial* without the cases of other recorded series."""
+    return replace(trial, parts=tuple(part for part in trial.parts if name in part.case.subjects))
+
+
+def _generated(_name):
+    if subprocess.run(["make", "--no-print-directory", "generated"], stdout=subprocess.DEVNULL, check=False).returncode:
+        yield "`make generated` fails; see above"
+
+
+STEPS = (("its parts", _parts), ("its cases", _on_promtool), ("the generated files", _generated))
 
 
 def main(arguments):
@@ -130,7 +128,7 @@ def main(arguments):
         if problems := list(step(name)):
             print(f"{name} is not complete:", *problems, sep="\n  ")
             return 1
-    print(f"{name} is complete")
+    print(f"{name} is complete. To find wrong forms of its rule that no case notices: make rules-test ONLY={name}")
     return 0
 
 

@@ -1,21 +1,17 @@
 """Each alert's cases on promtool, what a case must say, and that a wrong answer is told."""
 
-import re
-
 import pytest
 
 from alert_rules.alertmanager import WATCHDOG
 from alert_rules.alerts import monitoring
-from alert_rules.recording.series import KNOWN
 from alert_rules.rule_set import rule_set
-from tests.alert_rules.asking import Question, RulesFailed, Sample, ask, rules_in
+from tests.alert_rules.asking import Question, RulesFailed, Sample, ask
 from tests.alert_rules.case import Case, Place, fires, recorded
 from tests.alert_rules.case_series import unexplained
-from tests.alert_rules.collection import FOREIGN, case_trials, cases
+from tests.alert_rules.collection import FOREIGN, case_problems, case_trials, cases
 from tests.alert_rules.mutation_expressions import parse
-from tests.alert_rules.mutation_graph import name_of
 from tests.alert_rules.timeline import settings
-from tests.alert_rules.trial import CaseTrial, Part, files_of
+from tests.alert_rules.trial import CaseTrial, Part
 from tests.tools import find_or_explain
 
 PROMTOOLS, ABSENT = find_or_explain("promtool")
@@ -47,18 +43,6 @@ def with_marks(*marks):
     return mark
 
 
-def only(needed, content):
-    """Return the content of a rule file with the rules that write what is *needed*."""
-    kept = set(needed)
-    for rule in reversed(rules_in(content)):
-        if name_of(rule) in kept:  # the named parts of an alert stand above it
-            kept |= {name for name in re.findall(r"outrider:[\w:]+", rule["expr"]) if KNOWN.find(name) is None}
-    groups = [
-        group | {"rules": [rule for rule in group["rules"] if name_of(rule) in kept]} for group in content["groups"]
-    ]
-    return {"groups": [group for group in groups if group["rules"]]}
-
-
 @with_marks(*needs_promtool)
 @pytest.mark.parametrize("number", range(len(TRIALS)), ids=lambda number: TRIALS[number].name)
 def test_cases_are_as_they_say(number):
@@ -68,13 +52,8 @@ def test_cases_are_as_they_say(number):
     Versions of promtool take turns; `make rules-test` asks each of them about every case.
     """
     trial, promtool = TRIALS[number], PROMTOOLS[number % len(PROMTOOLS)]
-    # Nothing is asked of the others, and to evaluate them all takes seconds where a trial is about a few.
-    needed = trial.graph.ancestors(trial.subjects) - trial.given
-    files = [only(needed, content) for content in files_of(trial.settings).values()]
 
-    answers = ask(promtool, files, trial.series, trial.step, trial.questions({}))
-
-    assert [] == [problem for _, problem in trial.problems(answers)]
+    assert [] == case_problems(promtool, trial)
 
 
 def test_every_case_is_tried():
