@@ -49,7 +49,7 @@ def test_every_procedure_has_a_rule():
         guarded(SimpleNamespace(), {Method("Job.New", Request, Response, Access.READ): None})
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_each_token_gets_the_recorded_answer():
     """For each kind of answer the first token is asked, which has a single capability where one suffices, and another."""
     rng, expected = random.Random(1), {}

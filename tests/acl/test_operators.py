@@ -23,7 +23,7 @@ from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
 from tests.tools import newest_nomad
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 GOSSIP_KEY, HIDDEN = base64.b64encode(os.urandom(32)).decode(), str(uuid.uuid4())
 _SERVER = f"""

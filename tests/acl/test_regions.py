@@ -9,7 +9,7 @@ from tests.harness.agents import ROOT, batch_job, leader_of, server_agents
 from tests.harness.cluster import running, start_all
 from tests.harness.waiting import wait_until
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(240)]
 
 
 @pytest.fixture(scope="module")

@@ -14,7 +14,7 @@ from tests.harness.waiting import wait_until
 from tests.jobs.stage import stage
 from tests.tools import newest_nomad
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(240)]
 
 
 @pytest.fixture(scope="module", params=["outrider", "nomad"])

@@ -26,7 +26,7 @@ DEAD = Case(
     silent=(30.0,),
 )
 FINE = Case(alert="NomadClientDown", name="fine", series={'up{role="client",instance="c1"}': "1x20"}, silent=(70.0,))
-needs_promtool = [pytest.mark.integration, pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)]
+needs_promtool = [pytest.mark.slow, pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)]
 
 
 def firing(instance="c1", cluster="demo", region="global", severity="warning"):

@@ -24,7 +24,7 @@ RULES = (
     {"alert": "Hot", "expr": "high > 0", "for": "10s", "labels": {"severity": "critical"}},
     {"alert": "Cold", "expr": 'x < 1 unless on (cluster) ALERTS{alertname="Hot",alertstate="firing"}'},
 )
-pytestmark = [pytest.mark.integration, pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)]
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)]
 
 
 @dataclass
@@ -144,7 +144,7 @@ def test_a_right_rule_that_cannot_be_evaluated_is_an_error():
         )
 
 
-@pytest.mark.slow
+@pytest.mark.proof
 @pytest.mark.timeout(600)
 def test_a_part_of_the_wrong_rules_is_noticed():
     """

@@ -204,7 +204,7 @@ def job_with(kind, new):
     return {"Job": job}
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_field_of_a_job_has_the_status_of_the_table(agent):
     """The same job without the field is accepted without a warning."""
     expected, found = {}, {}
@@ -219,7 +219,7 @@ def test_a_field_of_a_job_has_the_status_of_the_table(agent):
     assert expected == found
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_job_that_nomad_refuses_is_refused_or_gets_a_warning(agent):
     """`make sequences` sends the same jobs to a real Nomad."""
     answers = {note: agent.put("/v1/validate/job", {"Job": job}) for job, note in invalid_jobs()}
@@ -228,7 +228,7 @@ def test_a_job_that_nomad_refuses_is_refused_or_gets_a_warning(agent):
     assert [] == [note for note, text in accepted.items() if NOMAD_REFUSES not in text]
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_refused_route_or_parameter_is_refused(agent):
     """Go's client always sends some parameters, so their empty values are accepted."""
     asked = [(route, "") for route in REFUSED]
@@ -242,7 +242,7 @@ def test_a_refused_route_or_parameter_is_refused(agent):
     assert ask(agent, "GET /v1/job/:id/versions", "diff_tag=").ok
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_field_of_another_body_has_the_status_of_the_table(agent):
     """A refusal says that the field is the reason, and a warning names it."""
     wrong = []
@@ -267,7 +267,7 @@ def test_a_field_of_another_body_has_the_status_of_the_table(agent):
     assert not wrong, wrong
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_an_unknown_name_gets_a_warning_and_case_does_not_matter(agent):
     """The warning is in the answer's Warnings after those of the servers, in a header, and in the log."""
     task = {"name": "t", "DRIVER": "raw_exec", "config": {"Command": "x"}, "Usre": "root", "Empty": ""}
@@ -286,13 +286,13 @@ def test_an_unknown_name_gets_a_warning_and_case_does_not_matter(agent):
     wait_until(lambda: "Tasks.Usre" in agent.text(), 30, "the line in the log")
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_what_the_agent_shows_of_a_job_can_be_registered_without_a_warning(agent):
     """`job inspect` and `job run -json` make this round."""
     assert "" == agent.put("/v1/validate/job", {"Job": agent.get("/v1/job/j").json()}).json()["Warnings"]
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_parameters_choose_and_shape_what_a_list_has(agent):
     """Each of these is a flag of Nomad's commands."""
 

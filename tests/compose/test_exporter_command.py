@@ -253,7 +253,7 @@ def test_the_unit_that_is_shipped_starts_what_there_is():
         assert options <= known
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_it_watches_a_region_of_the_file_reloads_it_and_ends_at_a_signal(file, start):
     """
     Servers come from the chosen region; SIGHUP reads them anew; SIGTERM ends it with 0 and without a word of trouble.
@@ -277,7 +277,7 @@ def test_it_watches_a_region_of_the_file_reloads_it_and_ends_at_a_signal(file, s
     west.close()
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_file_that_became_wrong_changes_nothing(file, start):
     """A reload that cannot be is one line, and the servers watched are those of before."""
     east = FakeNomad("e1", leads=True)
@@ -295,7 +295,7 @@ def test_a_file_that_became_wrong_changes_nothing(file, start):
     east.close()
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_signal_ends_it_while_every_server_hangs(start):
     """Nobody waits for an answer that does not come."""
     hung = FakeNomad("s1")

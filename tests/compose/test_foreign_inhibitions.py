@@ -98,7 +98,7 @@ def test_the_build_names_the_rule_and_takes_its_own_remedy(tmp_path):
     assert "this inhibition" not in built(tmp_path, THEIRS.format(more=""", 'instance!=""'"""))
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.parametrize("more", ["", """, 'instance!=""'"""], ids=["as it is", "with the remedy"])
 @pytest.mark.parametrize(
     "alertmanager", ALERTMANAGERS or [pytest.param(None, marks=pytest.mark.skip(reason=ABSENT))], ids=str

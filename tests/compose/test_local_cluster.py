@@ -19,7 +19,7 @@ from compose.local.settings import LocalRole, LocalSettings
 from compose.tools import Tool, ToolError, find_tool
 from tests.harness.cluster import FAST, local_settings
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.slow
 
 FAKE_AGENT = (sys.executable, str(Path(__file__).with_name("fake_agent.py")))
 READY_SECONDS = 60.0

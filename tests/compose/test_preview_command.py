@@ -91,7 +91,7 @@ def test_without_its_packages_the_command_says_what_to_install(tmp_path):
     assert 0 == installed.returncode, installed.stderr
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_it_serves_although_prometheus_is_away(tmp_path):
     """It says so once, and each panel says so until Prometheus answers; Ctrl-C ends it quietly."""
     # Whoever runs the tests in the background has SIGINT ignored, and so would the command.

@@ -10,7 +10,7 @@ import pytest
 from compose.local.processes import ProcessTable, Running
 from telemetry.shared.clock import SystemClock
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.slow
 
 SLEEPER = (sys.executable, "-c", "import time; print('here', flush=True); time.sleep(600)")
 STUBBORN = (

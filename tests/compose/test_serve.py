@@ -278,7 +278,7 @@ def test_systemd_accepts_the_unit(tmp_path):
     assert ["/t", "/ca 100%%.pem", "/etc/outrider/a.pem", "/a.key"] == re.findall(r"LoadCredential=.*?:(.*)", unit)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_the_command_of_the_unit_watches_reloads_and_ends(tmp_path):
     """It runs with the folders that systemd gives it. A wrong file changes nothing, and a new region is watched."""
     file, log = tmp_path / "outrider.yaml", tmp_path / "log"

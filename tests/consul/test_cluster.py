@@ -15,7 +15,7 @@ from tests.harness.agents import ADVERTISE, ROOT, Agent, Ports, batch_job
 from tests.harness.cluster import running
 from tests.harness.waiting import wait_until
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(240)]
 
 _ROLES = {
     "s": "server { enabled = true bootstrap_expect = 2 }\n",

@@ -61,7 +61,7 @@ def test_every_query_and_mark_is_asked_with_grafanas_steps():
     )
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.skipif(not PROMETHEUSES, reason=ABSENT)
 @pytest.mark.parametrize("dashboard", PROMISED_MS, ids=lambda dashboard: dashboard.uid)
 def test_every_query_has_an_answer_and_a_bad_one_is_told(dashboard, tmp_path, capsys):

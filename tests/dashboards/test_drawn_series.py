@@ -22,7 +22,7 @@ from tests.dashboards.asking import filled
 from tests.tools import find, find_or_explain
 
 PROMETHEUSES, ABSENT = find_or_explain("prometheus")
-pytestmark = [pytest.mark.integration, pytest.mark.skipif(not PROMETHEUSES, reason=ABSENT)]
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not PROMETHEUSES, reason=ABSENT)]
 
 CLIENTS = SHOWN_MAX + 25
 STEP, RANGE = 30, 1_800

@@ -14,7 +14,7 @@ from tests.dashboards import shots
 from tests.dashboards.asking import Asker, report
 from tests.harness.cluster import local_settings, watched
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.slow
 
 SETTLE_SECONDS = 15.0
 LEAST_SURE = 60
@@ -70,7 +70,7 @@ def test_most_queries_say_more_than_zero(asked):
 @pytest.mark.timeout(400)
 @pytest.mark.usefixtures("chromium")
 @pytest.mark.parametrize(
-    "part", [slice(1), pytest.param(slice(1, None), marks=pytest.mark.slow)], ids=["the first", "the others"]
+    "part", [slice(1), pytest.param(slice(1, None), marks=pytest.mark.proof)], ids=["the first", "the others"]
 )
 def test_a_browser_draws_every_dashboard(prometheus, part):
     """No query fails, no page is wider than its window; the pictures stay in .outrider/shots."""

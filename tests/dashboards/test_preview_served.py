@@ -21,7 +21,7 @@ from tests.dashboards.shots import LOOKS, take
 from tests.dashboards.shots import OUT as SHOTS
 from tests.harness.monitoring import run_prometheus
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.slow
 
 
 @pytest.fixture(scope="module")

@@ -21,13 +21,13 @@ RULES = rule_set(settings())
 STALE = "stale: run python -m tests.detection.recordings on the folder of the recordings"
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)
 @pytest.mark.parametrize(
     ("name", "interval"),
     [
         *((name, "5s") for name in EXPECTED),
-        *(pytest.param(name, "1s", marks=pytest.mark.slow) for name in EXPECTED if name != REPLAYED),
+        *(pytest.param(name, "1s", marks=pytest.mark.proof) for name in EXPECTED if name != REPLAYED),
     ],
 )
 def test_a_recorded_fault_is_notified_in_time_and_alone(tmp_path, name, interval):

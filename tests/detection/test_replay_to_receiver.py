@@ -21,7 +21,7 @@ PROMISED = rule_set(settings(times=PROOF)).alert("NomadClientDown").promised_sec
 STAGE = Stage(Program(Path("prometheus"), "2.42.0"), Program(Path("alertmanager"), "0.25.0"), PROOF)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.timeout(240)
 @pytest.mark.skipif(
     not (PROMETHEUSES and ALERTMANAGERS), reason="prometheus and alertmanager are not both found: `make up` brings them"

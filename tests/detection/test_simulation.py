@@ -16,13 +16,13 @@ from tests.tools import find_or_explain
 PROMTOOLS, ABSENT = find_or_explain("promtool")
 SHORT = (
     "both followers killed",
-    pytest.param("servers cut from each other", marks=pytest.mark.slow),
-    pytest.param("a follower killed", marks=pytest.mark.slow),
+    pytest.param("servers cut from each other", marks=pytest.mark.proof),
+    pytest.param("a follower killed", marks=pytest.mark.proof),
 )
 WATCHERS = 12
 """For each kind of series."""
 pytestmark = [
-    pytest.mark.integration,
+    pytest.mark.slow,
     pytest.mark.skipif(not PROMTOOLS, reason=ABSENT),
     pytest.mark.timeout(300),
 ]

@@ -249,7 +249,7 @@ def test_every_expected_alert_is_a_rule_or_will_be():
             assert set(fault.expected.alerts) & set(Alertmanager(settings(fault.size))._severities), fault.name
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)
 @pytest.mark.parametrize("promtool", PROMTOOLS, ids=str)
 def test_promtool_sees_what_each_watcher_would(promtool, tmp_path):
@@ -275,7 +275,7 @@ def test_promtool_sees_what_each_watcher_would(promtool, tmp_path):
     assert "nomad_raft_appliedIndex" in rule_names(3)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)
 def test_sharing_the_rules_changes_nothing(tmp_path):
     """What each watcher sees by the rules for all is what it sees by its own, as they are shipped."""
@@ -292,7 +292,7 @@ def test_sharing_the_rules_changes_nothing(tmp_path):
     assert separate == shared
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)
 def test_the_same_draws_ask_promtool_the_same(tmp_path):
     """The files that promtool reads are the same bytes for the same recordings and generator."""

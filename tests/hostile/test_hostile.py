@@ -14,7 +14,7 @@ INPUTS = 300
 """To each of five ports of each cluster."""
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("secured", [False, True], ids=["plain", "tls"])
 def test_a_server_outlives_hostile_input_on_every_port(tmp_path, secured):
@@ -63,7 +63,7 @@ def test_the_bomb_is_one():
     assert 8 * 1024 * 1024 == len(zlib.decompress(bomb))
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_access_control_outlives_hostile_input():
     """Some damaged bodies and claims are accepted, so the inputs get past the first check."""
     seen = access.attack(600)

@@ -117,7 +117,7 @@ def test_the_product_imports_no_former_name():
     assert [] == found
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("package", "name"),
     [("alert_rules.recording", "series"), ("compose.local", "links"), ("compose.settings", "yaml_reader")],

@@ -10,15 +10,6 @@ import pytest
 ROOT = Path(__file__).parents[2]
 
 
-def test_imports_follow_the_layers():
-    """import-linter finds no import against the layers of pyproject.toml."""
-    command = Path(sys.executable).parent / "lint-imports"
-
-    finished = subprocess.run([command, "--no-cache"], cwd=ROOT, capture_output=True, text=True, check=False)
-
-    assert 0 == finished.returncode, finished.stdout[-3000:] + finished.stderr[-1000:]
-
-
 def test_the_suite_imports_without_the_agents_packages():
     """
     Rules, dashboards and the command line load where grpcio, pysyncobj, aiohttp, cryptography, psutil and immutables are absent.

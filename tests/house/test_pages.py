@@ -16,6 +16,7 @@ PAGES = {
     for page in (*ROOT.glob("*.md"), *(page for package in PACKAGES for page in (ROOT / package).rglob("*.md")))
     if "runbooks" not in page.relative_to(ROOT).parts
 }
+MAKEFILES = "".join((ROOT / name).read_text("utf-8") for name in ("Makefile", "tests/proofs.mk"))
 BLOCK = re.compile(r"```(\w*)\n(.*?)```", re.DOTALL)
 
 
@@ -45,7 +46,7 @@ def missing_files(text, _page):
 
 
 def unknown_targets(text, _page):
-    known = re.findall(r"^([a-z-]+):", (ROOT / "Makefile").read_text("utf-8"), re.MULTILINE)
+    known = re.findall(r"^([a-z-]+):", MAKEFILES, re.MULTILINE)
     return [name for name in re.findall(r"\bmake ([a-z-]+)", "\n".join(code_of(text))) if name not in known]
 
 

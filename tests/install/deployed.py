@@ -27,6 +27,7 @@ from telemetry.shared.nomad_version import is_older
 from tests import tools
 from tests.harness.waiting import wait_until
 from tests.install import stage
+from tests.integration import paging
 
 HEADING = "No monitoring yet"
 CLIENT = "client-1"
@@ -178,7 +179,7 @@ class Outage:
 
     def hold(self, is_over, seconds, what):
         """Fail unless the page is there at each look until *is_over*."""
-        wait_until(self.is_paging, stage.PAGE_SECONDS, "the page is there")
+        wait_until(self.is_paging, paging.PAGE_SECONDS, "the page is there")
 
         def look():
             assert self.is_paging(), f"the page ended while {what}"
@@ -197,10 +198,10 @@ def prove_outage(cluster, operator):
     """The page stays while tasks and the client restart, and for longer than a template's retries."""
     control = start_control(cluster) if cluster.settings.nomad else None
     outage = Outage(cluster, operator)
-    stage.prove_lost_quorum_pages(cluster)
+    paging.prove_lost_quorum_pages(cluster)
     for task in ("serve", "grafana", "prometheus"):
         outage.crash(task)
-    wait_until(outage.is_paging, stage.PAGE_SECONDS, "the page is back in Prometheus")
+    wait_until(outage.is_paging, paging.PAGE_SECONDS, "the page is back in Prometheus")
     outage.crash("alertmanager")
     outage.hold_for(AFTER_RESTART_SECONDS, "two servers were dead and every task had restarted")
     cluster.kill("server-3")
@@ -216,7 +217,7 @@ def prove_outage(cluster, operator):
         outage.hold_for(5, "serve had restarted under the new client")
     for name in ("server-1", "server-2", "server-3"):
         cluster.restart(name)
-    wait_until(lambda: "resolved" in outage.statuses(), stage.PAGE_SECONDS, "the page resolves with the quorum")
+    wait_until(lambda: "resolved" in outage.statuses(), paging.PAGE_SECONDS, "the page resolves with the quorum")
     print("the page resolved when the servers were back", flush=True)
     assert outage.allocation == running_allocation(cluster, "outrider")
 
@@ -250,7 +251,7 @@ def prove_changes(cluster, operator, hook):
     def has_heartbeat():
         return any(each.notification.receiver == "dead-mans-switch" for each in records())
 
-    wait_until(has_heartbeat, stage.PAGE_SECONDS, "the dead man's switch is called")
+    wait_until(has_heartbeat, paging.PAGE_SECONDS, "the dead man's switch is called")
     if load_settings(file).deploy.volume:
         operator.run("outrider deploy --destroy -y")
         assert [] == [*cluster.settings.directory.glob("data/*/host_volumes/*/secrets/*")]
@@ -353,7 +354,7 @@ def prove(folder, chosen):
             stage.prove_clean(operator, check)
             operator.env["NOMAD_ADDR"] = address
             if "pages" in chosen.parts:
-                stage.prove_dead_job_pages(cluster)
+                paging.prove_dead_job_pages(cluster)
                 prove_outage(cluster, operator)
             if "changes" in chosen.parts:
                 prove_changes(cluster, operator, hook)

@@ -15,11 +15,10 @@ from tests.harness.waiting import wait_until
 from tests.install.stage import (
     Operator,
     prove_clean,
-    prove_dead_job_pages,
-    prove_lost_quorum_pages,
     readme_commands,
     secured_cluster,
 )
+from tests.integration.paging import prove_dead_job_pages, prove_lost_quorum_pages
 
 COMMANDS_MAX = 5
 PROMETHEUS = """\

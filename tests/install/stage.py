@@ -1,4 +1,4 @@
-"""What the proofs of the README share: a Nomad with ACLs and TLS, an operator's shell, and the three final checks."""
+"""What the proofs of the README share: a Nomad with ACLs and TLS, an operator's shell, and a clean `check`."""
 
 import json
 import os
@@ -11,17 +11,13 @@ import uuid
 from contextlib import suppress
 from pathlib import Path
 
-from compose.drill import jobs
-from compose.drill.observe import RecordTail
 from compose.local.tls import api_of
-from telemetry.apis.nomad_api import NomadApi
 from tests.harness.cluster import local_settings, watched
 from tests.harness.waiting import wait_until
 from tests.integration.test_check import OF_THE_MACHINE
 
 ROOT = Path(__file__).parents[2]
 COMMAND_SECONDS = 600
-PAGE_SECONDS = 240
 
 
 def readme_commands(heading):
@@ -125,38 +121,3 @@ def prove_clean(operator, command="outrider check"):
         return not said["unasked"] and all(each["check"] in OF_THE_MACHINE for each in said["findings"])
 
     wait_until(is_clean, 120, "`check` finds nothing")
-
-
-def prove_dead_job_pages(cluster):
-    """Run a job, let its task fail for good, and wait for the page."""
-    broken = cluster.settings.directory / "broken"
-    script = f"while [ ! -e {broken} ]; do sleep 1; done; exit 1"
-    body = jobs.with_job(
-        jobs.job("shop", command=("/bin/sh", "-c", script)), Datacenters=["*"], Meta={"outrider_team": "shop"}
-    )
-    with NomadApi(api_of(cluster.settings, cluster.settings.server_agents[0], 30.0)) as api:
-        api.put("/v1/jobs", body)
-
-        def is_deployed():
-            return (api.get("/v1/job/shop/deployment").value or {}).get("Status") == "successful"
-
-        wait_until(is_deployed, PAGE_SECONDS, "the job is deployed")
-    _pages(cluster, "NomadJobDown", broken.touch)
-
-
-def prove_lost_quorum_pages(cluster):
-    """Kill two of the three servers, and wait for the page."""
-    _pages(cluster, "NomadQuorumLost", lambda: [cluster.kill(name) for name in ("server-1", "server-2")])
-
-
-def _pages(cluster, name, fault):
-    records = RecordTail(cluster.record)
-
-    def is_paged():
-        alerts = (alert for record in records() for alert in record.notification.alerts)
-        return any((each.labels["alertname"], each.labels.get("severity")) == (name, "critical") for each in alerts)
-
-    assert not is_paged(), f"{name} paged before the fault"
-    fault()
-    wait_until(is_paged, PAGE_SECONDS, f"{name} pages")
-    print(f"{name} paged", flush=True)

@@ -17,7 +17,7 @@ from tests.harness.agents import ADVERTISE, STARTED, Agent, Ports, batch_job, de
 from tests.harness.cluster import start_all
 from tests.harness.waiting import wait_until
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(240)]
 
 STOP_SECONDS_MAX = 2.0
 WITH_ENDLESS_START = """

@@ -19,7 +19,7 @@ from tests.harness.monitoring import run_alertmanager, run_prometheus
 from tests.harness.ports import free_port
 from tests.tools import find
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 FILES = {
     "prometheus": "# mine\nglobal: {scrape_interval: 1m}\n",

@@ -9,7 +9,7 @@ from compose.commands.check import check_group
 from tests.harness.cluster import local_settings, watched
 from tests.harness.waiting import wait_until
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(240)]
 
 OF_THE_MACHINE = {"commit-time", "disk", "round-trip"}
 """Latencies, which on a loaded machine are what they are."""

@@ -18,7 +18,7 @@ from tests.harness.monitoring import run_prometheus
 from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(120)]
 
 ROLES = {"s1": "follower", "s2": "leader", "s3": "follower", "c1": "client", "c2": "client"}
 INTERVAL_SECONDS = 3

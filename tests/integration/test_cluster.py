@@ -13,7 +13,7 @@ from compose.local.cluster import tasks_below
 from telemetry.catalogue import CATALOGUE, Presence, Role, find, outrider
 from tests.harness.waiting import wait_until
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 HOUSEKEEPING = {"host", "quantile", "le"}
 

@@ -11,7 +11,7 @@ from tests.harness.agents import batch_job, server_agents
 from tests.harness.cluster import running
 from tests.harness.waiting import wait_until
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(240)]
 
 _KNOWN = re.compile(r"the id of the cluster is known.* cluster_id=([0-9a-f-]{36})")
 

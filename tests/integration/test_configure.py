@@ -15,7 +15,7 @@ from tests.harness.cluster import local_settings, watched
 from tests.harness.waiting import wait_until
 from tests.integration.test_check import OF_THE_MACHINE
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 
 @pytest.fixture

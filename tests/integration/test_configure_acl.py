@@ -13,7 +13,7 @@ from telemetry.apis.nomad_api import NomadApi
 from tests.harness.cluster import local_settings, watched
 from tests.tools import newest_nomad
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 
 @pytest.fixture(scope="module")

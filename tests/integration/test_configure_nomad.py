@@ -19,10 +19,10 @@ from tests.harness.waiting import wait_until
 from tests.integration.test_check import OF_THE_MACHINE
 from tests.tools import newest_nomad
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 
-@pytest.fixture(params=[pytest.param("open", marks=pytest.mark.slow), "secured"])
+@pytest.fixture(params=[pytest.param("open", marks=pytest.mark.proof), "secured"])
 def cluster(request, tmp_path):
     """Three servers and a client, beside a Prometheus and an Alertmanager that know nothing of Nomad."""
     nomad = newest_nomad()

@@ -19,7 +19,7 @@ from tests.harness.monitoring import run_prometheus
 from tests.telemetry.scrape.recorded_nomad import RecordedNomad, member, stub
 from tests.tools import find_or_explain
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.slow
 
 PROMETHEUSES, PROMETHEUS_ABSENT = find_or_explain("prometheus")
 OUTRIDER = Path(sys.executable).with_name("outrider")

@@ -27,7 +27,7 @@ from tests.harness.cluster import drill_stage
 from tests.harness.ports import free_ports
 from tests.harness.waiting import wait_until
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 SEED = 3
 CLIENTS = 3
@@ -109,7 +109,7 @@ def test_an_interrupted_drill_ends_its_cluster(tmp_path, prometheus_tools, numbe
     assert () == from_json((tmp_path / "scoreboard.json").read_bytes()).runs
 
 
-@pytest.mark.slow
+@pytest.mark.proof
 def test_healthy_change_is_silent(tmp_path, prometheus_tools):
     """A third of a minute of churn ends with 0 and a sign of life; what was done is told with its time."""
     finished = subprocess.run(

@@ -16,7 +16,7 @@ from tests.harness.cluster import running, start_all
 from tests.harness.waiting import wait_until
 from tests.integration.writers import Writer, agreed, jobs
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 KILLS = 3
 SEED_VARIABLE = "OUTRIDER_DURABILITY_SEED"

@@ -12,7 +12,7 @@ from tests.harness.cluster import running, start_all
 from tests.harness.waiting import wait_until
 from tests.integration.writers import Writer, agreed, jobs
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 SIZE = "6m"
 

@@ -12,7 +12,7 @@ from tests.harness.agents import ADVERTISE, Agent, Ports, server_agents
 from tests.harness.cluster import running, start_all
 from tests.harness.waiting import wait_until
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(180)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(180)]
 
 LEAVES = "leave_on_interrupt = true\n"
 KEY = "MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY="

@@ -24,7 +24,7 @@ from tests.tools import find_or_explain
 
 ALERTMANAGERS, NO_ALERTMANAGER = find_or_explain("alertmanager")
 PROMETHEUSES, NO_PROMETHEUS = find_or_explain("prometheus")
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 PATIENCE = 180
 """Seconds for what takes five on an idle machine."""

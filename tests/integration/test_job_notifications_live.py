@@ -17,7 +17,7 @@ from tests.integration.notification_fakes import fakes
 from tests.tools import find_or_explain
 
 ALERTMANAGERS, ABSENT = find_or_explain("alertmanager")
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(120)]
 
 ODD = "a #1 {{ b"
 """A comment in YAML, and half a template."""

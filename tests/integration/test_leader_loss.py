@@ -14,7 +14,7 @@ from tests.harness.agents import batch_job, leader_of, server_agents
 from tests.harness.cluster import running, start_all
 from tests.harness.waiting import wait_until
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 HOLD_SECONDS = 5.0
 AT_ONCE_SECONDS = 1.0

@@ -17,7 +17,7 @@ from tests.harness.cluster import FAST, behind_relays, local_settings, watched
 from tests.harness.waiting import wait_until
 from tests.integration.watch import OF_A_BUSY_MACHINE, Watch
 
-pytestmark = [pytest.mark.integration, pytest.mark.main_job, pytest.mark.timeout(1_200)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(1_200)]
 
 LOSS = ("NomadQuorumLost", "NomadNoLeader")
 IS_BESIDE_OTHERS = "PYTEST_XDIST_WORKER" in os.environ

@@ -17,7 +17,7 @@ from tests.harness.agents import batch_job, leader_of, server_agents
 from tests.harness.cluster import running
 from tests.harness.waiting import wait_until
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(180)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(180)]
 
 SETTINGS = "leave_on_interrupt = true\n"
 

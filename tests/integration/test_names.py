@@ -61,7 +61,7 @@ NAMES = (
 )
 PROMETHEUSES, ALERTMANAGERS = find("prometheus"), find("alertmanager")
 pytestmark = [
-    pytest.mark.integration,
+    pytest.mark.slow,
     pytest.mark.skipif(not PROMETHEUSES or not ALERTMANAGERS, reason="Prometheus or Alertmanager is missing"),
 ]
 

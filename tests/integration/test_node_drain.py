@@ -15,7 +15,7 @@ from tests.harness.agents import client_of, leader_of, server_agents
 from tests.harness.cluster import running
 from tests.harness.waiting import wait_until
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 WAIT_SECONDS = 60
 COUNT = 4

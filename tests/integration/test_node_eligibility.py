@@ -12,7 +12,7 @@ from tests.harness.agents import dev_agent
 from tests.harness.cluster import running
 from tests.harness.waiting import wait_until
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(120)]
 
 CONFIG = """
 server { min_heartbeat_ttl = "1s" }

@@ -18,7 +18,7 @@ from tests.integration.notification_fakes import fakes
 from tests.tools import find_or_explain
 
 ALERTMANAGERS, ABSENT = find_or_explain("alertmanager")
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(240)]
 
 DELIVERY_SECONDS = 90
 PAGE, WARNING = "NomadQuorumLost", "NomadServerDown"

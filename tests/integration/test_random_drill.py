@@ -14,7 +14,7 @@ from tests.figures import record
 from tests.harness.ports import free_ports
 from tests.tools import newest_nomad
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 SEED = 18
 """Ten jobs break early enough to page, beside a drain and a restart of the exporter."""

@@ -9,7 +9,7 @@ from tests.harness.cluster import drill_stage
 from tests.integration.watch import OF_A_BUSY_MACHINE
 from tests.tools import newest_nomad
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
 
 CHANGES = 10
 TOLD_SECONDS_MAX = 240

@@ -11,7 +11,7 @@ from tests.sim.linearizable import violation
 SEED = 1
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.timeout(300)
 def test_what_clients_see_of_real_servers_under_faults_has_one_order(tmp_path):
     """

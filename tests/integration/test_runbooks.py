@@ -26,7 +26,7 @@ from tests.integration.runbook_bench import SHOWN_SECONDS_MAX, Bench
 from tests.integration.runbook_faults import FAULTS
 from tests.integration.runbook_jobs import GROUP, NAMESPACE, TASK
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 ROOT = Path(__file__).parents[2]
 NOMAD = ROOT / ".outrider/nomad/1.11.3/bin/nomad"

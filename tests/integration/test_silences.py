@@ -19,7 +19,7 @@ from tests.integration.notification_fakes import fakes
 from tests.tools import find_or_explain
 
 ALERTMANAGERS, ABSENT = find_or_explain("alertmanager")
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(240)]
 
 SETTINGS = """\
 cluster: demo

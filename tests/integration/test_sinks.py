@@ -12,7 +12,7 @@ import pytest
 from tests.harness.agents import Agent, Ports, batch_job, dev_agent
 from tests.harness.waiting import wait_until
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(240)]
 
 LINE = re.compile(rb"[^:|\n]+:-?\d+\.\d{6}\|(c|g|ms)")
 TAGGED = re.compile(rb"[^:|\n]+:(-?\d+\.\d{6}\|(g|ms)|\d+\|c)\|#env:test(,[^,|\n]+)+")

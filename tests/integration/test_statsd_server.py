@@ -15,7 +15,7 @@ from tests.harness.cluster import running
 from tests.harness.ports import free_port
 from tests.harness.waiting import wait_until
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(240)]
 
 UNPACKED = Path(__file__).parents[2] / ".outrider/tools/collectd"
 SECONDS = 40

@@ -21,7 +21,7 @@ from tests.harness.agents import ADVERTISE, Agent, Ports, batch_job
 from tests.harness.cluster import running
 from tests.harness.waiting import wait_until
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 SERVER = "server.global.nomad"
 

@@ -11,7 +11,7 @@ from tests.integration.upgrade import end
 from tests.releases.stored import BOTH_ROLES, record
 from tests.unpacking import unpack
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 RELEASED = Path(__file__).parent / "data" / "written-by-0.1.0.tar.gz"
 """The data_dir of one agent, server and client at once, after kill -9: a snapshot, a log, a vote, and a running task."""

@@ -20,7 +20,7 @@ from tests.harness.agents import ROOT, dev_agent
 from tests.harness.cluster import running
 from tests.harness.waiting import wait_until
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 
 def test_a_purged_job_is_explained_to_those_who_may_read_it(tmp_path):

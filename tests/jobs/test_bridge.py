@@ -20,7 +20,7 @@ _JOBS = {
 }
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.parametrize("driver", _JOBS)
 def test_two_allocations_listen_on_the_same_port_inside(driver):
     """Their checks reach them through the host's ports, and nothing is left. A container gets its `extra_hosts`."""

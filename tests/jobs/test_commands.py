@@ -15,7 +15,7 @@ from tests.jobs.runs import CORPUS, Run
 from tests.jobs.stage import drivers_of
 from tests.tools import newest_nomad
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 _CLIENT = """
 leave_on_terminate = true

@@ -10,12 +10,12 @@ from tests.jobs.runs import CORPUS, RECORDED, started
 from tests.jobs.stage import stage
 from tests.tools import newest_nomad
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(600)]
 
 EXPECTED = json.loads(RECORDED.read_text())
 
 
-@pytest.fixture(scope="module", params=["outrider", pytest.param("nomad", marks=pytest.mark.slow)])
+@pytest.fixture(scope="module", params=["outrider", pytest.param("nomad", marks=pytest.mark.proof)])
 def runs(request):
     """All files, run side by side. The run on a real Nomad checks the recording."""
     nomad = (newest_nomad() or pytest.skip("`make nomad` fetches a Nomad")) if request.param == "nomad" else None

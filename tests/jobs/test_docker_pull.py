@@ -57,7 +57,7 @@ class Registry(BaseHTTPRequestHandler):
             super().handle()
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_private_image_needs_the_right_password():
     """The error names the image and hides the password. An image that is there is not pulled again."""
     driver = Docker(logging.getLogger(), DockerSettings())

@@ -31,7 +31,7 @@ job "stop-signal" {{
 """
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_a_stop_sends_the_stopsignal_of_the_image(monkeypatch):
     """The task sets no `kill_signal`."""
     if subprocess.run(["sh", "-c", "docker image inspect busybox:1.36"], capture_output=True, check=False).returncode:

@@ -15,7 +15,7 @@ from tests.harness.agents import ACL, ROOT, Agent, Ports
 from tests.harness.cluster import running
 from tests.harness.waiting import wait_until
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.slow
 
 TASK = """
     task "NAME" {

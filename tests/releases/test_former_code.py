@@ -174,7 +174,7 @@ def test_the_former_faults_of_the_drill_register_their_jobs(monkeypatch):
     assert "NomadQuorumLost" in expected_alerts() - WITHOUT_FAULT.keys()
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_the_environment_of_a_disk_lets_a_program_find_it_full(tmp_path):
     """The preloaded library follows `Disks.fill`."""
     from compose.drill.disks import Disks

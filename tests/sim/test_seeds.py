@@ -40,7 +40,7 @@ def said(code, hashes):
     return done.stdout.splitlines()[-1]
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "code",
     [

@@ -7,7 +7,7 @@ import pytest
 from telemetry.catalogue import acl, calls, client, fsm, job, rpc, state
 from tests.telemetry.families import played
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.slow
 
 ONCE = {
     calls.ALLOC: "get_service_registrations stop",

@@ -11,7 +11,7 @@ from tests.harness.ports import free_port
 from tests.harness.waiting import wait_until
 from tests.tools import find
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(120)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(120)]
 
 PROMETHEUS_YML = """
 global: {scrape_interval: 1s, scrape_timeout: 1s, evaluation_interval: 1s}

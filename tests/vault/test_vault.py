@@ -14,7 +14,7 @@ from tests.harness.waiting import wait_until
 from tests.jobs.test_users_files import CONFIG
 from tests.vault import vault as vaults
 
-pytestmark = [pytest.mark.integration, pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
 
 WEB = parse_job(Path(__file__).with_name("web.nomad.hcl").read_text(), "web.nomad.hcl", {})
 TASKS = ("restarted", "signalled", "private")

@@ -233,7 +233,7 @@ def test_a_failure_does_not_repeat_credentials(files, server, source):
     assert "secret" not in reason.lower()
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 async def test_the_getter_is_stopped_at_its_limits(files, served, server):
     """Time and memory are bounded, the message has no credentials, and nothing stays on the disk."""
     (served / "a.tbz2").write_bytes(archives.huge_entry(200, tarfile.XHDTYPE))
@@ -251,7 +251,7 @@ async def test_the_getter_is_stopped_at_its_limits(files, served, server):
     assert ["mine"] == [path.name for path in files.directory.root.parent.iterdir()]
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 async def test_a_download_ends_with_its_task_and_with_the_agent(files, server):
     """Git stops when the fetch is cancelled or the agent's pipe closes; the next agent removes what is left."""
     source, allocs = f"git::{server.url}/silent/a", files.directory.root.parent

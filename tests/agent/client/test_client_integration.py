@@ -14,7 +14,7 @@ from agent.client.heartbeat import RENEW_EARLIEST
 from agent.model.job import SECOND_NS, LogConfig
 from tests.agent.client.leader import Leader, allocation, client, eventually, serving, settings_for
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.slow
 
 
 def shell(script):

@@ -85,7 +85,7 @@ def test_down_leaves_no_mount(may_mount, directory, tmp_path):
     assert not directory.has_tmpfs("main")
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 async def test_secrets_outlive_the_agent_and_return_after_a_reboot(may_mount, tmp_path):
     """Templates and artifacts are written again, never to the disk, and the tmpfs goes when the allocation ends."""
     (tmp_path / "source").mkdir()
@@ -118,7 +118,7 @@ async def test_secrets_outlive_the_agent_and_return_after_a_reboot(may_mount, tm
     assert {".tmpfs": ""} == contents(secrets)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.parametrize("secrets_tmpfs", [True, False])
 async def test_an_exec_task_sees_its_secrets_and_no_other_allocation(may_mount, tmp_path, secrets_tmpfs):
     """The allocations are hidden even below a directory of chroot_env."""

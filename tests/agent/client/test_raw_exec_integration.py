@@ -16,7 +16,7 @@ from agent.client.drivers.raw_exec import RawExec
 from agent.model.job import LogConfig
 from tests.agent.client.leader import eventually
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.slow
 
 LOGGER = logging.getLogger("test.raw_exec")
 ALLOC = str(uuid.uuid4())

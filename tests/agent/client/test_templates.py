@@ -37,7 +37,7 @@ def files_of(tmp_path):
     return make
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 async def test_a_template_past_a_limit_fails_alone(files_of, tmp_path):
     """The error names the template and the limit, and the next template renders."""
     with pytest.raises(TemplateError, match=r"^local/1: .* more than 0.1 s of CPU time"):
@@ -54,7 +54,7 @@ async def test_a_template_past_a_limit_fails_alone(files_of, tmp_path):
     assert {"A": "false"} == await files.environment()
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 async def test_a_killed_or_abandoned_process_is_replaced(files_of, monkeypatch):
     """Neither fails the next template, and nobody waits for the work of a task that was stopped."""
     processes, exchange, began = [], pool._exchange, asyncio.Event()
@@ -76,7 +76,7 @@ async def test_a_killed_or_abandoned_process_is_replaced(files_of, monkeypatch):
     assert await files_of("b").write(print)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 async def test_an_upgrade_does_not_stop_a_task_whose_template_is_refused(files_of):
     """A task that already runs keeps its files and gets an event; a new task fails."""
     for task_runs, kind in ((True, Note), (False, Kill)):

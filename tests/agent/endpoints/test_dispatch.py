@@ -81,7 +81,7 @@ def test_other_writes_are_not_repeated():
     assert 1 == len(remote.asked)
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.parametrize("method", [m.JOB_REGISTER, m.JOB_DEREGISTER], ids=lambda method: method.name)
 async def test_a_repeated_write_counts_once(start_server, method):
     """The second answer is the first one's, with the evaluation that it made."""

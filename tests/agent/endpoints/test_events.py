@@ -10,7 +10,7 @@ from agent.rpc import methods as m
 from agent.rpc.events import EVENT_STREAM
 from tests.agent.endpoints.test_server_endpoints import call, job, node
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.slow
 
 
 async def changes(server, after, seconds=5.0):

@@ -12,7 +12,7 @@ from agent.rpc import methods as m
 from agent.state.store import Table
 from tests.agent.endpoints.test_server_endpoints import call, job, node, until
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.slow
 
 WEB = {"job_id": "web"}
 BEATING = []

@@ -17,7 +17,7 @@ from agent.rpc import methods as m
 from tests.agent.endpoints.test_job_changes import ended, live, placed
 from tests.agent.endpoints.test_server_endpoints import call, job, node, until
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.slow
 
 HUGE = 10**9
 TOO_MANY = "job_max_count: 1000000000 > 50000"

@@ -29,7 +29,7 @@ def test_a_source_lives_as_long_as_its_version():
     assert [] == list(world.state.all(JobSource))
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 async def test_no_source_is_stored_while_a_server_cannot_read_it(start_server, monkeypatch):
     """That server could not load a snapshot. The job is accepted all the same, as is one with too large a file."""
     async with start_server() as server:

@@ -11,7 +11,7 @@ from agent.server.members import STATE_TAG, server_tags
 from tests.agent.endpoints.test_job_changes import ended, live, placed
 from tests.agent.endpoints.test_server_endpoints import call, job, until
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.slow
 
 
 def many_groups():

@@ -7,7 +7,7 @@ from agent.model.node import DrainSpec
 from agent.rpc import methods as m
 from tests.agent.endpoints.test_server_endpoints import call, job, node, until
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.slow
 
 
 def drain(server, name, spec, *, mark_eligible=False):

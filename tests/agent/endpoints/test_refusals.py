@@ -11,7 +11,7 @@ from agent.rpc import job_changes as changes
 from agent.rpc import methods as m
 from tests.agent.endpoints.test_server_endpoints import call, job, node, until
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.slow
 
 WEB = {"job_id": "web"}
 NODE = node("1")

@@ -16,7 +16,7 @@ from agent.model.node import DriverInfo, Node, NodeCpu, NodeDisk, NodeMemory, No
 from agent.rpc import methods as m
 from agent.rpc import records
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.slow
 
 SECONDS = 5.0
 

@@ -13,7 +13,7 @@ from agent.state.archive import read_archive
 from agent.state.restore import PIECE_BYTES_MAX, pack
 from tests.agent.endpoints.test_server_endpoints import call, job, node, until
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.slow
 
 
 async def save(server, **fields):

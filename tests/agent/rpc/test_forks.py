@@ -6,7 +6,7 @@ import sys
 import pytest
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 def test_grpc_runs_no_handlers_in_a_child():
     """They crash tasks that run as another user, for which Python uses fork."""
     code = "import agent.rpc.wire; from grpc._cython import cygrpc; print(cygrpc.is_fork_support_enabled())"

@@ -13,7 +13,7 @@ from agent.rpc.client import RpcClient
 from agent.rpc.methods import STATUS_PING, Request
 from telemetry.metrics.recorder import NullRecorder
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.slow
 
 LOGGER = logging.getLogger("test.rpc")
 

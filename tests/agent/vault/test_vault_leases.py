@@ -77,7 +77,7 @@ async def test_a_lease_is_renewed_through_an_outage_until_it_runs_out(monkeypatc
     ] == steps  # fmt: skip
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 async def test_a_request_follows_a_standby_and_refuses_what_is_not_vaults():
     """The namespace and the token go in headers, and a path stays a path."""
     seen = []

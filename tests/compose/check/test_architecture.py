@@ -83,7 +83,7 @@ def test_what_was_not_measured_is_said(reference):
     assert all(each in notes for each in ("2 of its servers", "latency was not", "8 GB of memory"))
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.parametrize("program", ["outrider", "nomad"])
 def test_a_development_agent_first_needs_more_servers(program):
     """Both agents get the same findings, in the same order."""

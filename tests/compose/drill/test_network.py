@@ -14,7 +14,7 @@ from compose.local.links import Cut
 from compose.local.settings import LocalSettings
 from tests.harness.ports import free_ports
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.slow
 
 ANSWER_SECONDS = 10.0
 SILENCE_SECONDS = 0.4
