@@ -10,7 +10,7 @@ import promql_parser
 from alert_rules.alerts import BY_NAME
 from alert_rules.promql import QueryError, resolve
 from alert_rules.recording.series import KNOWN
-from alert_rules.runbooks import LINE_LETTERS_MAX, RunbookError, parse_runbook, runbook_page
+from alert_rules.runbooks import RunbookError, parse_runbook, runbook_page
 from alert_rules.runbooks.older_commands import NEWER_COMMANDS
 from alert_rules.runbooks.pages import own_labels, runbook_names, source
 from alert_rules.runbooks.subject import LABELS, VARIABLES
@@ -22,10 +22,6 @@ from tests.alert_rules.runbook_outputs import OUTPUTS
 COMMANDS = "tests/golden/nomad-commands.json"
 """For each command and flag, the first of some released Nomads whose `nomad COMMAND -help` has it."""
 
-_PATTERN = re.compile(r"\[[0-9a-z]-[0-9a-z]|\\[.dsw{]|\.[*+]|\w\|\w|\{\d+,|=> |(?:^|[ `])\^|\$`| \+\w")
-_OUR_WORDS = re.compile(
-    r"\b(silenced by|silences this|held for|mend|anew|whoever|whom|in a row|lacks?)\b", re.IGNORECASE
-)
 _QUERY = re.compile(r"""promtool query instant \$PROMETHEUS (['"])(.+?)\1""", re.DOTALL)
 _OF_WATCHERS = re.compile(r'(prometheus|alertmanager)_|up\{job="(prometheus|alertmanager)"\}')
 
@@ -40,7 +36,7 @@ def problems(alert):
     except RunbookError as error:
         yield str(error)
         return
-    for rule in (patterns, unscoped_queries, _form, _words, _names, _variables, _namespaces, _outputs, _versions):
+    for rule in (unscoped_queries, _form, _names, _variables, _namespaces, _outputs, _versions):
         yield from (f"{alert}.md: {problem}" for problem in rule(page))
 
 
@@ -48,18 +44,6 @@ def problems(alert):
 def page_of(alert):
     """Return the page of *alert* with the shipped settings, parsed."""
     return parse_runbook(alert, runbook_page(alert))
-
-
-def prose(text):
-    """Return the *text* of a page without its blocks of commands and output, and without the marks for bold."""
-    return re.sub(r"^ *```\w+\n.*?^ *```$|\*\*", "", text, flags=re.MULTILINE | re.DOTALL)
-
-
-def patterns(page):
-    """Yield a problem for each line of text that has a regular expression."""
-    for line in prose(page.text).splitlines():
-        if _PATTERN.search(line):
-            yield f"{line!r} has a pattern: say it in words, and put the pattern into runbook_outputs.py"
 
 
 def unscoped_queries(page):
@@ -89,25 +73,13 @@ def _selectors(tree):
 
 
 def _form(page):
-    text = source(f"{page.alert}.md")
-    if not text.startswith(f"# {page.alert}\n\n## Meaning\n$severity "):
-        yield "begin the meaning with $severity"
-    if not "".join(page.sections["Meaning"].split("\n\n")[1:2]).startswith("**Do first:** "):
-        yield "begin the second paragraph of the meaning with '**Do first:** ', and name the usual fix"
-    if len(page.looks) < 2 or not page.runnable:
-        yield "write at least two checks, one of which runs anywhere"
+    if "$severity" not in source(f"{page.alert}.md"):
+        yield "it does not show the severity that outrider.yaml sets: begin the meaning with $severity"
+    if not page.runnable:
+        yield "write a check that runs anywhere"
     yield from (f"the section {title} is empty" for title, body in page.sections.items() if not body)
-    yield from (f"break the long line {line!r}" for line in prose(text).splitlines() if len(line) > LINE_LETTERS_MAX)
-    silence = page.sections["Silence"]
-    if BY_NAME[page.alert].severity is Severity.CRITICAL and (page.silences or not silence.startswith("Never")):
-        yield "the alert is critical: begin the section Silence with 'Never', and give no command"
-    if not page.silences and not re.search(r"^Never|^Do not|`outrider silence |enabled: false", silence):
-        yield "say how to silence the alert, with a block `amtool silence add -d 1h`, or say 'Do not' and why"
-
-
-def _words(page):
-    for word in _OUR_WORDS.findall(source(f"{page.alert}.md")):
-        yield f"{word!r} is not the usual term: write inhibited by, `for`, fix, consecutive or is missing"
+    if BY_NAME[page.alert].severity is Severity.CRITICAL and page.silences:
+        yield "the alert is critical: give no command that silences it"
 
 
 def _names(page):

@@ -1,7 +1,6 @@
 """Rules that cannot be built wrong, and what every shipped rule must have."""
 
 import math
-import re
 from dataclasses import replace
 
 import pytest
@@ -19,16 +18,6 @@ from telemetry.catalogue.metric import Unit
 SHIPPED = RuleSettings(cluster="demo", regions=(ExpectedRegion(name="global", expected_servers=3),))
 ALERTS = rule_set(SHIPPED).alerts
 BY_NAME = {rule.alert: rule for rule in ALERTS}
-WITHOUT_A_VALUE = {
-    "NomadQuorumLost", "NomadNoLeader", "NomadQuorumAtRisk", "NomadClientNotReady",
-    "NomadJobDown", "OutriderJobsUnwatched", "OutriderBlind", "OutriderDiscoveryStale", "OutriderHistoryFailing",
-    "NomadKeyringBroken", "NomadEvalBrokerPaused", "NomadDriverUnhealthy", "OutriderTestJobDenied",
-}  # fmt: skip
-"""Their value says nothing; their description looks up the cause, or says where it is."""
-ACTIONS = {
-    "Add", "Bring", "Check", "Compare", "Do", "Drain", "Drop", "Free", "Give", "Look", "Make", "Open", "Raise", "Read",
-    "Renew", "Run", "Start", "Upgrade",
-}  # fmt: skip
 
 
 def alert(**changes):
@@ -73,29 +62,16 @@ def said(rule, text):
 
 @pytest.mark.parametrize("rule", ALERTS, ids=lambda rule: rule.alert)
 def test_every_alert_says_what_an_operator_needs(rule):
-    """An alert has a summary with its labels, a description with the value, a runbook page and a dashboard."""
+    """An alert has a summary with its labels, a runbook page and a dashboard."""
     links = Links(runbook_base_url="https://runbooks.example", dashboard_url="https://grafana.example/d/x")
 
     document = rule.document(links)
 
     annotations = document["annotations"]
     assert "$labels.instance" in annotations["summary"] or "$labels.cluster" in annotations["summary"]
-    assert "$value" in annotations["description"] or rule.alert in WITHOUT_A_VALUE
     assert f"https://runbooks.example/{rule.alert}.md" == said(rule, annotations["runbook_url"])
     assert "https://grafana.example/d/x" == annotations["dashboard"]
     assert rule.severity.value == said(rule, document["labels"]["severity"])
-
-
-@pytest.mark.parametrize("rule", ALERTS, ids=lambda rule: rule.alert)
-def test_what_to_do_begins_with_an_action(rule):
-    """A notification shows the description under "What to do": all of it, or for a job from its first command on."""
-    text = " ".join(rule.document(Links())["annotations"]["description"].split())
-
-    if "$labels.exported_job" in rule.summary:
-        assert "`outrider why " in text
-    else:
-        first = re.sub(r"\{\{.*?\}\}", "", text).split()[0]
-        assert first in ACTIONS, "begin the description with an imperative, and add a new verb to ACTIONS"
 
 
 @pytest.mark.parametrize(

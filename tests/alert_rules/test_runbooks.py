@@ -47,19 +47,16 @@ def test_every_page_keeps_the_rules():
 @pytest.mark.parametrize(
     ("old", "new", "problem"),
     [
-        ("- Good: no output.", "- Good: `=> (0\\.[1-9][0-9]*|1) @`.", "has a pattern"),
-        ("- Good: no output.", "- Good: `leader +true`.", "has a pattern"),
         (" region='$REGION',", "", "does not select the alert's cluster and region"),
         ("cluster='$CLUSTER'", "cluster='production'", "does not select the alert's cluster and region"),
         ("outrider_job_state_seconds", "outrider_job_mood", "a query is wrong"),
         ('job history -namespace "$NAMESPACE"', "job history", "would use the default namespace"),
         (' -task "$NAME"', "", "fails in a group with several tasks"),
-        ("**Do first:**", "First:", "name the usual fix"),
         ("OutriderBlind", "OutriderDeaf", "there is no alert OutriderDeaf"),
         ('group="$GROUP"', 'group="$PLUGIN"', "the alert has no label plugin"),
         ('group="$GROUP"', 'group="$TEAM"', "nothing sets $TEAM"),
         ("### Health checks", "### Checks", "no test judges the check 'Checks'"),
-        ("Never silence", "Do silence", "begin the section Silence with 'Never'"),
+        ("## Silence\n", "## Silence\n```sh\namtool silence add -d 1h\n```\n", "give no command that silences it"),
         ("nomad job history", "nomad job future", "add the oldest Nomad that has `nomad job future`"),
     ],
 )

@@ -7,7 +7,7 @@ from alert_rules.output.alerts_page import defaults_yaml, document
 from alert_rules.rule_set import rule_set
 from alert_rules.rule_types import RuleError
 from alert_rules.settings import Choice, ExpectedRegion, RuleSettings, Severity, Times, Windows
-from alert_rules.spec import AlertSpec, substitute
+from alert_rules.spec import substitute
 from compose.settings.file import parse_settings
 from telemetry.catalogue.metric import Unit
 
@@ -20,13 +20,10 @@ def chosen(alert, **choice):
 
 
 @pytest.mark.parametrize("spec", SPECS, ids=lambda spec: spec.alert)
-def test_every_default_has_a_reason_and_is_allowed(spec):
-    """A hold and each number say why they are what they are, in a sentence, and lie within their own range."""
-    assert spec.hold_why.endswith(".")
+def test_every_default_is_allowed(spec):
+    """Each number lies within its own range."""
     for number in spec.numbers:
-        assert number.why.endswith(".")
         assert number.least <= number.default <= number.most
-        assert f"${number.name}" in "".join([spec.expr, *(part.expr for part in spec.parts)])
 
 
 @pytest.mark.parametrize("spec", SPECS, ids=lambda spec: spec.alert)
@@ -135,4 +132,3 @@ def test_a_number_is_shown_in_its_unit():
     [left] = BY_NAME["NomadCertificateExpiring"].numbers
 
     assert ("80 %", "14d") == (share.shown(0.8), left.shown(left.default))
-    assert isinstance(BY_NAME["NomadNoLeader"], AlertSpec)

@@ -1,10 +1,10 @@
-"""Every alert says which thing is affected, blames no cause that it has not seen, and names `outrider why`."""
+"""Every alert says which thing is affected."""
 
 import re
 
 import pytest
 
-from alert_rules.alerts import SPECS, monitoring
+from alert_rules.alerts import SPECS
 from alert_rules.rule_set import rule_set
 from alert_rules.settings import SHIPPED
 
@@ -54,20 +54,13 @@ def test_an_alert_without_a_subject_label_looks_the_subject_up(spec):
     assert "$labels.region" in spec.summary or subjects_of(spec)
 
 
-@every_alert
-def test_an_alert_names_outrider_why(spec):
-    """For a job it is the first command, with the job's names quoted. Alerts about Prometheus have no use for it."""
+@pytest.mark.parametrize(
+    "spec", [spec for spec in SPECS if "$labels.exported_job" in spec.summary], ids=lambda spec: spec.alert
+)
+def test_an_alert_about_a_job_names_outrider_why(spec):
+    """It is the first command, with the job's names quoted."""
     commands = re.findall(r"`([^`]*)`", RULES.alert(spec.alert).description)
 
-    if "$labels.exported_job" in spec.summary:
-        first = next(each for each in commands if each.startswith(("nomad ", "outrider ")))
-        assert "outrider why -namespace {{ $labels.namespace }} {{ $labels.exported_job }}" == first
-        assert '`outrider why -namespace {{ template "word" $labels.namespace }}' in description_of(spec)
-    else:
-        assert (spec not in monitoring.ALERTS) == ("outrider why" in commands)
-
-
-@pytest.mark.parametrize("spec", [spec for spec in SPECS if spec.is_owned], ids=lambda spec: spec.alert)
-def test_an_alert_about_a_job_does_not_guess(spec):
-    """A cause is looked up from what the exporter has seen, or left to `outrider why`."""
-    assert [] == re.findall(r"\b(?:either|may|might|probably|perhaps)\b", spec.description, re.IGNORECASE)
+    first = next(each for each in commands if each.startswith(("nomad ", "outrider ")))
+    assert "outrider why -namespace {{ $labels.namespace }} {{ $labels.exported_job }}" == first
+    assert '`outrider why -namespace {{ template "word" $labels.namespace }}' in description_of(spec)

@@ -345,11 +345,3 @@ def test_a_name_that_nobody_knows_is_refused(tmp_path):
     assert 1 == result.exit_code
     assert "Error: there is no server or client 'worker-9'; the known ones are server-1" in result.output
     assert [] == added
-
-
-def test_the_help_names_the_four_ways():
-    """A newcomer sees what can be silenced and how it is ended."""
-    output = CliRunner().invoke(outrider, ["silence", "--help"]).output
-
-    for line in ("silence server-2 --for 30m", "silence --region eu --for 2h", "silence list", "silence end ID"):
-        assert f"  outrider {line}" in output

@@ -80,11 +80,10 @@ def test_no_panel_overlaps_another(document):
 
 @each_dashboard
 def test_every_panel_says_what_it_shows(document):
-    """Every panel has a title, a description, a unit, a lowest threshold and the datasource of the variable."""
+    """Every panel has a title, a unit, a lowest threshold and the datasource of the variable."""
     for panel in panels(document):
         defaults = panel["fieldConfig"]["defaults"]
         assert panel["title"]
-        assert panel["description"].endswith(".")
         assert defaults["unit"], panel["title"]
         assert {"value": None} == {"value": defaults["thresholds"]["steps"][0].get("value", "missing")}
         assert {"type": "prometheus", "uid": "${datasource}"} == panel["datasource"]

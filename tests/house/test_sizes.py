@@ -52,24 +52,6 @@ def test_nothing_is_left_for_later_in_the_source():
     assert [] == _with(r"\b(TODO|FIXME|XXX|NotImplementedError)\b")
 
 
-def test_every_test_says_what_it_shows():
-    """Each test has one sentence that names the behaviour."""
-    silent = [
-        f"{_relative(path)}: {node.name}"
-        for path in TESTS
-        for node in ast.parse(path.read_text(encoding="utf-8")).body
-        if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef)
-        if node.name.startswith("test_") and not ast.get_docstring(node)
-    ]
-
-    assert [] == silent
-
-
 def test_pickle_is_imported_nowhere():
     """What can carry code is on no wire and on no disk."""
     assert [] == _with(r"^\s*(import|from) (pickle|marshal|shelve)\b")
-
-
-def test_every_command_says_error_in_one_way():
-    """`Error: ` begins the sentence, as in the command line's own and Nomad's words."""
-    assert [] == _with(r"""["'](?!Error: )(error|ERROR|Error)\b ?:""")

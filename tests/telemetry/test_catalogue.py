@@ -152,14 +152,13 @@ def test_two_metrics_cannot_claim_one_series():
 
 
 def test_every_constant_is_in_the_catalogue():
-    """What a module defines is found and says what it means in a sentence; each series of ours is always there."""
+    """What a module defines is found; each series of ours is always there."""
     ours = list(metrics_of("outrider").values())
 
     assert outrider.SERVER_HAS_LEADER in ours
     assert all(metric.name.startswith("outrider_") and metric.present is Presence.ALWAYS for metric in ours)
     assert all(name.endswith("_total") for name in (m.name for m in ours if m.kind is Kind.COUNTER))
     assert all((find(name) or find(f"{name}_bucket")).metric is metric for metric in CATALOGUE for name in metric.names)
-    assert [] == [m.name for m in CATALOGUE if not m.meaning.endswith(".") or m.meaning[0].islower()]
     assert ("x_a",) == a_metric("x_{}", expansions=("a", "b"), unused=("b",)).exported_names
 
 

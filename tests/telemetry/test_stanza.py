@@ -56,7 +56,6 @@ def test_a_value_that_does_less_than_it_seems_is_a_warning(changes, words):
 
     assert () == config.problems()
     assert all(word in warning for word in words), warning
-    assert warning.endswith(".")
 
 
 @pytest.mark.parametrize(

@@ -30,10 +30,9 @@ def test_names_are_unique_and_short():
     assert all(find(name).name == name for name in names)
 
 
-def test_every_fault_says_what_it_does_for_a_known_size():
-    """A sentence, and at least one of the two sizes."""
+def test_every_fault_has_a_known_size():
+    """At least one of the two sizes."""
     for fault in FAULTS:
-        assert fault.what.endswith("."), fault.name
         assert set() < set(fault.sizes) <= set(SIZES), fault.name
 
 

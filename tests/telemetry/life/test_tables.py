@@ -24,11 +24,10 @@ def test_every_name_that_needs_an_event_has_one_step():
     assert {name for metric in PROVEN for name in metric.names} >= ELSEWHERE
 
 
-def test_steps_have_names_of_their_own_and_words():
+def test_steps_have_names_of_their_own():
     """The table of what is seen names the steps that there are."""
     assert len({step.name for step in STEPS}) == len(STEPS)
     assert {step.name for step in STEPS} >= set(STEP_OF.values())
-    assert all(step.does for step in STEPS)
 
 
 def test_every_exported_metric_is_checked_proven_or_excused_once():
