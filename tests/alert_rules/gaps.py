@@ -145,6 +145,9 @@ def main(text: str = "") -> int:
         print(absent, file=sys.stderr)
         return 2
     gaps = [gap for gap in all_gaps() if text in str(gap)]
+    if not gaps:
+        print(f"no gap has {text!r} in its name", file=sys.stderr)
+        return 2
     count = 0
     for problem in problems(promtools[0], gaps):
         print(problem, flush=True)

@@ -199,6 +199,8 @@ def main() -> int:
     parser.add_argument("--workers", type=int, default=1, help="processes that share the work")
     parser.add_argument("--newest", action="store_true", help="the newest promtool that is found, not the oldest")
     arguments = parser.parse_args()
+    if not any(arguments.only in fault.name for fault in FAULTS):
+        parser.error(f"no fault has {arguments.only!r} in its name")
     promtools, absent = find_or_explain("promtool")
     if not promtools:
         print(absent)

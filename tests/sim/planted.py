@@ -324,6 +324,8 @@ def main():
     parser.add_argument("--seeds", type=int, default=200, help="how many are tried at most (200)")
     parser.add_argument("--only", default="", help="bugs whose names hold this")
     options = parser.parse_args()
+    if not any(options.only in name for name in PLANTED):
+        parser.error(f"no bug has {options.only!r} in its name; known are {', '.join(PLANTED)}")
     missed = 0
     for name, bug in PLANTED.items():
         if options.only not in name:
