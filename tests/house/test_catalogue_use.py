@@ -51,17 +51,17 @@ def calls_measured():
 
 @cache
 def used():
-    """The constants that are recorded; found once asked for, as every process collects this file."""
+    """The constants that the code refers to; found once asked for, as every process collects this file."""
     return (set(constants_used()) | commands_timed() | calls_measured()) & CONSTANTS.keys()
 
 
 def test_what_is_said_to_be_exported_is_used():
-    """A metric the catalogue says the agent exports is recorded somewhere; otherwise it says why not with `absent`."""
+    """The code refers to each exported metric. That says nothing about its value."""
     assert len(used()) > 100
 
     unused = sorted(f"{m}.{c}" for (m, c), metric in CONSTANTS.items() if metric.exported and (m, c) not in used())
 
-    assert [] == unused, "recorded nowhere: record it, or say why not with absent="
+    assert [] == unused, "no code refers to them: record them, or say why not with absent="
 
 
 def test_what_is_used_is_said_to_be_exported():

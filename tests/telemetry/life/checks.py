@@ -363,14 +363,6 @@ class All:
             yield from verdicts or [f"{type(check).__name__} compared nothing"]
 
 
-@dataclass(frozen=True, slots=True)
-class Proven:
-    """The value is checked by *test*, file::name, which is not repeated here; *why* says what it does there."""
-
-    test: str
-    why: str
-
-
 def _suffix(metric: Metric) -> str:
     return "_count" if metric.kind in {Kind.SAMPLE, Kind.HISTOGRAM} else ""
 

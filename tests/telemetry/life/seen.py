@@ -1,10 +1,24 @@
-"""Where each name that our agent, exporter or discovery exports is seen: in a step of the life, or in a test.
+"""The step of the life in which each name that our agent, exporter or discovery exports is seen.
 
 A step is named that brings the name about, so that it is there on a slow machine, too; it may have been there before.
 """
 
-from telemetry.catalogue import CATALOGUE, Metric, Presence, Role, client, conditions, exporter, metrics_of, tls
-from tests.telemetry.life.elsewhere import OF_ACLS, OF_FAMILIES, OF_RECORDS
+from telemetry.catalogue import (
+    CATALOGUE,
+    Metric,
+    Presence,
+    Role,
+    acl,
+    client,
+    conditions,
+    exporter,
+    fsm,
+    job,
+    metrics_of,
+    rpc,
+    state,
+    tls,
+)
 
 AFTER_EVENTS: dict[str, tuple[str, ...]] = {
     "start": (
@@ -206,6 +220,26 @@ AFTER_EVENTS: dict[str, tuple[str, ...]] = {
 }
 """The names that are there after an event alone, by the step that brings it about."""
 
+OF_RECORDS = (
+    fsm.APPLY_DEPLOYMENT_STATUS_UPDATE, rpc.JOB_DEPLOYMENTS, rpc.JOB_LATEST_DEPLOYMENT, rpc.DEPLOYMENT_GET_DEPLOYMENT,
+    rpc.DEPLOYMENT_LIST, rpc.KEYRING_LIST, rpc.SERVICE_REGISTRATION_LIST, rpc.VARIABLES_LIST, rpc.RPC_NAMESPACE_WRITE,
+    rpc.RPC_NODE_POOL_WRITE, rpc.SCALING_LIST_POLICIES, rpc.RPC_SCALING_LIST, rpc.RPC_SCALING_READ,
+    *(
+        metric
+        for (endpoint, _), metric in rpc.RATES.items()
+        if metric.exported and metric is not rpc.RPC_HOST_VOLUME_READ and endpoint in {"deployment", "host_volume", "keyring", "service_registration", "variables"}
+    ),
+)  # fmt: skip
+OF_FAMILIES = (
+    *(each for each in metrics_of("calls").values() if each.exported), acl.CALLS, acl.APPLY, fsm.APPLY_SCHEDULER_CONFIG,
+    fsm.APPLY_WRAPPED_ROOT_KEY_UPSERT, rpc.RPC_HOST_VOLUME_READ, rpc.RPC_JOB_SUBMISSION_READ, rpc.RPC_NAMESPACE_READ,
+    rpc.RPC_NODE_POOL_READ, rpc.RPC_PERIODIC_WRITE, client.ALLOCATIONS_CHANGE, client.ALLOCATIONS_CHECKS,
+    client.CLIENT_STATS_STATS, client.FILE_SYSTEM_READ, client.TASK_HOOK_PRESTART_FAILED, client.ALLOCS_MEMORY_DETAILS,
+    job.RESCHEDULE_ATTEMPTED, job.RESCHEDULE_LIMIT, job.RESCHEDULE_WAIT_UNTIL, state.VARIABLES_LOCKS_TTL_TIMER_NUM,
+    state.VARIABLES_LOCKS_DELAY_TIMER_NUM,
+)  # fmt: skip
+OF_ACLS = (rpc.RPC_ACL_LIST, rpc.RPC_ACL_READ, rpc.RPC_ACL_WRITE)
+
 ELSEWHERE = frozenset(
     metric.name
     for module in (tls, exporter)
@@ -232,7 +266,7 @@ ELSEWHERE = frozenset(
     for name in metric.exported_names
 }
 """The cluster of the life has no TLS, ACLs, Consul, CSI, stream of events, variables, isolated tasks or test job, and no
-trouble while its exporter runs. The tests that see these names are those of `elsewhere.PROVEN`."""
+trouble while its exporter runs. So the life does not look for these names."""
 
 
 def _step_of(metric: Metric) -> str:

@@ -1,6 +1,17 @@
 """The value of each metric of our agent, and what it is held against: a table by metric.
 
-Every metric that our agent exports stands in exactly one of `CHECKS` here, and `PROVEN` and `UNCHECKED` in `elsewhere`.
+A metric that the life does not bring about is missing here, and needs an assertion in the tests of its part. A gauge that
+the life sees only at 0 needs one too.
+
+No test checks these values:
+
+- memberlist's SIZE_LOCAL, TCP_SENT, DEGRADED_PROBE and QUEUE_BROADCASTS, and serf's MSGS_SENT, MSGS_RECEIVED and
+  QUEUE_INTENT: they count internals of gossip that show nowhere else.
+- RPC_EVENT_READ and FREE_COUNT: nothing else counts the same events.
+- TOTAL_CANCELABLE, BLOCKED_TOTAL_QUOTA_LIMIT and QUEUE_CAPACITY: they are constants.
+- QUEUE_DEPTH of gossip and RESCHEDULE_ATTEMPTED, other than 0: no test scrapes them at another moment.
+- RPC_HOST_VOLUME_READ, TASK_HOOK_PRESTART_FAILED and the timers of `delete_eval` and of a new root key: their number
+  varies, so test_families.py only looks whether they exist.
 """
 
 import os
@@ -316,7 +327,7 @@ CHECKS: dict[Metric, Check] = {
     outrider.CLIENT_SERVERS_CONNECTED: Equals(o.on_clients(o.connected_servers)),
     outrider.METRICS_SERIES: Equals(o.series_shown, share=0.1),
     outrider.METRICS_SERIES_REFUSED_TOTAL: Always(0.0, 0.0),
-    outrider.GC_LONGEST_PAUSE_SECONDS: Always(0.0, 0.5),
+    outrider.GC_LONGEST_PAUSE_SECONDS: _all(Always(0.0, 0.5), Reached("changes", least=1e-6)),
     outrider.JOBS_WITHOUT_SERIES: Always(0.0, 0.0),
     outrider.SINK_DROPPED_TOTAL: Always(0.0, 0.0),
     outrider.TASK_FAILURES_TOTAL: Always(0.0, 0.0),
