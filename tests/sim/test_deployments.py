@@ -8,9 +8,12 @@ from agent.model.node import NodeCpu, NodeDisk, NodeMemory, NodeResources
 from agent.model.records import Lock, RootKey, Variable
 from agent.rpc import methods as m
 from agent.rpc import records as r
-from agent.rpc.service import rate_of
+from agent.rpc.service import count_call
 from agent.state import invariants
 from telemetry.catalogue import fsm, rpc
+from telemetry.metrics.registry import Registry
+from telemetry.shared.clock import ManualClock
+from telemetry.shared.scraped import read_exposition
 from tests.sim.cluster_world import ClusterWorld
 
 COUNT, HEALTHY_SECONDS = 3, 2
@@ -233,4 +236,7 @@ def test_calls_about_records_are_counted(world):
         for line in lines
         if line.startswith(f"{metric.name}_count")
     ]
-    assert list(rates) == list(map(rate_of, rates.values()))
+    for rate, method in rates.items():
+        registry = Registry(ManualClock())
+        count_call(registry, method, r.Asked())
+        assert 1 == read_exposition(registry.exposition().decode()).value(rate.name), rate.name

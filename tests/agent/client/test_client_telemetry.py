@@ -164,7 +164,17 @@ class Says:
     name = "raw_exec"
 
     def usages(self, handles):
-        return {handle.task_id: TaskUsage(1.0, 0.5, rss_bytes=2048, swap_bytes=1024) for handle in handles}
+        usage = TaskUsage(
+            1.0,
+            0.5,
+            rss_bytes=2048,
+            swap_bytes=1024,
+            counted_bytes=4096,
+            throttled_periods=3,
+            throttled_ns=7_000,
+            memory_details=(("cache", 512),),
+        )
+        return {handle.task_id: usage for handle in handles}
 
 
 @pytest.mark.parametrize(("wanted", "hosts"), [(False, False), (True, False), (True, True)])
@@ -178,7 +188,15 @@ def test_tasks_and_host_are_measured_only_on_request(tmp_path, wanted, hosts):
     asyncio.run(telemetry.collect(NODE, {alloc.id: Measured(alloc)}))
 
     labels = (alloc.id, "web", "default", "main", "app", "", "", "")
-    assert (2048 if wanted else None) == recorder.values.get((catalogue.ALLOCS_MEMORY_RSS, labels))
+    for metric, value in (
+        (catalogue.ALLOCS_MEMORY_RSS, 2048),
+        (catalogue.ALLOCS_MEMORY_SWAP, 1024),
+        (catalogue.ALLOCS_MEMORY_USAGE, 4096),
+        (catalogue.ALLOCS_MEMORY_DETAILS, 512),
+        (catalogue.ALLOCS_CPU_THROTTLED_PERIODS, 3),
+        (catalogue.ALLOCS_CPU_THROTTLED_TIME, 7_000),
+    ):
+        assert (value if wanted else None) == recorder.values.get((metric, labels))
     assert wanted == ((catalogue.ALLOCS_CPU_USER, labels) in recorder.values)
     host = {catalogue.UPTIME, catalogue.HOST_MEMORY_TOTAL, catalogue.HOST_MEMORY_AVAILABLE, catalogue.HOST_MEMORY_FREE}
     assert (host if hosts else set()) == host & {metric for metric, _ in recorder.values}

@@ -4,11 +4,13 @@ import asyncio
 import logging
 import math
 import random
+from types import SimpleNamespace
 
 import pytest
 from msgspec.structs import replace
 
 from agent.consensus.replicator import Peer, PeerStatus, RaftState, RaftTotals, ReplicatorStatus, Standing
+from agent.leader.blocked_evals import BlockedStats
 from agent.leader.duties import LeaderDuties
 from agent.leader.eval_broker import DELIVERY_LIMIT, FAILED_QUEUE
 from agent.leader.heartbeats import HeartbeatSettings
@@ -25,6 +27,7 @@ from telemetry.catalogue import outrider
 from telemetry.metrics.recorder import NullRecorder
 from telemetry.metrics.registry import Registry
 from telemetry.shared.clock import ManualClock
+from telemetry.shared.scraped import read_exposition
 
 NOW = 1_000.0
 LEADER = Peer("id-1", "s1", "127.0.0.1:1", "127.0.0.1:11")
@@ -60,7 +63,7 @@ def sampled(given, multiplier=1.0):
     }
 
 
-def observer_of(given, state=State, recorder=None, multiplier=1.0, summarises=True):
+def observer_of(given, state=State, recorder=None, multiplier=1.0, summarises=True, workers=()):
     """Return the observer of a server with the status *given*, and the duties that it looks at."""
     clock, recorder = ManualClock(NOW), recorder or NullRecorder()
     around = Surroundings(
@@ -68,7 +71,7 @@ def observer_of(given, state=State, recorder=None, multiplier=1.0, summarises=Tr
         logger=logging.getLogger("test"), rng=random.Random(1),
     )  # fmt: skip
     duties = LeaderDuties(around, HeartbeatSettings())
-    parts = Observed("s1", lambda: given, state, duties, (), multiplier, summarises)
+    parts = Observed("s1", lambda: given, state, duties, workers, multiplier, summarises)
     return ServerObserver(parts, clock, recorder), duties
 
 
@@ -266,3 +269,35 @@ async def test_jobs_that_were_dispatched_are_summarised_unless_told_otherwise(su
     assert {2.0} == {
         sum(row["Value"] for row in rows if row["Name"].startswith("nomad.nomad.job_status")),
     }
+
+
+async def test_gauges_that_are_0_at_rest_show_a_backlog(monkeypatch):
+    """A live cluster is scraped at rest, where a gauge that is always 0 looks right."""
+    monkeypatch.setattr("agent.metrics.job_gauges.GROUPS_MAX", 0)
+    registry = Registry(ManualClock(NOW))
+    job = Job(id="web", name="web", task_groups=[TaskGroup(name="app")])
+    state = apply(State(), 1, RegisterJob(request_id="", at=0, job=job)).state
+    workers = [SimpleNamespace(busy=busy) for busy in (True, True, False)]
+    observer, duties = observer_of(status(), lambda: state, registry, workers=workers)
+    registry.register_sampler(observer.sample)
+    duties.established = True
+    duties.broker.enable()
+    for name in "abc":
+        duties.broker.enqueue(Evaluation(id=name, job_id=name, triggered_by="test", type="batch"), NOW)
+    duties.plans = SimpleNamespace(depth=4)
+    duties.locks = SimpleNamespace(counts=lambda: (0, 5))
+    duties.blocked = SimpleNamespace(stats=lambda: BlockedStats(7, 6, 0, {}, {}))
+
+    await observer.collect()
+
+    scrape = read_exposition(registry.exposition().decode())
+    wanted = {
+        "outrider_jobs_without_series": 1,
+        "outrider_workers_busy": 2,
+        "nomad_nomad_broker_total_ready": 3,
+        "nomad_nomad_plan_queue_depth": 4,
+        "outrider_queue_depth": 4,
+        "nomad_variables_locks_delay_timer_num": 5,
+        "nomad_nomad_blocked_evals_total_escaped": 6,
+    }
+    assert wanted == {name: scrape.value(name) for name in wanted}

@@ -167,7 +167,7 @@ def test_a_job_is_without_secrets_until_its_task_runs(kind, status, event, messa
         tell(life, 2_002.0, "a1" if status == "pending" else "a2", "complete", "Started", "")
 
     name = workload.WITHOUT_SECRETS.name.removeprefix("outrider_job_")
-    assert is_vault == (name in before)
+    assert (1 if is_vault else None) == before.get(name)
     assert name not in life.said(2_030.0)
     if kind == "service":
         [(_, cause)] = before["state_seconds"]

@@ -195,7 +195,8 @@ def test_what_cannot_be_read_is_said_until_it_can(nomad, world, reader, path, an
     for _ in range(9):
         later(world, reader, 2.0)
 
-    assert ({}, {("default",)}) == (said(world, workload.BLIND), said(world, workload.NAMESPACE_SEEN).keys())
+    assert {} == said(world, workload.BLIND)
+    assert {("default",): world.clock.wall()} == said(world, workload.NAMESPACE_SEEN)
 
 
 def test_a_token_that_never_worked_is_said(nomad, world, reader):

@@ -191,6 +191,7 @@ def test_a_list_that_did_not_change_is_not_read_again(make):
     world.servers[0].index += 1
     world.servers[0].seen.clear()
     world.clock.advance(30.0)
+    assert 30.0 == world.of(exporter.SOURCE_AGE_SECONDS)["nodes"]
 
     world.lists.step()
 
@@ -330,6 +331,7 @@ def test_a_reader_that_was_told_to_end_takes_nothing_down(make):
     assert {"s1": 0.0} == world.of(exporter.SERVER_REACHABLE)
     assert 0.0 == world.of(exporter.READS_TOTAL)["s1", "leader"]
     world.poll()
+    assert 1.0 == world.of(exporter.READS_TOTAL)["s1", "leader"]
     late_lists.step()
     late_lists.close()
     assert {} == world.of(outrider.NODES_DRAINING)

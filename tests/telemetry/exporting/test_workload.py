@@ -292,6 +292,11 @@ def test_a_bad_day_has_every_series_and_no_group_more_than_promised():
 
     expected = {*OF_EVERY_GROUP, *OF_TROUBLE, workload.SETTING_REFUSED, workload.LEFT_OUT}
     assert {metric.name for metric in expected} == {name for name, _ in seen}
+    values = {name: value for (name, _), value in seen.items()}
+    assert 1 == values[workload.SETTING_REFUSED.name]
+    assert START + 2 + 300 == values[workload.CHANGE_DEADLINE.name]
+    assert 400 - 60 == values[workload.STATE_SECONDS.name]
+    assert START + 400 == values[workload.OUTAGE_SEEN.name]
 
 
 def test_no_more_groups_are_followed_than_promised():

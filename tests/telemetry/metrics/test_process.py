@@ -110,6 +110,7 @@ def test_a_pause_is_measured_without_touching_the_registry():
     assert "nomad_runtime_gc_pause_ns_count 1\n" in body
     assert "nomad_runtime_total_gc_pause_ns 2e+06\n" in body
     assert "nomad_runtime_gc_pause_ns_sum 2e+06\n" in body
+    assert 0.002 == pytest.approx(process.longest_pause_seconds)
 
 
 def test_the_loop_shows_that_it_lives(monkeypatch):
