@@ -3,7 +3,7 @@
 import random
 
 import msgspec
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from agent.gossip import wire
@@ -32,6 +32,7 @@ def _member(seed=1):
 
 @settings(deadline=None, max_examples=200)
 @given(st.lists(st.tuples(news, st.floats(0, 3)), max_size=40))
+@example([(each, 0.0) for each in (Alive("a", "10.0.0.9", 4648, 1, {"id": "x"}), Left("a", 1), Dead("a", 2, "b"))])
 def test_no_order_of_news_breaks_what_must_hold(sequence):
     """Incarnations never go back, who left is never called failed, and this member is always alive for itself."""
     swim, now = _member(), 0.0

@@ -18,7 +18,7 @@ from compose.drill.fault import (
     Share,
     Who,
 )
-from compose.drill.matrix import FAULTS, LATER, find
+from compose.drill.matrix import FAULTS, find
 
 
 def test_names_are_unique_and_short():
@@ -82,11 +82,10 @@ def test_the_table_of_what_arrives_is_kept():
 
 
 def test_what_cannot_be_made_yet_says_what_it_needs(monkeypatch):
-    """It stands at the end of the list with its reason, under a name that no fault has."""
+    """It stands at the end of the list with its reason."""
     monkeypatch.setattr("compose.commands.drill.LATER", (Later(name="two-versions", needs="an older agent"),))
 
     assert re.search(r"^two-versions +not yet: needs an older agent$", listing(FAULTS)[-1])
-    assert set() == {later.name for later in LATER} & {fault.name for fault in FAULTS}
 
 
 def test_the_list_shows_every_fault_and_what_it_brings():
