@@ -26,7 +26,7 @@ DEAD = Case(
     silent=(30.0,),
 )
 FINE = Case(alert="NomadClientDown", name="fine", series={'up{role="client",instance="c1"}': "1x20"}, silent=(70.0,))
-needs_promtool = [pytest.mark.slow, pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)]
+needs_promtool = pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)
 
 
 def firing(instance="c1", cluster="demo", region="global", severity="warning"):
@@ -34,16 +34,7 @@ def firing(instance="c1", cluster="demo", region="global", severity="warning"):
     return Sample(labels | {"instance": instance}, 1.0)
 
 
-def with_marks(*marks):
-    def mark(function):
-        for each in marks:
-            function = each(function)
-        return function
-
-    return mark
-
-
-@with_marks(*needs_promtool)
+@needs_promtool
 @pytest.mark.parametrize("number", range(len(TRIALS)), ids=lambda number: TRIALS[number].name)
 def test_cases_are_as_they_say(number):
     """
@@ -241,7 +232,7 @@ def test_a_recorded_series_is_held_against_what_it_should_be(wanted, samples, pr
     assert problem is told if problem is None else problem in told
 
 
-@with_marks(*needs_promtool)
+@needs_promtool
 @pytest.mark.parametrize("promtool", PROMTOOLS, ids=str)
 def test_promtool_answers_each_question(promtool):
     """Answers come in the order of the questions, with labels and values as they are, and empty ones."""
@@ -257,7 +248,7 @@ def test_promtool_answers_each_question(promtool):
     assert 1234567.25 == last.value
 
 
-@with_marks(*needs_promtool)
+@needs_promtool
 @pytest.mark.parametrize("promtool", PROMTOOLS, ids=str)
 def test_a_rule_that_fails_is_named(promtool):
     """A rule that cannot be evaluated over the series of a case is an error with its name, not an empty answer."""

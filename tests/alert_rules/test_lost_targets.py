@@ -10,7 +10,7 @@ from tests.alert_rules.asking import Question, ask, rules_in
 from tests.tools import find_or_explain
 
 PROMTOOLS, ABSENT = find_or_explain("promtool")
-pytestmark = [pytest.mark.slow, pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)]
+pytestmark = [pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)]
 
 NEEDED = (
     r"targets_lost|client_target_down|zone_clients|clients_targeted|clients_down|Nomad(ManyClients|Client|Zone)Down"

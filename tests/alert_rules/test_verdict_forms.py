@@ -82,7 +82,6 @@ def test_a_verdict_form_reads_only_scraped_series(spec):
     assert "ALERTS" not in expr
 
 
-@pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)
 @pytest.mark.parametrize("name", HISTORIES)
 def test_a_verdict_form_fires_as_the_history_says(name):

@@ -21,7 +21,7 @@ from telemetry.shared.clock import SystemClock
 from tests.figures import record
 from tests.harness.ports import free_ports
 
-pytestmark = [pytest.mark.proof, pytest.mark.slow, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.proof, pytest.mark.timeout(900)]
 
 ROOT = Path(__file__).parents[2]
 SERVERS = ("server-1", "server-2", "server-3")

@@ -79,7 +79,6 @@ def test_without_docker_one_sentence_says_so(tmp_path, monkeypatch):
 
 
 @pytest.mark.proof
-@pytest.mark.slow
 @pytest.mark.timeout(1_200)
 def test_a_drill_in_containers_has_its_verdict(tmp_path):
     """A majority that is killed pages, in containers as on processes, and nothing of it is left."""
