@@ -1,5 +1,6 @@
 """Every route, query parameter, field and flag of Nomad has a status, and the agent behaves as that status says."""
 
+import ast
 import copy
 import re
 
@@ -122,11 +123,15 @@ def test_every_route_of_the_agent_is_reviewed():
 
 
 def test_the_agent_reads_every_name_that_works():
-    """Its code uses the field or the parameter, apart from declaring it and from these tables."""
+    """Its code uses the field or the parameter, apart from declaring it and from these tables. A comment does not count."""
     used = set()
     for path in AGENT.rglob("*.py"):
         if path.parent.name not in {"compatibility", "cli", "config"}:
-            words = {*re.findall(r'(?<=\.)\w+|(?<=")[\w-]+(?=")', path.read_text())}
+            words = {
+                str(node.attr if isinstance(node, ast.Attribute) else node.value)
+                for node in ast.walk(ast.parse(path.read_text()))
+                if isinstance(node, ast.Attribute | ast.Constant)
+            }
             used |= {spelt.lower() for word in words for spelt in (word, nomad_name(word))}
     working = {
         name

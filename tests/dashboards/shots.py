@@ -49,7 +49,7 @@ def main(arguments=None):
         fetch()
     except NoChromium as error:
         print(f"no pictures: {error}")
-        return 0
+        return 1
     boards = read_folder(chosen.dir)
     uids = [board.uid for board in boards]
     unknown = sorted(set(chosen.only or ()) - set(uids))

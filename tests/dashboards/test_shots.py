@@ -8,14 +8,14 @@ from tests.dashboards import chromium, shots
 
 
 def test_without_chromium_the_reason_is_printed(monkeypatch, capsys):
-    """A machine that cannot have one fails nothing."""
+    """No pictures is no success."""
 
     def nowhere():
         raise chromium.NoChromium("no Chromium on PATH, and no apt-get to fetch one")
 
     monkeypatch.setattr(shots, "fetch", nowhere)
 
-    assert 0 == shots.main([])
+    assert 1 == shots.main([])
     assert "no pictures: no Chromium on PATH, and no apt-get to fetch one\n" == capsys.readouterr().out
 
 

@@ -184,6 +184,7 @@ def main():
             agent.start().ready(60).leads()
             results = list(upgraded(agent))
             drivers = agent.get("/v1/nodes").json()[0]["Drivers"]
+            assert drivers["raw_exec"]["Healthy"], drivers["raw_exec"]["HealthDescription"]
             for driver in ("raw_exec", "exec"):
                 if drivers[driver]["Healthy"]:
                     results += [each for run in (burst, followed, disturbed) for each in run(agent, driver)]

@@ -215,6 +215,8 @@ def main():
     parser.add_argument("--watchers", type=int, default=10, help="tasks that watch 1,000 variables each")
     options = parser.parse_args()
     only = options.only
+    if not any(only in name for name in (*CASES, "consul", "crowds")):
+        parser.error(f"no case has {only!r} in its name")
     with (
         tempfile.TemporaryDirectory() as folder,
         consul_if_any(Path(folder)) as consul,

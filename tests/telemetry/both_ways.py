@@ -16,13 +16,12 @@ from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 
-from telemetry.catalogue import MODULES, Role, find, metrics_of
+from telemetry.catalogue import CATALOGUE, MODULES, Role, find, metrics_of
 from telemetry.catalogue.cardinality import ClusterSize, series
 from telemetry.catalogue.comparison import AgentState, Difference, Problem, compare, find_scraped, unseen
 from telemetry.shared.scraped import Scrape, read_exposition
 from tests.harness.cluster import local_settings, watched
 from tests.telemetry.life.checks import Lived
-from tests.telemetry.life.elsewhere import PROVEN, UNCHECKED
 from tests.telemetry.life.judged import judged, unseen_by_step
 from tests.telemetry.life.life import Life, Seen
 from tests.telemetry.life.seen import ELSEWHERE, STEP_OF
@@ -176,7 +175,7 @@ def seen_by_their_steps(lived: Lived) -> bool:
     """Print which names were not seen by the end of their step, and say if none."""
     late = unseen_by_step(lived)
     print(
-        f"seen: {len(STEP_OF) - len(late)} of {len(STEP_OF)} names by the end of their step, {len(ELSEWHERE)} elsewhere"
+        f"seen: {len(STEP_OF) - len(late)} of {len(STEP_OF)} names by the end of their step, {len(ELSEWHERE)} left out"
     )
     for name, why in sorted(late.items()):
         print(f"  {name}: {why}")
@@ -185,12 +184,11 @@ def seen_by_their_steps(lived: Lived) -> bool:
 
 def values_are_right(lived: Lived) -> bool:
     """Print which values are wrong, and say if none."""
-    wrong = judged(lived)
-    print(f"values: {len(CHECKS) + len(PROVEN)} checked, {len(wrong)} wrong, {len(UNCHECKED)} without a check")
-    print(f"  {len(CHECKS)} of them here, {len(PROVEN)} by other tests")
+    wrong, exported = judged(lived), sum(metric.exported for metric in CATALOGUE)
+    print(f"values: {len(CHECKS)} of {exported} metrics compared, {len(wrong)} wrong")
     for what, metrics in zip(("value", "time"), blunt(lived), strict=True):
         names = ", ".join(sorted(metric.name for metric in metrics))
-        print(f"  {len(metrics)} of those here would miss a {what} three times as large: {names}")
+        print(f"  {len(metrics)} of those would miss a {what} three times as large: {names}")
     for metric, verdicts in wrong.items():
         print(f"  {metric.name}: {len(verdicts)} wrong; {'; '.join(verdicts[:_VERDICTS_SHOWN])}")
     return not wrong

@@ -8,7 +8,6 @@ import pytest
 from tests.telemetry import both_ways
 from tests.telemetry.both_ways import main
 from tests.telemetry.life.checks import Lived
-from tests.telemetry.life.elsewhere import PROVEN, UNCHECKED
 from tests.telemetry.life.seen import ELSEWHERE, STEP_OF
 from tests.telemetry.life.values import CHECKS
 
@@ -81,7 +80,7 @@ def test_a_life_without_anything_fails_on_every_name_and_value(capsys):
     assert not both_ways.values_are_right(nothing)
 
     out = capsys.readouterr().out
-    assert f"seen: 0 of {len(STEP_OF)} names by the end of their step, {len(ELSEWHERE)} elsewhere\n" in out
-    checked, excused = len(CHECKS) + len(PROVEN), len(UNCHECKED)
-    assert f"values: {checked} checked, {len(CHECKS)} wrong, {excused} without a check\n" in out
+    assert f"seen: 0 of {len(STEP_OF)} names by the end of their step, {len(ELSEWHERE)} left out\n" in out
+    assert f"values: {len(CHECKS)} of " in out
+    assert f" metrics compared, {len(CHECKS)} wrong\n" in out
     assert "  outrider_raft_term: never seen, expected by the end of start\n" in out

@@ -49,7 +49,7 @@ def test_each_request_is_counted_once_under_nomads_name(scene):
     often += [f"{name}_count" for name in (calls.REMOVE.name.format("delete_eval"), fsm.APPLY_WRAPPED_ROOT_KEY_UPSERT.name)]  # fmt: skip
 
     assert {} == {name: scene.values(name) for name in names if scene.values(name) != [1]}
-    assert [] == [name for name in often if not scene.values(name)]
+    assert [] == [name for name in often if not any(scene.values(name))]
     assert [3] == scene.values(f"{calls.APPLY.name.format('sv_operation')}_count")
     assert [1] == scene.values(f"{calls.CLIENT.name.format('deregister')}_count")
 
