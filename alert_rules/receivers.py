@@ -11,7 +11,7 @@ which crashes when such a webhook fails; both are mended in 0.28.
 """
 
 from collections.abc import Mapping
-from dataclasses import MISSING, dataclass, fields
+from dataclasses import MISSING, dataclass, field, fields
 from typing import Annotated, Any, ClassVar, get_type_hints
 
 from alert_rules.versions import AlertmanagerVersion as Version
@@ -270,7 +270,7 @@ class Raw:
     takes_heartbeat: ClassVar[bool] = True
     since: ClassVar[Version] = Version(0, 1)
 
-    configs: Mapping[str, list[dict[str, Any]]]
+    configs: Mapping[str, list[dict[str, Any]]] = field(hash=False)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -3,6 +3,7 @@
 import math
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
+from functools import lru_cache
 from typing import Any
 
 from alert_rules import budget
@@ -60,6 +61,7 @@ class RuleGroup:
         return SLOW_SECONDS if self.subject is Group.USAGE else settings.times.evaluation_interval_seconds
 
 
+@lru_cache(maxsize=8)  # one build or check asks for the same rules up to ten times
 def rule_set(settings: RuleSettings) -> RuleSet:
     """Return the rules that *settings* give; raise RuleError when a chosen number or hold cannot be."""
     incident = RecordingRule(record=INCIDENT_NUMBER, group=Group.INCIDENTS, expr=incident_number(settings), why=WHY)

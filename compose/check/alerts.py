@@ -16,7 +16,7 @@ from compose.check.received import lost_series
 from compose.check.silent import has_exporter, silent_alerts
 from compose.check.targets import answering, selector_of, takes
 from telemetry.catalogue import CATALOGUE, Metric, Presence, Role
-from telemetry.catalogue.comparison import is_made_by, required
+from telemetry.catalogue.comparison import is_made_by, is_required
 
 _RULED_OUT = "this alert can never fire with your settings in outrider.yaml"
 _NOT_RECEIVED, _NOT_EXPORTED = "the rules do not receive ", "nothing exports "
@@ -157,5 +157,5 @@ def _may_export(agent: AgentFacts, metric: Metric, name: str) -> bool:
     state = agent.state()
     if not is_made_by(metric, state):
         return False
-    is_lasting = metric.present is Presence.WHEN_CONFIGURED or metric in required(state)
+    is_lasting = metric.present is Presence.WHEN_CONFIGURED or is_required(metric, state)
     return agent.scrape is None or not is_lasting or name in agent.scrape.names

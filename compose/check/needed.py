@@ -14,13 +14,10 @@ from dashboards.render import DASHBOARDS
 from telemetry.catalogue import CATALOGUE
 from telemetry.catalogue.metric import Presence, Role
 
-_rules = lru_cache(maxsize=1)(rule_set)
-"""The rules of the settings that are looked at, which are made for several questions."""
-
 
 def needed_series(settings: RuleSettings) -> frozenset[str]:
     """Return the names of all series that the rules of *settings* and the panels select."""
-    rules = _rules(settings)
+    rules = rule_set(settings)
     queries = [recording.expr for recording in rules.recording] + [alert.expr for alert in rules.alerts]
     queries += [
         substituted(series.expr) for dashboard in DASHBOARDS for panel in dashboard.panels for series in panel.series
@@ -30,7 +27,7 @@ def needed_series(settings: RuleSettings) -> frozenset[str]:
 
 def rule_names(settings: RuleSettings) -> frozenset[str]:
     """Return the names of all rules of *settings*, recording rules by the series they write."""
-    rules = _rules(settings)
+    rules = rule_set(settings)
     return frozenset([rule.record.name for rule in rules.recording] + [rule.alert for rule in rules.alerts])
 
 
@@ -68,13 +65,14 @@ def _comes_with_an_event(name: str) -> bool:
 @lru_cache(maxsize=1)
 def series_of_agents(settings: RuleSettings) -> frozenset[str]:
     """Return the names of the series of agents that the rules of *settings* select, directly or by way of others."""
-    rules = _rules(settings)
+    rules = rule_set(settings)
     queries = [rule.expr for rule in rules.recording] + [rule.expr for rule in rules.alerts]
     names = {name for query in queries for name in resolve(query).metrics}
     found = ((name, CATALOGUE.find(name)) for name in names)
     return frozenset(name for name, entry in found if entry is not None and entry.metric.exporter & Role.AGENT)
 
 
+@lru_cache(maxsize=1)
 def written_rules(settings: RuleSettings) -> frozenset[tuple[str, str]]:
     """Return name and expression of each rule that *settings* give, as Prometheus has them when they are loaded."""
     groups = rule_files(settings)[NOMAD_FILE]["groups"]

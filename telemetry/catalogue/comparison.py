@@ -81,25 +81,26 @@ def compare(scrape: Scrape, state: AgentState, catalogue: Catalogue = CATALOGUE)
 
 def required(state: AgentState, catalogue: Catalogue = CATALOGUE) -> Iterator[Metric]:
     """Yield the metrics that the agent must show in this state, as `present` says."""
-    for metric in catalogue:
-        if not state.roles & metric.exporter or not is_made_by(metric, state):
-            continue
-        seconds = min(state.seconds, state.leads_seconds) if metric.present is Presence.LEADER_ONLY else state.seconds
-        if seconds < SETTLED_SECONDS.get(metric.present, float("inf")):
-            continue
-        is_server = Role.SERVER in state.roles
-        # A server that is alone has nobody to send heartbeats to, nor to hear them from.
-        if state.servers < 2 and (per(metric) is Per.PEER or metric is raft.LEADER_LAST_CONTACT):
-            continue
-        match metric.present:
-            case Presence.ALWAYS:
-                yield metric
-            case Presence.LEADER_ONLY if is_server and state.is_leader:
-                yield metric
-            case Presence.FOLLOWER_ONLY if is_server and not state.is_leader and state.servers > 1:
-                yield metric
-            case _:
-                pass
+    return (metric for metric in catalogue if is_required(metric, state))
+
+
+def is_required(metric: Metric, state: AgentState) -> bool:
+    """Say whether the agent must show *metric* in this state."""
+    if not state.roles & metric.exporter or not is_made_by(metric, state):
+        return False
+    seconds = min(state.seconds, state.leads_seconds) if metric.present is Presence.LEADER_ONLY else state.seconds
+    if seconds < SETTLED_SECONDS.get(metric.present, float("inf")):
+        return False
+    # A server that is alone has nobody to send heartbeats to, nor to hear them from.
+    if state.servers < 2 and (per(metric) is Per.PEER or metric is raft.LEADER_LAST_CONTACT):
+        return False
+    match metric.present:
+        case Presence.LEADER_ONLY:
+            return Role.SERVER in state.roles and state.is_leader
+        case Presence.FOLLOWER_ONLY:
+            return Role.SERVER in state.roles and not state.is_leader and state.servers > 1
+        case _:
+            return metric.present is Presence.ALWAYS
 
 
 def seen_names(scrape: Scrape, catalogue: Catalogue = CATALOGUE) -> frozenset[str]:

@@ -3,6 +3,7 @@
 import pytest
 
 from compose.builder.generate import artefacts
+from compose.check.needed import rule_names
 from compose.settings.file import parse_settings
 from compose.settings.receiver_warnings import receiver_warnings
 
@@ -30,3 +31,13 @@ def test_a_receiver_whose_service_ends_is_warned_of(channel, warning):
 
     assert artefacts(settings)
     assert warning == "".join(said[: len(warning)] for said in receiver_warnings(settings.rules))
+
+
+def test_the_rules_of_settings_with_a_raw_receiver_can_be_checked():
+    """`outrider check` keeps the rules by their settings, so these must be hashable."""
+    settings = parse_settings(
+        'cluster: a\nservers: [{name: b, address: "c:1"}]\n'
+        "receivers: [{name: x, raw: {webhook_configs: [{url: 'http://127.0.0.1:1/'}]}}]\n"
+    )
+
+    assert "NomadNoLeader" in rule_names(settings.rules)
