@@ -119,16 +119,6 @@ def volumes_of(group: TaskGroup) -> dict[str, blocks.Volume]:
     return group.volumes
 
 
-def block_item(self: blocks.Block, key: str) -> object:
-    """Return one member of a block, by its name in JSON."""
-    return msgspec.to_builtins(self)[key]
-
-
-def block_get(self: blocks.Block, key: str, default: object = None) -> object:
-    """Return one member of a block, by its name in JSON, or *default*."""
-    return msgspec.to_builtins(self).get(key, default)
-
-
 def covers(self: Placer, node: Node) -> bool:
     """Return whether *node*, ready or not, is in the job's pool and datacenters."""
     return feasible.covers(self._job, node)

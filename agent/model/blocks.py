@@ -3,6 +3,7 @@
 Source: Nomad, job specification.
 """
 
+from collections.abc import Mapping
 from typing import Any, TypeAlias, TypeVar
 
 import msgspec
@@ -17,8 +18,29 @@ Unread: TypeAlias = object
 """Data that this agent stores and returns, and never looks into."""
 
 
-class Block(Model, frozen=True):
-    """A block whose plain data a job keeps; see `agent.model.stored`."""
+@Mapping.register
+class Block(Model, frozen=True, dict=True, gc=True):
+    """A block whose plain data a job keeps; see `agent.model.stored`.
+
+    Programs for release 0.1.0 read it as a mapping of that data. `agent.former` adds the methods for that.
+    """
+
+    def plain(self) -> dict[str, Any]:
+        """Return the data that it was read from, with unknown keys; for a block that was not read, its fields."""
+        data: dict[str, Any] = vars(self)["data"] if "data" in vars(self) else msgspec.to_builtins(self)
+        return data
+
+    def __bool__(self) -> bool:
+        """Return True. Without this method, `if block` would call the deprecated `__len__`."""
+        return True
+
+    def __eq__(self, other: object) -> bool:
+        return self.plain() == other if isinstance(other, dict) else Model.__eq__(self, other)
+
+    def __ne__(self, other: object) -> bool:
+        return not self == other
+
+    __hash__ = Model.__hash__
 
 
 class Constraint(Model, frozen=True):
@@ -291,7 +313,7 @@ class Parameterized(Block, frozen=True):
     meta_optional: list[str] | None = None
 
 
-class Affinity(Constraint, Block, frozen=True):
+class Affinity(Constraint, Block, frozen=True, gc=True):
     """A preference for nodes that meet a condition; against them with a negative weight."""
 
     weight: int = 50
@@ -316,9 +338,12 @@ def read(kind: type[B], value: Any) -> B:
     """Return the block in the plain data *value*; its defaults if the data is empty or does not fit."""
     try:
         # Registration stores an identity as it was posted, with its empty members.
-        return msgspec.convert(given(value) if kind is Identity else value, kind) if value else kind()
+        block = msgspec.convert(given(value) if kind is Identity else value, kind) if value else kind()
     except msgspec.ValidationError:
-        return kind()
+        block = kind()
+    if isinstance(block, Block) and isinstance(value, dict):
+        vars(block)["data"] = value
+    return block
 
 
 def read_all(kind: type[B], values: Any) -> list[B]:
