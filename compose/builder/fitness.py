@@ -8,7 +8,6 @@ from alert_rules.rule_set import rule_set
 from alert_rules.settings import RuleSettings
 from compose.settings.file import Settings
 from compose.settings.serve import DEFAULT_ADDRESS
-from telemetry.scrape.description import AgentRole, Region
 from telemetry.scrape.duration import format_duration
 
 _ADD_SERVE = f'add `serve: {{address: "{DEFAULT_ADDRESS}"}}` and run `outrider serve`'
@@ -26,7 +25,7 @@ def refusal(settings: Settings) -> str:
             f" {format_duration(SLOWEST_SECONDS)} or less. `evaluation_interval` applies only to Outrider's rule"
             " groups, so your other rules are not affected."
         )
-    unserved = [region for region in settings.description.regions if not _has_exporter(region)]
+    unserved = [region for region in settings.description.regions if not region.has_exporter]
     if not unserved:
         return ""
     region = unserved[0]
@@ -41,10 +40,7 @@ def refusal(settings: Settings) -> str:
 def form_warnings(rules: RuleSettings) -> Iterator[str]:
     """Yield a sentence for each setting that has no effect in this form, or lets the rules miss outages."""
     if rules.form is Form.STANDARD and rules.times.evaluation_interval_seconds > FAST_SECONDS:
-        yield (
-            f"{_interval(rules)} and `backend.form` is standard, so the rules can miss an outage of several minutes. "
-            f"Remove `backend.form` from the settings. Then {_ADD_SERVE}."
-        )
+        yield _slow_evaluations(rules)
     for alert, instead in left_out(rules).items():
         if alert in rules.choices and rules.choices[alert].enabled:
             yield (
@@ -72,24 +68,30 @@ def form_notes(rules: RuleSettings) -> Iterator[str]:
         yield RESEND_ADVICE
 
 
-def _has_exporter(region: Region) -> bool:
-    return bool(region.exporters) or (region.lookup is not None and region.lookup.finds(AgentRole.EXPORTER.value))
-
-
 def _interval(rules: RuleSettings) -> str:
     return f"`evaluation_interval` is {format_duration(rules.times.evaluation_interval_seconds)}"
+
+
+def _slow_evaluations(rules: RuleSettings) -> str:
+    """Return what slow evaluations cost in the standard form, and both remedies."""
+    is_expired = rules.times.evaluation_interval_seconds > SLOWEST_SECONDS
+    expired = " Series can expire between two evaluations, so some alerts may never fire." if is_expired else ""
+    return (
+        f"{_interval(rules)}, so the rules can miss an outage of several minutes, and the promised detection times do"
+        f" not hold.{expired} Set `evaluation_interval` to {FAST_SECONDS:g}s or less; it applies only to Outrider's rule"
+        f" groups. For an interval up to {format_duration(SLOWEST_SECONDS)}, you can instead leave `backend.form` unset,"
+        f" {_ADD_SERVE}."
+    )
 
 
 def _reason(rules: RuleSettings) -> tuple[str, str]:
     """Return the setting that calls for verdicts, and the remedy without `serve` if there is one."""
     backend = rules.backend
-    faster = f" Alternatively, keep both `scrape_interval` and `evaluation_interval` at {FAST_SECONDS:g}s or less."
     if backend.remote_write:
         return f"{backend.kind.title} receives the metrics by remote write", ""
     if not backend.is_plain_prometheus:
         return f"{backend.kind.title} does not guarantee the order in which rules are evaluated", ""
     if backend.form is not None:
         return f"`backend.form` is {backend.form.value}", " Alternatively, remove `backend.form`."
-    if rules.times.scrape_interval_seconds > FAST_SECONDS:
-        return f"`scrape_interval` is {format_duration(rules.times.scrape_interval_seconds)}", faster
-    return _interval(rules), faster
+    faster = f" Alternatively, keep both `scrape_interval` and `evaluation_interval` at {FAST_SECONDS:g}s or less."
+    return f"`scrape_interval` is {format_duration(rules.times.scrape_interval_seconds)}", faster

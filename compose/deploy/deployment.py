@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from importlib.metadata import version
 
 from alert_rules.settings import Severity
+from compose.builder.fitness import form_warnings
 from compose.builder.generate import artefacts, unrouted_severities
 from compose.deploy import carried, choices, rollout
 from compose.deploy.cluster import Body, Cluster, Deployed
@@ -101,6 +102,7 @@ def _wish(settings: Settings, node: Body, deployed: Deployed) -> Wish:
 
 def _warnings(settings: Settings, *, is_on_server: bool) -> Iterator[str]:
     client = settings.deploy.client
+    yield from form_warnings(settings.rules)
     if Severity.CRITICAL.value in unrouted_severities(settings):
         yield (
             "Critical alerts will not page anyone. Add --webhook, --slack or --pagerduty, or add `receivers` to the"

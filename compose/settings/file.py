@@ -12,7 +12,7 @@ from alert_rules.output.kubernetes import Manifest
 from alert_rules.rule_set import rule_set
 from alert_rules.rule_types import RuleError
 from alert_rules.settings import ExpectedRegion, Links, RuleSettings
-from compose.settings.backend import Login, read_backend
+from compose.settings.backend import Login, read_backend, with_form
 from compose.settings.deploy import DeploySettings, read_deploy
 from compose.settings.jobs import read_job_defaults
 from compose.settings.receivers import read_mute_times, read_receivers, read_version
@@ -105,7 +105,7 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
         prometheus_servers=len(watchers["prometheus"]),
         alertmanagers=len(watchers["alertmanager"]),
         has_discovery=lookups.discovery is Discovery.HTTP,
-        backend=backend,
+        backend=with_form(backend, times, regions),
     )
     manifest, deploy = manifest_of(top), read_deploy(top, len(regions))
     read_job_defaults(top)  # for the exporter, which reads them by itself

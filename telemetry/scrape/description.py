@@ -99,6 +99,11 @@ class Region:
         return self.expected_servers // 2 + 1
 
     @property
+    def has_exporter(self) -> bool:
+        """Whether `outrider serve` or an exporter is listed, or can be discovered."""
+        return bool(self.exporters) or (self.lookup is not None and self.lookup.finds(AgentRole.EXPORTER.value))
+
+    @property
     def servers_and_clients(self) -> tuple[Target, ...]:
         """The agents that are server and client at once."""
         clients = {client.address for client in self.clients}

@@ -21,7 +21,7 @@ servers: [{name: a, address: "127.0.0.1:4646"}, {name: b, address: "127.0.0.2:46
         ("", Form.STANDARD, 0, 0),
         ("scrape_interval: 15s\nevaluation_interval: 15s", Form.STANDARD, 0, 0),
         ("scrape_interval: 30s", Form.VERDICTS, 0, 0),
-        ("evaluation_interval: 1m", Form.VERDICTS, 0, 0),
+        ("evaluation_interval: 1m\nserve: {}", Form.VERDICTS, 0, 0),
         ("evaluation_interval: 1m\nbackend: {form: standard}", Form.STANDARD, 0, 0),
         ("backend: {remote_write: true}", Form.PORTABLE, 0, 120),
         ("backend: victoriametrics", Form.PORTABLE, 30, 120),

@@ -35,7 +35,7 @@ scrape_configs:
         ),
         ("backend: {form: portable}", "`backend.form` is portable"),
         ("scrape_interval: 30s", "`scrape_interval` is 30s"),
-        ("evaluation_interval: 1m", "`evaluation_interval` is 1m"),
+        ("scrape_interval: 30s\nevaluation_interval: 1m", "`scrape_interval` is 30s"),
     ],
 )
 def test_rules_that_need_verdicts_are_refused_without_serve(tmp_path, text, reason):
@@ -50,10 +50,10 @@ def test_rules_that_need_verdicts_are_refused_without_serve(tmp_path, text, reas
     assert "" == refusal(parse_settings(SERVERS + SERVE + text))
 
 
-def test_evaluations_slower_than_a_minute_are_refused_also_with_serve():
+def test_verdicts_with_evaluations_slower_than_a_minute_are_refused_also_with_serve():
     """Recorded series would expire between two of them."""
     assert ("Set `evaluation_interval` to 1m or less") in refusal(
-        parse_settings(SERVERS + SERVE + "evaluation_interval: 5m")
+        parse_settings(SERVERS + SERVE + "scrape_interval: 30s\nevaluation_interval: 5m")
     )
 
 

@@ -22,7 +22,7 @@ from alert_rules.promql import QueryError, resolve
 from alert_rules.settings import RuleSettings
 from alert_rules.views import View, dashboard_link
 from compose.builder import generate
-from compose.builder.fitness import refusal
+from compose.builder.fitness import form_warnings, refusal
 from compose.settings import file as settings_file
 from compose.settings.file import Settings
 from compose.settings.yaml_reader import SettingsError
@@ -105,6 +105,8 @@ def build(
     """
     if reason := refusal(settings):
         raise SettingsError(reason)
+    for warning in form_warnings(settings.rules):
+        warnings.warn(warning, stacklevel=2)
     own = list(alerts)
     graphs = list(dict.fromkeys([*(each.panel for each in own if each.panel), *panels]))
     for kind, names in (("alerts", [each.name for each in own]), ("panels", [each.title for each in graphs])):
