@@ -10,15 +10,18 @@ from pathlib import Path
 
 import pytest
 import yaml
+from outrider import api
 
 from compose.local.config import recall
-from tests.releases.surface import THEIRS, merged, surface
+from tests.releases.surface import THEIRS, builds, details, merged, surface
 
 pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")
 
 RELEASES = {
     path.stem: json.loads(path.read_text()) for path in sorted(Path(__file__).parents[1].glob("releases/*.json"))
 }
+
+WITH_API = [release for release, record in RELEASES.items() if "outrider.api" in record["python"]]
 
 FORMER_ENGINE = {
     "agent.consensus.pysyncobj_adapters:PRIVATES",
@@ -112,23 +115,48 @@ def today(release):
     return surface(RELEASES[release]["inputs"])
 
 
+def gone(released, found):
+    """Return the names of *released* that *found* lacks, by their owner."""
+    assert released
+    lost = {owner: sorted({*names} - {*found[owner]}) if owner in found else "all" for owner, names in released.items()}
+    return {owner: names for owner, names in lost.items() if names}
+
+
 @pytest.mark.parametrize("kind", ["commands", "settings", "routes", "metrics", "rules", "dashboards", "generated"])
 @pytest.mark.parametrize("release", RELEASES)
 def test_everything_that_a_release_named_is_still_there(release, kind):
     """Commands and flags, settings, routes, metrics and their labels, rules and alerts, links, and generated paths."""
-    released, found = RELEASES[release][kind], today(release)[kind]
+    assert {} == gone(RELEASES[release][kind], today(release)[kind])
 
-    gone = {owner: sorted({*names} - {*found[owner]}) if owner in found else "all" for owner, names in released.items()}
 
-    assert released
-    assert {} == {owner: names for owner, names in gone.items() if names}
+@pytest.mark.parametrize("release", WITH_API)
+def test_every_word_of_a_setting_and_every_path_of_a_server_is_still_there(release):
+    """Such as `backend: mimir`, and /runbooks."""
+    assert {} == gone(RELEASES[release]["details"], details(RELEASES[release]["inputs"]["settings"]))
+
+
+@pytest.mark.integration
+@pytest.mark.parametrize("release", WITH_API)
+def test_every_other_build_still_has_its_paths_and_rules(release):
+    """The other back ends, the merges, and the files of `outrider.api`."""
+    assert {} == gone(RELEASES[release]["builds"], builds(*RELEASES[release]["inputs"]["build"]))
+
+
+def test_the_api_has_the_names_of_its_page():
+    """`make release-surface` takes them from `__all__`, so a name that only one of the two has would be recorded wrongly."""
+    page = (Path(__file__).parents[2] / "compose/PYTHON.md").read_text("utf-8")
+    table = page.partition("| name | does |")[2].partition("\n\n")[0]
+
+    listed = {name for cell in re.findall(r"^\| (.*?) \|", table, re.MULTILINE) for name in re.findall(r"`(\w+)", cell)}
+
+    assert listed == {*api.__all__}
 
 
 @pytest.mark.parametrize("release", RELEASES)
 def test_the_files_that_a_release_wrote_are_read(release, tmp_path):
     """A merge replaces all that the release merged, and the local cluster keeps its options.
 
-    `tests/integration/test_upgrade.py` opens the agent's data.
+    `tests/integration/test_upgrade.py` opens the agent's data, and `test_stored_by_serve.py` beside it that of `serve`.
     """
     written, (settings,) = RELEASES[release]["written"], RELEASES[release]["inputs"]["build"]
     (tmp_path / "cluster.json").write_text(written["cluster.json"])

@@ -1,6 +1,8 @@
 """What a version of Outrider offers by name. `make release-surface FROM=COMMIT` records it for a release.
 
 This file runs on the code of any release, so it imports the product by the names of the first one.
+
+A release with `outrider.api` supports only the Python names of that module. Its record also has `details` and `builds`.
 """
 
 import ast
@@ -13,8 +15,9 @@ import subprocess
 import sys
 import tempfile
 import warnings
-from contextlib import suppress
+from contextlib import chdir, suppress
 from enum import Enum
+from functools import cache
 from importlib import import_module
 from itertools import product
 from pathlib import Path
@@ -36,6 +39,20 @@ SERVERS = {
 }
 LEAST_SETTINGS = {"cluster": "production", "servers": [{"name": "nomad-1", "address": "10.0.0.11:4646"}]}
 THEIRS = "route:\n  receiver: theirs\nreceivers:\n  - name: theirs\n"
+THEIR_PROMETHEUS = "scrape_configs: []\n"
+BACKENDS = (
+    "scrape_interval: 1m",
+    "backend: {remote_write: true}",
+    "backend: victoriametrics",
+    "backend: mimir",
+    "backend: grafana",
+)
+MORE_EXAMPLES = ("backend: {form: portable}",)
+"""For the choices that the loader reads only if they are given."""
+API = "compose/entry/outrider/api.py"
+OPAQUE = {"Settings": ["cluster"], "SettingsError": []}
+"""The classes of `outrider.api` that no script constructs, with the attributes that compose/PYTHON.md lists."""
+
 _FUNCTIONS = (ast.FunctionDef, ast.AsyncFunctionDef)
 
 
@@ -47,6 +64,15 @@ def python_names(root):
         if "._" not in name and name not in SCRIPTS:
             found[name] = list(_defined(ast.parse(path.read_text()).body, import_module(name)))
     return found
+
+
+def api_names():
+    """Return the names of compose/PYTHON.md, in the form of `python_names`."""
+    from outrider import api
+
+    called = [name + _parameters(getattr(api, name)) for name in api.__all__ if name not in OPAQUE]
+    attributes = [f"{name}.{each}" for name, listed in OPAQUE.items() for each in listed]
+    return {"outrider.api": sorted([*called, *OPAQUE, *attributes])}
 
 
 def _defined(body, owner, prefix=""):
@@ -92,6 +118,7 @@ def _parameters(function):
     return str(inspect.Signature(bare)).replace("=0", "=").replace(" ", "")
 
 
+@cache
 def commands():
     """Return each command with its flags, their environment variables, and the words that a flag accepts."""
     from agent.cli import SHORTHANDS
@@ -111,21 +138,31 @@ def commands():
     return dict(below(outrider, "outrider", SHORTHANDS))
 
 
-def keys_read_from(text):
-    """Load *text* as outrider.yaml, and return every key that the loader looked for, given or not."""
+@cache
+def _read_from(text):
+    """Load *text* as outrider.yaml. Return the keys that the loader looked for, and `key=word` for each choice."""
     from compose.yaml_reader import Section
 
     from compose.settings import parse_settings
 
-    keys, has = set(), Section.has
+    keys, words = set(), set()
 
-    def noting(section, name):
-        keys.add(re.sub(r"\[\d+\]", "[]", section.field(name)))
-        return has(section, name)
+    def noting(method):
+        def noted(section, name, *more, **named):
+            keys.add(key := re.sub(r"\[\d+\]", "[]", section.field(name)))
+            words.update(f"{key}={word}" for choices in more[:1] for word in choices)
+            return method(section, name, *more, **named)
 
-    with patch.object(Section, "has", noting):
+        return noted
+
+    with patch.multiple(Section, **{name: noting(getattr(Section, name)) for name in ("has", "choice", "choices")}):
         parse_settings(text)
-    return keys
+    return keys, words
+
+
+def keys_read_from(text):
+    """Load *text* as outrider.yaml, and return every key that the loader looked for, given or not."""
+    return _read_from(text)[0]
 
 
 def settings_files(root):
@@ -133,16 +170,34 @@ def settings_files(root):
     pages = sorted(path for package in PACKAGES for path in (root / package).rglob("*.md"))
     blocks = [block for page in pages for block in re.findall(r"```yaml\n(.*?)```", page.read_text(), re.DOTALL)]
     blocks += [path.read_text() for path in sorted(root.glob("compose/**/outrider.yaml"))]
-    loaded = {}
-    for block, base in product(blocks, ({}, {"cluster": "production"}, LEAST_SETTINGS)):
-        with suppress(ValueError, TypeError, yaml.YAMLError):  # it is another program's file, or needs another base
-            text = yaml.safe_dump(base | yaml.safe_load(block), default_flow_style=True, width=10**6, sort_keys=False)
-            loaded[text] = keys_read_from(text)
+    loaded = _loaded(blocks)
+    if (root / API).exists():  # also the sections that no example fills, and the words of each choice
+        empty = [_with_empty(key) for key in sorted(set().union(*loaded.values())) if "[]" not in key]
+        loaded = {text: set().union(*_read_from(text)) for text in loaded | _loaded([*empty, *MORE_EXAMPLES])}
     chosen, missing = [], set().union(*loaded.values())
     while missing:
         chosen.append(max(loaded, key=lambda text: len(loaded[text] & missing)))
         missing -= loaded[chosen[-1]]
     return chosen
+
+
+def _loaded(blocks):
+    """Return each outrider.yaml that can be made of one of *blocks*, with the keys that it reaches."""
+    loaded = {}
+    for block, base in product(blocks, ({}, {"cluster": "production"}, LEAST_SETTINGS)):
+        with suppress(ValueError, TypeError, yaml.YAMLError):  # it is another program's file, or needs another base
+            text = _one_line(base | yaml.safe_load(block))
+            loaded[text] = keys_read_from(text)
+    return loaded
+
+
+def _one_line(value):
+    return yaml.safe_dump(value, default_flow_style=True, width=10**6, sort_keys=False)
+
+
+def _with_empty(key):
+    """Return `{a: {b: {}}}` for the key `a.b`."""
+    return "".join(f"{{{name}: " for name in key.split(".")) + "{}" + "}" * len(key.split("."))
 
 
 def settings(files):
@@ -163,6 +218,7 @@ def settings(files):
     }
 
 
+@cache
 def routes():
     """Return the methods and paths of the agent, and the paths that the handler of each other server names."""
     from agent.http.server import ROUTES
@@ -182,10 +238,28 @@ def routes():
     found = {"agent": sorted({f"{verb} {path}" for verb, pattern in served for path in paths(pattern)})}
     for server, module in SERVERS.items():
         with suppress(ModuleNotFoundError):  # a later release brought it
-            tree = ast.parse(inspect.getsource(import_module(module)))
-            handlers = [node for node in ast.walk(tree) if getattr(node, "name", "") in {"do_GET", "do_POST"}]
-            texts = {node.value for each in handlers for node in ast.walk(each) if isinstance(node, ast.Constant)}
-            found[server] = sorted(text for text in texts if re.fullmatch(r"/[\w/]+", str(text)))
+            texts = {node.value for node in _in_handlers(module) if isinstance(node, ast.Constant)}
+            found[server] = _paths_among(texts)
+    return found
+
+
+def _in_handlers(module):
+    tree = ast.parse(inspect.getsource(import_module(module)))
+    handlers = [node for node in ast.walk(tree) if getattr(node, "name", "") in {"do_GET", "do_POST"}]
+    return [node for each in handlers for node in ast.walk(each)]
+
+
+def _paths_among(values):
+    return sorted({each for each in values if isinstance(each, str) and re.fullmatch(r"/[\w/]+", each)})
+
+
+def details(files):
+    """Return the words that the keys of outrider.yaml accept, and each server's paths, also those in constants."""
+    found = {"outrider.yaml": sorted(set().union(*(_read_from(text)[1] for text in files)))}
+    for server, module in SERVERS.items():
+        names = vars(import_module(module))
+        constants = [names.get(node.id) for node in _in_handlers(module) if isinstance(node, ast.Name)]
+        found[server] = _paths_among([*routes()[server], *constants])
     return found
 
 
@@ -196,6 +270,7 @@ def metrics():
     return {metric.name: sorted(metric.labels) for metric in CATALOGUE}
 
 
+@cache
 def generated(text):
     """Return the paths, rules, alerts and dashboards that the outrider.yaml *text* gives."""
     from compose.generate import artefacts
@@ -213,12 +288,38 @@ def generated(text):
     }
 
 
+def builds(text):
+    """Return what the outrider.yaml *text* gives on each other back end, with merges, and through `outrider.api`."""
+    found = {}
+    for backend in BACKENDS:
+        built = generated(_one_line(yaml.safe_load(text) | yaml.safe_load(backend)))
+        found |= {f"{backend}, {owner}": names for owner, names in (built["generated"] | built["rules"]).items()}
+    return found | {"merges and outrider.api, paths": _more_paths(text)}
+
+
+def _more_paths(text):
+    from click.testing import CliRunner
+    from outrider import api
+
+    from compose.cli import outrider
+
+    with tempfile.TemporaryDirectory() as folder, chdir(folder):
+        for name, content in {"outrider.yaml": text, "a.yml": THEIRS, "p.yml": THEIR_PROMETHEUS}.items():
+            Path(name).write_text(content)
+        said = CliRunner().invoke(outrider, "build -o out --merge-alertmanager a.yml --merge-prometheus p.yml")
+        assert 0 == said.exit_code, said.output
+        api.build(api.load_settings("outrider.yaml"), "out")
+        paths = {str(path.relative_to("out")) for path in Path("out").rglob("*") if path.is_file()}
+    return sorted(paths - {*generated(text)["generated"]["paths"]})
+
+
 def _linkable(board):
     panels = [panel for each in board["panels"] for panel in (each["panels"] if each["type"] == "row" else [each])]
     variables = board["templating"]["list"]
     return [*(f"viewPanel={panel['id']}" for panel in panels), *(f"var-{each['name']}" for each in variables)]
 
 
+@cache
 def merged(text, theirs):
     """Return the alertmanager.yml *theirs* after a merge with the outrider.yaml *text*."""
     from compose.generate import MERGED_FILE, merged_alertmanager
@@ -253,8 +354,14 @@ def surface(inputs):
 
 def record(root):
     """Return the JSON of the release in *root*, whose packages must come first on the path: one line for each owner."""
-    inputs = {"settings": settings_files(root), "build": [(root / "compose/outrider.yaml").read_text()]}
-    kinds = {"inputs": inputs, "written": written(inputs["build"][0]), "python": python_names(root), **surface(inputs)}
+    has_api, text = (root / API).exists(), (root / "compose/outrider.yaml").read_text()
+    if has_api:  # only this discovery writes targets/
+        text = _one_line(yaml.safe_load(text) | {"discovery": "file"})
+    inputs = {"settings": settings_files(root), "build": [text]}
+    python = api_names() if has_api else python_names(root)
+    kinds = {"inputs": inputs, "written": written(text), "python": python, **surface(inputs)}
+    if has_api:
+        kinds |= {"details": details(inputs["settings"]), "builds": builds(text)}
     lines = {
         kind: ",\n".join(f"  {json.dumps(owner)}: {json.dumps(names)}" for owner, names in owners.items())
         for kind, owners in kinds.items()
@@ -269,7 +376,8 @@ def main(commit):
     with tempfile.TemporaryDirectory() as folder:
         check_out(commit, Path(folder))
         command = [sys.executable, "-P", __file__, "--in", folder]
-        text = subprocess.check_output(command, env=os.environ | {"PYTHONPATH": folder}, text=True)
+        path = f"{folder}:{Path(folder, API).parents[1]}"
+        text = subprocess.check_output(command, env=os.environ | {"PYTHONPATH": path}, text=True)
     Path(__file__).with_name(f"{commit}.json").write_text(text)
 
 
@@ -277,6 +385,8 @@ if __name__ == "__main__":
     warnings.simplefilter("ignore", DeprecationWarning)
     match sys.argv[1:]:
         case ["--in", folder]:
+            # The finder of `pip install -e` would supply today's modules where the release has none.
+            sys.meta_path[:] = [each for each in sys.meta_path if not each.__module__.startswith("__editable__")]
             sys.stdout.write(record(Path(folder)))
         case [commit]:
             main(commit)
