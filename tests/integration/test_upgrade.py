@@ -8,7 +8,7 @@ import pytest
 from tests.harness.agents import batch_job, server_agents
 from tests.harness.waiting import wait_until
 from tests.integration.upgrade import end
-from tests.releases.stored import BOTH_ROLES, record
+from tests.releases.stored import BOTH_ROLES, LARGE, RECORDS, SOURCE, WITHOUT_FILES, record
 from tests.unpacking import unpack
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(300)]
@@ -20,7 +20,7 @@ STORED_INDEX = 60
 JOBS = {*(f"job-{number:02}" for number in range(25)), "runs"}
 
 
-@pytest.fixture(params=["0.1.0", "6adc53b"])
+@pytest.fixture(params=["0.1.0", "6adc53b", "df76fb2c"])
 def agent(request, tmp_path):
     """Return an agent of today's code on a copy of such a folder."""
     (agent,) = server_agents(tmp_path, 1, BOTH_ROLES)
@@ -52,6 +52,10 @@ def test_a_data_folder_of_the_release_opens_whole(agent, tmp_path, request):
     assert agent.put("/v1/jobs", batch_job("afterwards")).json()["Index"] > STORED_INDEX
     if "0.1.0" not in request.node.name:  # which had no variables
         assert {"a": "b"} == agent.get("/v1/var/kept").json()["Items"]
+        assert ["kept", "kept"] == [agent.get(path).json()["Description"] for path in RECORDS]
+    if request.node.callspec.params["agent"] not in WITHOUT_FILES:
+        assert SOURCE == agent.get("/v1/job/job-00/submission?version=0").json()["Source"]
+        assert [LARGE] * 3 == [group["Meta"] for group in agent.get("/v1/job/job-24").json()["TaskGroups"]]
 
 
 def restarted_task(agent):

@@ -14,6 +14,17 @@ BOTH_ROLES = 'client { enabled = true }\nplugin "raw_exec" { config { enabled = 
 _SNAPSHOTS = "server { raft_snapshot_threshold = 16 }\n"
 
 
+SOURCE = 'job "job-00" {}\n'
+LARGE = {"text": "x" * 200_000}
+"""The meta of a group. A job with three such groups needs a compressed command."""
+WITHOUT_FILES = ("0.1.0", "6adc53b")
+"""The releases that store neither job files nor compressed commands."""
+RECORDS = {
+    "/v1/namespace/team": {"Name": "team", "Description": "kept"},
+    "/v1/node/pool/gpu": {"Name": "gpu", "Description": "kept"},
+}
+
+
 def record(commit, archive):
     """Fill an agent of *commit*, kill it while a task runs, and pack its data directory into *archive*."""
     with tempfile.TemporaryDirectory() as name, ExitStack() as ends:
@@ -25,13 +36,20 @@ def record(commit, archive):
         ends.callback(agent.close)
         agent.start().ready().leads()
         wait_until(lambda: agent.put("/v1/var/kept", {"Items": {"a": "b"}}).ok, 60, "a variable is stored")
-        for number in range(25):
+        for path, body in RECORDS.items():
+            assert agent.put(path, body).ok
+        assert agent.put("/v1/jobs", batch_job("job-00") | {"Submission": {"Source": SOURCE, "Format": "hcl2"}}).ok
+        for number in range(1, 25):
             assert agent.put("/v1/jobs", batch_job(f"job-{number:02}")).ok
         agent.put("/v1/jobs", batch_job("runs", 1, "/bin/sh", "-c", "while sleep 1; do :; done", name))
         _, task = wait_until(lambda: task_of(folder), 60, "the task")
         wait_until(
             lambda: agent.get("/v1/job/runs/allocations").json()[0]["ClientStatus"] == "running", 60, "its state"
         )
+        if commit not in WITHOUT_FILES:  # last, so that no snapshot replaces the command
+            job = batch_job("job-24")["Job"]
+            job["TaskGroups"] = [job["TaskGroups"][0] | {"Name": group, "Meta": LARGE} for group in "abc"]
+            assert agent.put("/v1/jobs", {"Job": job}).ok
         agent.kill()
         agent.wait()
         with tarfile.open(archive, "w:gz") as packed:
