@@ -1,0 +1,106 @@
+"""What each release's `serve` and exporter stored opens whole. `tests/releases/stored_by_serve.py` records it.
+
+Today's commands run on a copy, two minutes after the recording by their clock. Nomad gives its recorded answers.
+"""
+
+import json
+import shutil
+import subprocess
+import sys
+import time
+from contextlib import closing, contextmanager
+from pathlib import Path
+from types import SimpleNamespace
+
+import pytest
+
+from tests.integration.watch import wait_until
+from tests.releases.stored_by_serve import AGENT_HOST, NAMESPACE, watching
+from tests.telemetry.exporting.fake_nomad import FakeNomad
+
+pytestmark = pytest.mark.integration
+
+RELEASES = sorted(path.parent for path in Path(__file__).parents[1].glob("releases/*/nomad.json"))
+AWAY_SECONDS = 120
+PAGED = {"check-fails", "crashed", "unreplaced"}
+
+_SHIFTED = """\
+import time
+wall, wall_ns = time.time, time.time_ns
+time.time, time.time_ns = lambda: wall() - {0}, lambda: wall_ns() - {0} * 10**9
+from compose.cli import main
+main()
+"""
+
+
+@contextmanager
+def restarted(release, program, folder, failing=()):
+    """Run today's *program* on a copy of what *release* stored. Nomad answers the *failing* paths with an error."""
+    shutil.copytree(release, folder, dirs_exist_ok=True)
+    recorded = json.loads((release / "nomad.json").read_text())
+    command = (sys.executable, "-c", _SHIFTED.format(int(time.time() - recorded["at"] - AWAY_SECONDS)))
+    with closing(FakeNomad("s1", leads=True)) as nomad:
+        nomad.events = []
+        nomad.lists |= recorded["lists"]
+        nomad.answers = {path: (status, body.encode()) for path, (status, body) in recorded["answers"].items()}
+        nomad.answers |= dict.fromkeys(failing, (500, b"No cluster leader"))
+        with watching(command, program, nomad.target.address, folder) as watcher:
+            yield SimpleNamespace(watcher=watcher, nomad=nomad, command=command, pages=recorded["pages"][program])
+
+
+@pytest.fixture(scope="module", params=RELEASES, ids=lambda path: path.name)
+def serve(request, tmp_path_factory):
+    """`outrider serve` after the upgrade."""
+    with restarted(request.param, "serve", tmp_path_factory.mktemp("serve")) as running:
+        yield running
+
+
+def assert_pages_go_on(running):
+    """The pages are open before a new one could be due, and the healthy job and the one that never worked have none."""
+    watcher = running.watcher
+    wait_until(lambda: "never-worked" in watcher.jobs("outrider_job_service_failing")[0], 20, "the checks are read")
+    _, pages = wait_until(lambda: len(found := watcher.pages()) >= len(PAGED) and found, 5, "the pages")
+
+    assert PAGED == pages.keys() == running.pages.keys()
+    assert 1 == watcher.jobs("outrider_job_running")[0]["healthy"]
+    # Neither the files nor Nomad keep the start of the third page.
+    for job in ("check-fails", "crashed"):
+        assert running.pages[job] == pytest.approx(pages[job], abs=1), job
+
+
+def test_the_open_pages_of_serve_stay_open_with_the_same_start(serve):
+    """Only the state shows that `check-fails` and `unreplaced` have ever worked."""
+    assert_pages_go_on(serve)
+
+
+@pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
+def test_the_open_pages_of_the_exporter_stay_open_with_the_same_start(release, tmp_path):
+    """The same with `-state-file`."""
+    with restarted(release, "exporter", tmp_path) as running:
+        assert_pages_go_on(running)
+
+
+@pytest.mark.parametrize(
+    ("job", "facts"),
+    [
+        ("purged", ["code 3", "cannot reach the database"]),
+        ("report", ["code 7", "no rows"]),
+        ("unplaced", ["No matching client"]),
+    ],
+)
+def test_why_names_the_failures_that_nomad_has_forgotten(serve, job, facts):
+    """A crash with its stderr, a failed run of a batch job, and a failed placement."""
+    options = ("--address", serve.nomad.url, "--history", serve.watcher.url, "--namespace", NAMESPACE)
+
+    done = subprocess.run([*serve.command, "why", *options, job], capture_output=True, text=True, check=False)
+
+    assert facts == [fact for fact in facts if fact in done.stdout], done.stdout + done.stderr
+
+
+@pytest.mark.parametrize("release", RELEASES, ids=lambda path: path.name)
+def test_the_stored_clients_stay_targets_while_nomad_cannot_list_them(release, tmp_path):
+    """Prometheus would stop scraping them during an outage."""
+    with restarted(release, "serve", tmp_path, failing=["/v1/nodes"]) as running:
+        _, answer = wait_until(lambda: running.watcher.get("/targets?role=client"), 10, "the list")
+
+    assert [AGENT_HOST] == [target.partition(":")[0] for group in answer.json() for target in group["targets"]]
