@@ -61,6 +61,7 @@ nomad: ## Fetch a real Nomad and print where it is: VERSION=1.11.3
 
 release-surface: $(TESTS) ## Record a release, with which make test compares the product: FROM=COMMIT
 	@$(BIN)/python -m tests.releases.surface $(FROM)
+	@$(BIN)/python -m tests.releases.stored_by_serve $(FROM)
 
 lock: $(TESTS) ## Choose the newest allowed versions anew and write the locks.
 	@compose/make-locks $(BIN) $(LOCKS)

@@ -18,9 +18,13 @@ ROOT = Path(__file__).parents[1]
 # Prometheus and Nomad trade memory for processor time: with Go's default, a quarter of it goes to garbage collection.
 os.environ.setdefault("GOGC", "400")
 
-# An example that waits for a processor is no failure.
+# An example that waits for a processor is no failure. Every run tries the same examples; `make properties` tries new ones.
 hypothesis.settings.register_profile(
-    "shared machine", hypothesis.settings(), deadline=None, suppress_health_check=[hypothesis.HealthCheck.too_slow]
+    "shared machine",
+    hypothesis.settings(),
+    deadline=None,
+    suppress_health_check=[hypothesis.HealthCheck.too_slow],
+    derandomize=not os.environ.get("OUTRIDER_NEW_EXAMPLES"),
 )
 hypothesis.settings.load_profile("shared machine")
 
@@ -52,7 +56,7 @@ def prometheus_tools():
 
 
 LONGEST = (
-    "test_main_job", "test_runbooks", "test_incidents", "test_random_drill", "test_drill", "test_real_nomad",
+    "test_both_pages", "test_main_job", "test_runbooks", "test_incidents", "test_random_drill", "test_drill", "test_real_nomad",
     "test_corpus", "test_commands", "test_registers", "test_live", "test_gossip", "test_configure_nomad",
     "test_durability", "test_leader_loss", "test_replay_to_receiver", "test_operators",
     "test_cases", "test_rules_on_promtool", "test_yields", "test_gaps", "test_simulation", "test_seeds",
@@ -65,7 +69,7 @@ def pytest_collection_modifyitems(items):
 
     def turn(item):
         name = item.path.stem
-        return LONGEST.index(name) if name in LONGEST else len(LONGEST), item.get_closest_marker("integration") is None
+        return LONGEST.index(name) if name in LONGEST else len(LONGEST), item.get_closest_marker("slow") is None
 
     items.sort(key=turn)
 

@@ -29,6 +29,10 @@ needs-vault:
 long-tests: $(TESTS) programs ## The tests marked `proof`: more faults, intervals and dashboards than CI tries.
 	@$(BIN)/pytest -rs -m proof $(if $(ARGS),$(ARGS),$(addprefix --ignore=,$(CONTAINER_TESTS)) $(WORKERS))
 
+properties: $(TESTS) ## The property tests with new examples, and the promises about job pages with 1,000 seeds.
+	@OUTRIDER_NEW_EXAMPLES=1 OUTRIDER_PROMISE_SEEDS=1000 $(BIN)/pytest --timeout 3600 $(FAST_WORKERS) \
+		$$(grep -rl --include='test_*.py' hypothesis tests) tests/telemetry/exporting/test_promises.py $(ARGS)
+
 main-job: $(TESTS) tools ## Seven faults on an idle machine bring exactly their notifications, in time.
 	@$(BIN)/pytest tests/integration/test_main_job.py $(ARGS)
 

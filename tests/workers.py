@@ -1,4 +1,4 @@
-"""How `make test` shares two processors among its pytest workers.
+"""How `make test-slow` shares two processors among its pytest workers.
 
 Tests of live clusters mostly wait, but fail when they get no processor in time. Simulations and promtool only compute,
 and can be delayed at will. So the first workers run everything that uses a real clock or a port, and the others run the
@@ -15,6 +15,9 @@ BACKGROUND_NICENESS = 10
 BACKGROUND_TIMEOUT_SECONDS = 900
 
 COMPUTING = (
+    "tests/agent/gossip/test_failure_detection.py",
+    "tests/agent/gossip/test_horizon.py",
+    "tests/agent/gossip/test_membership_changes.py",
     "tests/alert_rules/",
     "tests/compose/test_generate",
     "tests/compose/test_merge_",

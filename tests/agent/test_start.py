@@ -7,6 +7,8 @@ import sys
 import threading
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
+import pytest
+
 from tests.certificates import Authority, plain_context
 
 
@@ -20,6 +22,7 @@ def output_of(code, **env):
     return subprocess.check_output([sys.executable, "-c", code], env=os.environ | env, text=True).split()
 
 
+@pytest.mark.slow
 def test_a_server_and_a_client_load_no_library_for_jwts_or_yaml():
     """These libraries would take a tenth of the start."""
     loaded = output_of("import sys, agent.process.process, agent.wiring.server, agent.client.node; print(*sys.modules)")

@@ -131,6 +131,7 @@ Dashboard: https://grafana.example.com/d/x
     assert expected == text("text", notification(alert(1, "resolved"), alert(2, "resolved")))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("count", "end"), [(10, "server-10"), (11, "server-10 and 1 more"), (15, "server-10 and 5 more")]
 )

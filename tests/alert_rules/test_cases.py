@@ -5,6 +5,7 @@ import pytest
 from alert_rules.alertmanager import WATCHDOG
 from alert_rules.alerts import monitoring
 from alert_rules.rule_set import rule_set
+from alert_rules.settings import Severity
 from tests.alert_rules.asking import Question, RulesFailed, Sample, ask
 from tests.alert_rules.case import Case, Place, fires, recorded
 from tests.alert_rules.case_series import unexplained
@@ -17,7 +18,9 @@ from tests.tools import find_or_explain
 PROMTOOLS, ABSENT = find_or_explain("promtool")
 CASES = cases()
 TRIALS = case_trials()
-ALERTS = [rule.alert for rule in rule_set(settings()).alerts if rule.alert != WATCHDOG]
+RULES = rule_set(settings()).alerts
+ALERTS = [rule.alert for rule in RULES if rule.alert != WATCHDOG]
+PAGES = {rule.alert for rule in RULES if rule.severity is Severity.CRITICAL}
 DEAD = Case(
     alert="NomadClientDown",
     name="dead",
@@ -34,8 +37,15 @@ def firing(instance="c1", cluster="demo", region="global", severity="warning"):
     return Sample(labels | {"instance": instance}, 1.0)
 
 
+def tier(trial):
+    """Return the marks of *trial*: it is slow unless it is about a page or needs at most 60 evaluations."""
+    return () if trial.subjects & PAGES or trial.until / trial.step <= 60 else pytest.mark.slow
+
+
 @needs_promtool
-@pytest.mark.parametrize("number", range(len(TRIALS)), ids=lambda number: TRIALS[number].name)
+@pytest.mark.parametrize(
+    "number", [pytest.param(number, id=trial.name, marks=tier(trial)) for number, trial in enumerate(TRIALS)]
+)
 def test_cases_are_as_they_say(number):
     """
     By the shipped rule files, cases fire and are silent when they say so, and nothing fires outside the named clusters.
@@ -52,6 +62,7 @@ def test_every_case_is_tried():
     assert {str(case) for case in CASES} == {str(part.case) for trial in TRIALS for part in trial.parts}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", range(len(TRIALS)), ids=lambda number: TRIALS[number].name)
 def test_a_case_has_series_that_its_rules_read(number):
     """A case is silent for a reason: its alert reads what it gives."""

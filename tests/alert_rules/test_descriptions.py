@@ -274,6 +274,7 @@ def description(promtool, folder, alert, series):
     return " ".join(json.loads(text).split())
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)
 @pytest.mark.parametrize("name", TEXTS)
 def test_a_description_says_what_is_known(name, tmp_path):
@@ -285,6 +286,7 @@ def test_a_description_says_what_is_known(name, tmp_path):
     assert re.search(".*".join(map(re.escape, facts.split(" … "))), text), text
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)
 @pytest.mark.parametrize(("alert", "selector", "values"), LISTS, ids=[alert for alert, _, _ in LISTS])
 def test_a_description_lists_names_in_order(alert, selector, values, tmp_path):

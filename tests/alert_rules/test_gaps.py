@@ -13,7 +13,7 @@ from tests.alert_rules.trial import files_of
 from tests.tools import find_or_explain
 
 PROMTOOLS, ABSENT = find_or_explain("promtool")
-pytestmark = [pytest.mark.skipif(not PROMTOOLS, reason=ABSENT), pytest.mark.timeout(300)]
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not PROMTOOLS, reason=ABSENT), pytest.mark.timeout(300)]
 
 ALWAYS = {
     "the leader restarts (nomad, away 30 s)",

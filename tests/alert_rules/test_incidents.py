@@ -12,7 +12,7 @@ from tests.alert_rules.gaps import WRITTEN_NOW, recorded_until, started_at
 from tests.tools import find_or_explain
 
 PROMTOOLS, ABSENT = find_or_explain("promtool")
-pytestmark = [pytest.mark.skipif(not PROMTOOLS, reason=ABSENT), pytest.mark.timeout(240)]
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not PROMTOOLS, reason=ABSENT), pytest.mark.timeout(240)]
 
 SETTINGS = RuleSettings(
     cluster="demo",

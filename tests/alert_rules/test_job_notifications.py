@@ -148,6 +148,7 @@ def test_a_list_names_each_job_once_and_offers_no_silence(text, name):
     assert "ilence" not in filled
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [*BODIES[:-1], "title", "summary"])
 def test_a_list_of_jobs_that_went_down_together_calls_no_job_back(text, name):
     """Prometheus repeats its end for 15 minutes, also while the job is down again."""

@@ -182,6 +182,7 @@ def test_what_is_always_one_is_found_by_what_records_it():
     assert {"ALERTS", "a", "b"} == Facts.of(graph, 5.0).ones
 
 
+@pytest.mark.slow
 def test_no_two_mutants_have_one_name():
     """A list of survivors says which they are."""
     mutants, _ = mutants_of(RuleGraph(DOCUMENTS))
@@ -189,6 +190,7 @@ def test_no_two_mutants_have_one_name():
     assert len(mutants) == len({str(mutant) for mutant in mutants}) == len({mutant.identity for mutant in mutants})
 
 
+@pytest.mark.slow
 def test_a_mutant_is_found_again_in_rules_of_other_settings():
     """The same place of the same rule is made wrong in a cluster of five."""
     mutants, _ = mutants_of(RuleGraph(DOCUMENTS))

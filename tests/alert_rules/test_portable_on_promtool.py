@@ -21,7 +21,7 @@ PAGES = ("NomadQuorumLost", "NomadJobDown")
 CAUSES = ("Task app failed: exit code 1.", "Its client was lost.")
 GROUP = 'namespace="default",exported_job="web",task_group="g"'
 
-pytestmark = [pytest.mark.skipif(not PROMTOOLS, reason=ABSENT), pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not PROMTOOLS, reason=ABSENT), pytest.mark.timeout(600)]
 
 
 def of_serve(name, value, labels="", since=0):

@@ -22,7 +22,7 @@ QUICK = {
 }
 """What must be heard soon after the fault at intervals of a second, and within how many."""
 
-pytestmark = [pytest.mark.skipif(not PROMTOOLS, reason=ABSENT), pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.slow, pytest.mark.skipif(not PROMTOOLS, reason=ABSENT), pytest.mark.timeout(600)]
 
 
 @cache

@@ -30,6 +30,7 @@ def problems(promtool):
     return found
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=ABSENT)
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("promtool", PROMTOOLS[-1:], ids=str)  # the oldest has the faults of test_rules_on_promtool

@@ -10,6 +10,8 @@ from compose.commands.dashboards import differences
 from dashboards.render import DASHBOARDS
 from tests.compose.fake_grafana import TOKEN, fake_grafana
 
+pytestmark = pytest.mark.slow
+
 SETTINGS = """
 cluster: demo
 region: global

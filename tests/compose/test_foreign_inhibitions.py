@@ -89,6 +89,7 @@ def built(tmp_path, theirs):
     return result.output
 
 
+@pytest.mark.slow
 def test_the_build_names_the_rule_and_takes_its_own_remedy(tmp_path):
     """File, line, alerts, reason and remedy; with the remedy in place there is nothing left to say."""
     said = built(tmp_path, THEIRS.format(more=""))

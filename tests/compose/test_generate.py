@@ -51,6 +51,7 @@ def test_every_file_is_written(tmp_path):
     assert all((tmp_path / name).exists() for name in written)
 
 
+@pytest.mark.slow
 def test_the_same_settings_give_the_same_bytes(tmp_path):
     """Two builds differ in nothing, and the second touches no file."""
     first = {path: (path.read_bytes(), path.stat().st_mtime_ns) for path in generate.build(SETTINGS, tmp_path)}
@@ -67,6 +68,7 @@ def test_generated_yaml_is_read_by_people():
     assert "text: |\n  🔥 Nomad\n  is down\n" in to_yaml({"text": "🔥 Nomad\nis down\n"})
 
 
+@pytest.mark.slow
 def test_generated_yaml_says_so_first(tmp_path):
     """The first line says that the file is generated, and from what."""
     paths = [path for path in generate.build(SETTINGS, tmp_path) if path.suffix == ".yml"]
@@ -76,6 +78,7 @@ def test_generated_yaml_says_so_first(tmp_path):
         assert isinstance(yaml.safe_load(path.read_text()), dict)
 
 
+@pytest.mark.slow
 def test_a_changed_file_is_out_of_date(tmp_path):
     """`--check` finds a file that was edited by hand and one that is missing."""
     generate.build(SETTINGS, tmp_path)
@@ -97,6 +100,7 @@ def test_file_discovery_writes_the_targets(tmp_path):
     assert ["server-1", "server-2", "server-3"] == [target["labels"]["instance"] for target in targets]
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=PROMTOOL_ABSENT)
 @pytest.mark.parametrize("promtool", PROMTOOLS, ids=str)
 def test_another_prometheus_keeps_our_pace(promtool, tmp_path):
@@ -117,6 +121,7 @@ def test_another_prometheus_keeps_our_pace(promtool, tmp_path):
     assert "15s" == group["interval"]
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=PROMTOOL_ABSENT)
 @pytest.mark.parametrize("promtool", PROMTOOLS, ids=str)
 @pytest.mark.parametrize("extra", ["", "discovery: file\n", "scrape_interval: 1s\n", "expected_servers: 1\n"])
@@ -131,6 +136,7 @@ def test_prometheus_takes_configuration_and_rules(promtool, tmp_path, extra):
     assert 0 == rules.returncode, rules.stdout + rules.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not AMTOOLS, reason=AMTOOL_ABSENT)
 @pytest.mark.parametrize("amtool", AMTOOLS, ids=str)
 def test_alertmanager_takes_its_configuration(amtool, tmp_path):
@@ -205,6 +211,7 @@ def test_a_pair_of_alertmanagers_is_told_how_to_find_each_other(tmp_path):
     )
 
 
+@pytest.mark.slow
 def test_a_severity_that_nobody_hears_is_said(file, tmp_path):
     """Without a receiver for pages the build says so, and goes on."""
     file.write_text(TEXT.replace("watchdog: true", "severities: [warning]"))
@@ -292,6 +299,7 @@ def test_an_unknown_alert_leads_to_the_nearest(name, hint):
     assert f"Error: there is no alert {name!r}; {hint}" in result.output
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("amtool", "exit_code"), [("0.25.0+ds", 0), ("0.28.1", 1), ("unknown", 1)])
 def test_an_amtool_that_is_older_than_the_alertmanager_does_not_judge(file, tmp_path, monkeypatch, amtool, exit_code):
     """It would refuse what the newer one has; the build says so, and that nothing was checked."""

@@ -24,6 +24,7 @@ scrape_configs:
 """
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "reason"),
     [

@@ -107,6 +107,7 @@ def routed(amtool, config, labels):
     return said.stdout.strip().split(",")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("theirs", [THEIRS, SMALLEST], ids=["large", "smallest"])
 @pytest.mark.parametrize("name", SET_UPS)
 def test_amtool_accepts_every_set_up_merged(amtool, theirs, name, tmp_path):
@@ -131,6 +132,7 @@ def test_their_alerts_go_where_they_went(amtool, tmp_path):
         assert before == routed(amtool, tmp_path / "after.yml", labels), labels
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["severities", "teams", "clusters", "mute"])
 def test_our_alerts_go_to_our_receivers_alone(amtool, name, tmp_path):
     """
@@ -166,6 +168,7 @@ def test_theirs_is_untouched_and_in_order():
     assert set(THEIRS.splitlines()) - {"templates: ['/etc/am/*.tmpl']"} <= set(text.splitlines())
 
 
+@pytest.mark.slow
 def test_merging_twice_gives_the_same_bytes():
     """What is ours is replaced, not added, also when it has changed."""
     for theirs in (THEIRS, SMALLEST):
@@ -177,6 +180,7 @@ def test_merging_twice_gives_the_same_bytes():
         assert merged(theirs, changed) == merged(first, changed)
 
 
+@pytest.mark.slow
 def test_two_clusters_stand_beside_each_other(amtool, tmp_path):
     """The parts of another cluster are not ours to replace."""
     other = replace(OURS, cluster="eu")
@@ -189,6 +193,7 @@ def test_two_clusters_stand_beside_each_other(amtool, tmp_path):
         assert [f"outrider/{cluster}/pages"] == routed(amtool, tmp_path / "both.yml", labels)
 
 
+@pytest.mark.slow
 def test_alerts_about_prometheus_reach_the_receivers_of_every_settings_file(amtool, tmp_path):
     """
     They name no cluster, so each of two files that are merged one after the other gets them, and the operator does not.
@@ -255,6 +260,7 @@ def test_a_receiver_of_theirs_must_be_there():
     )
 
 
+@pytest.mark.slow
 def test_with_a_receiver_of_theirs_there_is_no_whole_file(tmp_path):
     """The build writes the parts and says how to use them; merging then finds the receiver."""
     file, theirs, out = tmp_path / "outrider.yaml", tmp_path / "theirs.yml", tmp_path / "out"
@@ -299,6 +305,7 @@ def test_what_cannot_be_merged_with_is_refused(text, error):
     assert error in str(said.value)
 
 
+@pytest.mark.slow
 def test_the_command_writes_the_merged_file_and_leaves_theirs_alone(tmp_path):
     """The result lies below the output folder, with the templates beside it."""
     file, theirs, out = tmp_path / "outrider.yaml", tmp_path / "theirs.yml", tmp_path / "out"
@@ -320,6 +327,7 @@ def test_the_command_writes_the_merged_file_and_leaves_theirs_alone(tmp_path):
     assert merged_once.startswith("# Merged by `outrider build --merge-alertmanager`: Outrider added")
 
 
+@pytest.mark.slow
 def test_the_command_names_the_receivers_that_it_replaces(tmp_path):
     """Two settings files with the same `cluster` cannot stand beside each other; nobody loses a receiver unnoticed."""
     file, theirs, out = tmp_path / "outrider.yaml", tmp_path / "theirs.yml", tmp_path / "out"

@@ -68,6 +68,7 @@ def test_a_port_that_is_taken_is_said(tmp_path):
     assert f"cannot listen on 127.0.0.1:{port}: Address already in use; choose another port with --port" in done.stderr
 
 
+@pytest.mark.slow
 def test_without_its_packages_the_command_says_what_to_install(tmp_path):
     """One sentence, no traceback, and a command that does it: here it finds that all of them are there."""
     code = (

@@ -35,6 +35,7 @@ def labels_of(promtool, tmp_path, extra, file, job):
     return {name: value for name, value in labels.items() if not name.startswith("__")}
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=PROMTOOL_ABSENT)
 @pytest.mark.parametrize("promtool", PROMTOOLS, ids=str)
 @pytest.mark.parametrize("file", ["prometheus.yml", "fragments/scrape_configs.yml"])

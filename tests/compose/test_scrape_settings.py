@@ -70,6 +70,7 @@ def write(folder: Path, text: str, without: str = "") -> str:
     return str(folder / "prometheus.yml")
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=PROMTOOL_ABSENT)
 @pytest.mark.parametrize("promtool", PROMTOOLS, ids=str)
 @pytest.mark.parametrize("access", ACCESSES)
@@ -92,6 +93,7 @@ def test_prometheus_takes_every_discovery_with_every_access(promtool, discovery,
     assert 0 == said.returncode, said.stdout + said.stderr
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=PROMTOOL_ABSENT)
 def test_a_build_says_why_debians_prometheus_refuses_consul(tmp_path):
     """Whoever has a Prometheus without it reads what to take instead; with it, the file is good."""
@@ -105,6 +107,7 @@ def test_a_build_says_why_debians_prometheus_refuses_consul(tmp_path):
     assert has_consul or said.output.endswith("Install the upstream Prometheus, or set `discovery` to http or file")
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=PROMTOOL_ABSENT)
 @pytest.mark.parametrize("promtool", PROMTOOLS, ids=str)
 def test_a_build_needs_no_certificate_of_prometheus(promtool, tmp_path, monkeypatch):

@@ -187,6 +187,7 @@ def test_an_agent_that_is_both_gets_the_labels_by_which_clients_are_picked():
     } in scrape["relabel_configs"]
 
 
+@pytest.mark.slow
 def test_selectors_that_no_agent_can_meet_as_both_are_said():
     """One label cannot have two values; the comment has the selector to write, and with it there is none."""
     selectors = """selectors: {servers: 'job="n-server"', clients: 'job="n-client"'}\n"""
@@ -272,6 +273,7 @@ def world(labels, servers, clients):
     return series
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=PROMTOOL_ABSENT)
 def test_a_quorum_lost_in_one_job_is_paged_as_such(tmp_path):
     """All agents are scraped by one job: nothing fires while all is well, and two dead servers are no lost clients."""
@@ -280,6 +282,7 @@ def test_a_quorum_lost_in_one_job_is_paged_as_such(tmp_path):
     firing(PROMTOOLS[-1], tmp_path, APART + ONE_JOB, series, {290: [], 420: ["NomadQuorumLost"]})
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not PROMTOOLS, reason=PROMTOOL_ABSENT)
 def test_a_lost_agent_that_is_both_is_one_notification(tmp_path):
     """

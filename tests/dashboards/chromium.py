@@ -40,7 +40,7 @@ def find():
     unpacked = FOLDER / _UNPACKED
     if not unpacked.exists():
         raise NoChromium(
-            f"no Chromium on PATH or in .outrider/chromium: `make test` and `make dashboards-shots` unpack Debian's {PACKAGE}"
+            f"no Chromium on PATH or in .outrider/chromium: `make test-slow` and `make dashboards-shots` unpack Debian's {PACKAGE}"
         )
     libraries = {path.parent for path in (FOLDER / "usr/lib").rglob("*.so*")} - {unpacked.parent}
     return unpacked, {**os.environ, "LD_LIBRARY_PATH": ":".join(sorted(map(str, libraries)))}

@@ -17,5 +17,5 @@ def chromium():
 
 @pytest.fixture(scope="session")
 def node():
-    """Node.js with `@grafana/data`. Its installation takes too long for `make test`."""
+    """Node.js with `@grafana/data`. Its installation takes too long for CI."""
     return grafana_data.find() or pytest.skip("@grafana/data is not installed: `make dashboards-grafana` installs it")

@@ -16,6 +16,8 @@ from dashboards.review import REVIEW
 from dashboards.scheduler_heartbeats import SCHEDULER_HEARTBEATS
 from tests.tools import find_or_explain
 
+pytestmark = pytest.mark.slow
+
 PROMTOOLS, ABSENT = find_or_explain("promtool")
 SETTINGS = RuleSettings(cluster="demo", regions=(ExpectedRegion(name="global", expected_servers=3),))
 PLACE = 'cluster="cluster", region="region"'

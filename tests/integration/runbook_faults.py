@@ -440,7 +440,7 @@ def _job(alert, name, *shows):
 
 @dataclass(frozen=True)
 class Fault:
-    """Something that is done to the cluster for as long as a context lasts. `make test` makes those that are quick."""
+    """Something that is done to the cluster for as long as a context lasts. `make test-slow` makes the quick ones."""
 
     make: Callable[[Any], Any]
     pages: tuple[Page, ...]

@@ -1,6 +1,6 @@
 """The commands of runbooks, run as they are pasted: good output on a healthy cluster, and bad output during a fault.
 
-One cluster of real Nomad agents has one fault after the other. `make test` runs every command and the quick faults.
+One cluster of real Nomad agents has one fault after the other. `make test-slow` runs every command and the quick faults.
 `make runbooks` makes all faults, and `make runbooks-samples` also records the output that the pages show.
 """
 

@@ -14,11 +14,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from tests.integration.watch import wait_until
+from tests.harness.waiting import wait_until
 from tests.releases.stored_by_serve import AGENT_HOST, NAMESPACE, watching
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 
-pytestmark = pytest.mark.integration
+pytestmark = pytest.mark.slow
 
 RELEASES = sorted(path.parent for path in Path(__file__).parents[1].glob("releases/*/nomad.json"))
 AWAY_SECONDS = 120

@@ -18,9 +18,10 @@ import requests
 from prometheus_client.parser import text_string_to_metric_families
 
 from agent.shared.mounts import unmount_below
-from tests.integration.agents import batch_job, server_agents
+from tests.harness.agents import batch_job, server_agents
+from tests.harness.ports import free_ports
+from tests.harness.waiting import wait_until
 from tests.integration.upgrade import code_of
-from tests.integration.watch import free_ports, wait_until
 
 NAMESPACE = "shop"
 AGENT_HOST = "127.0.7.1"

@@ -37,7 +37,7 @@ def test_a_slow_evaluation_is_accepted_and_its_cost_is_named(interval, exporters
         assert ("", costs) == (refusal(settings), [cost for cost in (MISSES, NEVER) if cost in said])
 
 
-@pytest.mark.integration
+@pytest.mark.slow
 @pytest.mark.parametrize("interval", ["30s", "10m"])
 def test_the_command_and_the_api_build_it_and_warn(tmp_path, interval):
     """Promtool accepts the files, and the rules have the operator's interval."""

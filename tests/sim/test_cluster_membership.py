@@ -9,7 +9,7 @@ from agent.consensus.replicator import Standing
 from agent.errors import NoClusterLeader
 from agent.rpc import methods as m
 
-pytestmark = pytest.mark.timeout(60)
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(60)]
 
 
 @pytest.fixture

@@ -11,7 +11,7 @@ from agent.rpc import methods as m
 from tests.sim.cluster_world import ClusterWorld, Pace
 from tests.sim.scrapes import Outcome, Scrapes
 
-pytestmark = pytest.mark.timeout(60)
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(60)]
 SETTINGS = HeartbeatSettings()
 TTL_AND_GRACE_SECONDS = 2 * SETTINGS.min_heartbeat_ttl_seconds + SETTINGS.heartbeat_grace_seconds
 """The longest time to live of a heartbeat among few clients, as much jitter as itself, and its grace."""

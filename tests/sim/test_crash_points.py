@@ -16,6 +16,8 @@ from agent.errors import ConfigError
 from tests.sim.crash_points import ALLOWED, Life, Tally, crash_points, reopen
 from tests.sim.sim_disk import Disk, DiskPath, PowerLost, on_disks
 
+pytestmark = pytest.mark.slow
+
 STEPS = 24
 
 

@@ -16,6 +16,8 @@ from telemetry.shared.clock import ManualClock
 from telemetry.shared.scraped import read_exposition
 from tests.sim.cluster_world import ClusterWorld
 
+pytestmark = pytest.mark.slow
+
 COUNT, HEALTHY_SECONDS = 3, 2
 NODE = {
     "attributes": {"outrider.version": "1", "driver.mock_driver": "1"},

@@ -7,7 +7,7 @@ from agent.leader.autopilot import DEAD_SECONDS
 from tests.sim.gossip_run import simulate
 from tests.sim.gossip_world import GossipingWorld
 
-pytestmark = pytest.mark.timeout(120)
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(120)]
 
 STABLE_SECONDS = 10.0
 """How long a server is healthy before it gets a vote."""

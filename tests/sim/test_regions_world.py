@@ -1,5 +1,7 @@
 """Replication between simulated regions, under faults."""
 
+import pytest
+
 from agent.acl.replication import hashes_of
 from agent.errors import OutriderError, PermissionDenied
 from agent.model.acl import Token
@@ -9,6 +11,8 @@ from agent.rpc.records import Asked, Put
 from telemetry.catalogue import outrider, rpc
 from telemetry.shared.scraped import read_exposition
 from tests.sim.regions_world import ROOT, RegionsWorld, endure
+
+pytestmark = pytest.mark.slow
 
 
 def agree(world):

@@ -7,6 +7,8 @@ import pytest
 from tests.sim.planted import PLANTED
 from tests.sim.run import main, simulate
 
+pytestmark = pytest.mark.slow
+
 
 def test_a_bug_that_is_not_known_is_named(monkeypatch):
     """The command says which there are."""

@@ -11,7 +11,7 @@ from agent.rpc import methods as m
 from agent.state.archive import read_archive
 from agent.state.restore import pack
 
-pytestmark = pytest.mark.timeout(60)
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(60)]
 
 PIECE_BYTES = 200
 """So that a restore takes a few round trips, between which something can happen."""

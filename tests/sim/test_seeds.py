@@ -10,6 +10,8 @@ import pytest
 from tests.sim.planted import PLANTED
 from tests.sim.run import simulate
 
+pytestmark = pytest.mark.slow
+
 SEEDS = 64
 AT_ONCE = 16
 
@@ -40,7 +42,6 @@ def said(code, hashes):
     return done.stdout.splitlines()[-1]
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize(
     "code",
     [

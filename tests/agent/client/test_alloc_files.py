@@ -143,6 +143,7 @@ def test_offsets_count_over_all_files(directory, offset, from_end, wanted):
     assert wanted == output.read() + output.read()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(10))
 def test_a_follower_misses_nothing_that_is_kept(directory, monkeypatch, seed):
     """Writes and rotations happen between any two steps of the reader, which gets every byte once and in order."""

@@ -25,6 +25,7 @@ def files(tmp_path):
     return TaskFiles(directory, "t")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("text", "message"),
     [

@@ -11,6 +11,7 @@ from agent.jobspec.parser import parse_job
 from tests.hostile.jobs import FILES
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", sorted(FILES.keys() - {"loops in a long file"}))
 def test_a_file_beyond_a_limit_is_refused_with_the_limit(name, monkeypatch):
     """The limits on tokens and steps are lower here, to save time; `make hostile` has the real ones."""

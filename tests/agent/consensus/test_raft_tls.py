@@ -66,6 +66,7 @@ def never_connect(linked, caplog, one, other):
     return [line for line in caplog.messages if line.startswith("raft:")]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("who", ["client", "stranger", "expired", "another region", "plain text"])
 def test_others_never_get_to_a_hello(linked, authority, files, tmp_path, who, caplog):
     """A client's certificate, another CA's, one that ended, another region's, none at all: each side says so once, and goes on."""

@@ -61,6 +61,7 @@ def test_the_group_begins_when_all_chose_the_same_or_one_has_begun():
     assert "another group: id-2" in agreed(choice, "id-1", told("other", choice.tag)).reason
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [3, 4, 5])
 def test_there_is_one_group_at_most_whatever_each_server_sees(count):
     """Servers that see any part of the others, with old tags, in any order, never form two groups."""

@@ -6,6 +6,8 @@ from agent.gossip.members import Event, Status
 from agent.gossip.timings import WAN
 from tests.agent.gossip.gossip_world import GossipWorld
 
+pytestmark = pytest.mark.slow
+
 DETECTED_SECONDS_MAX = 8.0
 """What is promised on LAN timings."""
 

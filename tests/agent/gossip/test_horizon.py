@@ -8,6 +8,8 @@ from agent.gossip.members import Event, Status
 from agent.gossip.wire import Address, Alive, Dead, JoinIntent, LeaveIntent, Left, MemberState, PushPull, Suspect
 from tests.agent.gossip.gossip_world import BOOT_INCARNATION, GossipWorld, live
 
+pytestmark = pytest.mark.slow
+
 WIRE_MAX = 2**62
 STRANGER = Address("10.9.9.9", 4648)
 

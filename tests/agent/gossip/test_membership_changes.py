@@ -5,6 +5,8 @@ import pytest
 from agent.gossip.members import Event, Status
 from tests.agent.gossip.gossip_world import GossipWorld, live
 
+pytestmark = pytest.mark.slow
+
 SEEDS = range(4)
 
 

@@ -21,6 +21,7 @@ def admitted(posted, count_max=50_000):
     return checked(posted_job(read_json(msgspec.json.encode({"Job": posted}))), State(upgraded=False), count_max)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", JOBS)
 def test_a_job_beyond_a_limit_is_refused_with_the_limit(name):
     """Every number and list that multiplies work has one."""

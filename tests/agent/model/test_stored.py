@@ -146,7 +146,7 @@ def test_a_typed_block_registers_as_its_plain_data_does():
     assert data == typed
 
 
-WITH_TYPED_BLOCKS = pytest.param("df76fb2c", marks=pytest.mark.integration)
+WITH_TYPED_BLOCKS = pytest.param("df76fb2c", marks=pytest.mark.slow)
 
 
 @pytest.fixture(scope="module", params=["28eb2f2", "6adc53b", WITH_TYPED_BLOCKS])

@@ -10,6 +10,7 @@ from agent.state.snapshot import dump, load
 from agent.state.store import State, in_order
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("count", [0, 1, 15, 16, 65_535, 65_536])
 def test_a_list_of_any_length_is_plain_messagepack(count):
     """The three forms that MessagePack has for the length of a list, at their borders; the writer rests in between."""

@@ -19,6 +19,8 @@ from tests.compose.check.test_check_command import World, data
 from tests.compose.configure.test_configure_command import ALERTMANAGER, configure, own_agent
 from tests.facts_in_text import Says
 
+pytestmark = pytest.mark.slow
+
 AGENTS = {"s1": "server", "s2": "server", "s3": "server", "c1": "client", "c2": "client"}
 SERVE = "serve: {address: '127.0.0.1:4650'}"
 NEEDS_NO_FLAG = "evaluation_interval: 30s"

@@ -14,6 +14,8 @@ from telemetry.catalogue.outrider import TASK_FAILURES_TOTAL
 from telemetry.shared.finding import Weight
 from tests.compose.check.world import healthy, target, with_prometheus
 
+pytestmark = pytest.mark.slow
+
 EXPORTER = replace(target("s1", "exporter"), url="http://x1:4650/metrics")
 SECOND = replace(target("s2", "exporter"), url="http://x2:4650/metrics")
 

@@ -48,6 +48,7 @@ def test_servers_that_refuse_connections_have_lost_the_quorum(world, caplog):
     assert 1 == caplog.text.count("the quorum is lost")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("answer", "expected"),
     [

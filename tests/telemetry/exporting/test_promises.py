@@ -229,7 +229,7 @@ def live_through(seed):
     return judged
 
 
-@pytest.mark.parametrize("part", range(3))
+@pytest.mark.parametrize("part", [0, pytest.param(1, marks=pytest.mark.slow), pytest.param(2, marks=pytest.mark.slow)])
 def test_every_page_is_true(part):
     """None is missed, false or resolved too early, and the seeds have enough outages to show it."""
     judged = sum((live_through(seed) for seed in range(part, SEEDS, 3)), Counter())
@@ -237,6 +237,7 @@ def test_every_page_is_true(part):
     assert min(judged["pages"], judged["ends"]) >= SEEDS // 6
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [1074, 1075, 1091, 1452])
 def test_a_page_ends_when_allocations_that_keep_crashing_serve_in_turns(seed):
     """The group serves without a break, although no allocation runs for 30 s."""
@@ -249,6 +250,7 @@ def verdict(said):
     return sample and (sample.labels[3], round(sample.value))
 
 
+@pytest.mark.slow
 def test_a_restarted_exporter_reaches_the_same_verdict_and_age():
     """While Nomad still has the events and allocations. It keeps no history of checks, and not when a client was lost."""
     compared = Counter()

@@ -299,6 +299,7 @@ def test_a_bad_day_has_every_series_and_no_group_more_than_promised():
     assert START + 400 == values[workload.OUTAGE_SEEN.name]
 
 
+@pytest.mark.slow
 def test_no_more_groups_are_followed_than_promised():
     """Jobs beyond are counted; one that is stopped makes room."""
     life = Life()
