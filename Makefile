@@ -6,6 +6,9 @@ LOCKS := compose/requirements
 RUNS := .venv/runs
 TESTS := .venv/tests
 VERSION := 1.11.3
+# The modules that write a reference page. They run in one process, because their imports take longer than their work.
+PAGES := telemetry.render agent.config.telemetry_page alert_rules.output.alerts_page alert_rules.output.rules_page \
+	alert_rules.output.receivers_page compose.check.checks tests.compatibility.pages
 FAST_WORKERS := -n 3 --dist loadfile --no-loadscope-reorder
 # Three in the foreground and two in the background: see tests/workers.py.
 WORKERS := -n 5 --dist loadfile --no-loadscope-reorder
@@ -23,7 +26,7 @@ export PYTHONDONTWRITEBYTECODE :=
 help: ## List the main commands.
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-16s %s\n", $$1, $$2}' Makefile
 
-up: ## Run a watched cluster on this machine: in containers where Docker runs, else as local processes.
+up: ## Run a cluster with monitoring on this machine: in containers where Docker runs, else as local processes.
 	@if $(HAS_DOCKER); then $(MAKE) --no-print-directory up-docker; else $(MAKE) --no-print-directory up-local; fi
 
 down: ## Stop it, whichever way it runs.
@@ -34,36 +37,35 @@ ps: ## List its processes.
 	@if [ -x $(BIN)/outrider ]; then $(BIN)/outrider ps $(ARGS); fi
 	@if $(HAS_CONTAINERS); then docker compose ps; fi
 
-test: lint programs ## Run lint, the fast tests and one live proof, in five minutes. All tests of one part: ARGS=tests/compose
-	@$(BIN)/pytest -rs $(if $(ARGS),-m "not proof" $(ARGS),-m "not slow and not proof" $(FAST_WORKERS))
+test: lint programs ## Run lint, the fast tests and one end-to-end test, in five minutes. Of one folder: ARGS=tests/compose
+	@$(BIN)/pytest -rs $(if $(filter tests%,$(ARGS)),-m "not proof",-m "not slow and not proof" $(FAST_WORKERS)) $(ARGS)
 
 test-slow: $(TESTS) programs ## Run the other tests of CI: real agents, Prometheus, Alertmanager, Nomad, and simulations.
-	@$(BIN)/pytest -rs -m "slow and not proof" $(if $(ARGS),$(ARGS),$(WORKERS))
+	@$(BIN)/pytest -rs -m "slow and not proof" $(if $(filter tests%,$(ARGS)),,$(WORKERS)) $(ARGS)
 
-proofs: $(TESTS) ## Run every long proof, for hours. Some: ONLY="sim upgrade". List them with their last results: ARGS=--list
+proofs: $(TESTS) ## Run every long proof, for hours. To run only some: ONLY="sim upgrade". List them with their last results: ARGS=--list
 	@$(BIN)/python -m tests.proofs $(ARGS) $(ONLY)
 
-lint: $(TESTS) ## Check style, types and who imports whom.
+lint: $(TESTS) ## Check style, types and import rules.
 	@$(BIN)/ruff check .
 	@$(BIN)/ruff format --check .
 	@$(BIN)/mypy
 	@$(BIN)/lint-imports
 
 rule-check: $(TESTS) tools ## Test one alert or recording rule, and say what it is missing: ONLY=NomadNoLeader
-	@$(BIN)/python -m tests.alert_rules.complete $(ONLY)
+	@GOGC=400 $(BIN)/python -m tests.alert_rules.complete $(ONLY)
 
 generated: $(RUNS) build ## Write every generated file.
-	@for page in telemetry.render agent.config.telemetry_page alert_rules.output.alerts_page alert_rules.output.rules_page alert_rules.output.receivers_page compose.check.checks tests.compatibility.pages; do \
-		$(BIN)/python -m $$page || exit 1; done
+	@$(BIN)/python -W ignore::RuntimeWarning -c 'import runpy, sys; [runpy.run_module(page, run_name="__main__") for page in sys.argv[1:]]' $(PAGES)
 
 nomad: ## Fetch a real Nomad and print where it is: VERSION=1.11.3
 	@compose/fetch-nomad $(VERSION)
 
-release-surface: $(TESTS) ## Record a release, with which make test compares the product: FROM=COMMIT
+release-surface: $(TESTS) ## Record a release for the compatibility tests: FROM=COMMIT
 	@$(BIN)/python -m tests.releases.surface $(FROM)
 	@$(BIN)/python -m tests.releases.stored_by_serve $(FROM)
 
-lock: $(TESTS) ## Choose the newest allowed versions anew and write the locks.
+lock: $(TESTS) ## Update the lock files to the newest allowed versions.
 	@compose/make-locks $(BIN) $(LOCKS)
 
 include tests/proofs.mk
@@ -87,7 +89,7 @@ tools: $(RUNS)
 	@$(BIN)/outrider tools fetch >/dev/null
 
 programs: tools
-	@compose/fetch-nomad $(VERSION) >/dev/null || echo "the scenario on a live cluster is skipped"
+	@compose/fetch-nomad $(VERSION) >/dev/null || echo "the tests with a real Nomad are skipped"
 	@compose/fetch-nomad 1.7.3 consul >/dev/null || echo "the tests with Consul are skipped"
 
 # Run it in containers.
@@ -103,7 +105,7 @@ up-local: tools
 build: $(RUNS)
 	@$(BIN)/outrider build -f compose/outrider.yaml -o compose/generated
 
-# The tests of `make test`, without lint and the live proof.
+# The tests of `make test`, without lint and the end-to-end test.
 unit: $(TESTS) tools
 	@$(BIN)/pytest -rs -m "not slow and not proof" --ignore=tests/integration $(ARGS)
 

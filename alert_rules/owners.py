@@ -380,7 +380,8 @@ def chosen_runbook(address: str) -> str:
 def with_details(text: str, dialect: Dialect) -> str:
     """Return *text* with `REASON` and the other details as the templates that ask for them."""
     for word, detail in _DETAILS.items():
-        text = text.replace(word, detail.template(dialect))
+        if word in text:
+            text = text.replace(word, detail.template(dialect))
     return text
 
 

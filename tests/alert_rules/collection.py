@@ -16,7 +16,7 @@ from alert_rules.recording.series import KNOWN
 from tests.alert_rules.asking import ask, rules_in
 from tests.alert_rules.case import Case, Place
 from tests.alert_rules.mutation_graph import name_of
-from tests.alert_rules.trial import CASES, CaseTrial, Part, files_of
+from tests.alert_rules.trial import CASES, CaseTrial, Part, case_settings, files_of, rule_graph
 from tests.tools import Program
 
 FOREIGN = "elsewhere"
@@ -52,7 +52,7 @@ def case_trials() -> tuple[CaseTrial, ...]:
 def case_problems(promtool: Program, trial: CaseTrial) -> list[str]:
     """Return where the shipped rule files contradict the cases of *trial*."""
     # To evaluate all rules takes seconds, and a trial is about a few.
-    needed = trial.graph.ancestors(trial.subjects) - trial.given
+    needed = rule_graph(case_settings(), trial.given).ancestors(trial.subjects) - trial.given
     files = [_only(needed, content) for content in files_of(trial.settings).values()]
     answers = ask(promtool, files, trial.series, trial.step, trial.questions({}))
     return [problem for _, problem in trial.problems(answers)]

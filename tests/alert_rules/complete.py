@@ -118,9 +118,9 @@ def main(arguments):
     known = [*BY_NAME, *(metric.name for metric in RECORDED)]
     if len(arguments) != 1 or arguments[0] not in known:
         near = difflib.get_close_matches(" ".join(arguments), known, n=1) or ["NomadNoLeader"]
-        print(
-            f"name an alert that is in `ALERTS`, or a recorded series: make rule-check ONLY={near[0]}", file=sys.stderr
-        )
+        unknown = f"{' '.join(arguments)} is unknown; " if arguments else ""
+        remedy = f"name an alert that is in `ALERTS`, or a recorded series: make rule-check ONLY={near[0]}"
+        print(unknown + remedy, file=sys.stderr)
         return 2
     [name] = arguments
     for title, step in STEPS:
@@ -128,7 +128,7 @@ def main(arguments):
         if problems := list(step(name)):
             print(f"{name} is not complete:", *problems, sep="\n  ")
             return 1
-    print(f"{name} is complete. To find wrong forms of its rule that no case notices: make rules-test ONLY={name}")
+    print(f"{name} is complete. To find mutations of its rule that no case catches: make rules-test ONLY={name}")
     return 0
 
 
