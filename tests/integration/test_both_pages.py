@@ -1,4 +1,4 @@
-"""The live proof of `make test`, with the shipped rules and intervals, `outrider serve` and ACLs."""
+"""The end-to-end test of `make test`, with the shipped rules and intervals, `outrider serve` and ACLs."""
 
 import uuid
 

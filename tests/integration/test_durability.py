@@ -108,9 +108,8 @@ def test_a_write_that_fails_ends_the_server(cluster):
 def test_a_failed_disk_of_one_server_leaves_the_others_working(cluster):
     """Two of three go on, and nothing acknowledged is lost when the third comes back."""
     agents = cluster(3)
+    agents[0].close()
     agents[0].start(file_bytes_max=FILE_BYTES_MAX)
-    for agent in agents[1:]:
-        agent.start()
     for agent in agents:
         agent.ready().leads()
 
@@ -128,7 +127,6 @@ def test_a_failed_disk_of_one_server_leaves_the_others_working(cluster):
 def test_damage_is_refused_with_the_name_of_the_file(cluster, tmp_path, what):
     """A byte that turned over in the middle of the log, or of the id, stops the start; the file is named."""
     (agent,) = cluster(1)
-    agent.start().ready().leads()
     with ThreadPoolExecutor(8) as pool:
         answers = list(pool.map(lambda number: agent.put("/v1/jobs", batch_job(f"job-{number}")), range(40)))
     assert {200} == {answer.status_code for answer in answers}
