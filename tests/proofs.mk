@@ -11,7 +11,7 @@ CONTAINER_TESTS := tests/compose/test_compose_up.py tests/compose/drill/test_con
 
 .PHONY: $(shell awk -F : '/^[a-z-]+:/ {print $$1}' tests/proofs.mk)
 
-# `make proofs` reports a line that begins with "cannot run: " instead of a failure.
+# After a line that begins with "cannot run: ", the table of `make proofs` says so instead of FAILED.
 needs-root:
 	@[ "$$(id -u)" = 0 ] || { echo "cannot run: it needs root"; exit 1; }
 
@@ -81,10 +81,10 @@ churn: tools ## An hour of healthy change, in which no alert may arrive. MINUTES
 catalogue: $(TESTS) tools ## The catalogue of metrics against recorded scrapes and a live cluster.
 	@$(BIN)/python -m tests.telemetry.both_ways $(RECORDINGS) $(ARGS)
 
-families: $(TESTS) ## The families of metrics here and on a real Nomad, after the same requests.
+families: $(TESTS) ## The families of metrics on our agent and on a real Nomad, after the same requests.
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.telemetry.families "$$program"
 
-presence: $(TESTS) ## When each of a server's signals is present under a fault, here and on a recorded Nomad.
+presence: $(TESTS) ## When each of a server's signals is present under a fault, on our agent and on a recorded Nomad.
 	@$(BIN)/python -m tests.detection.presence $(ARGS)
 
 dashboards-live: $(TESTS) tools ## Every query of every dashboard, on a live cluster. Also on recordings: RECORDINGS=folder
@@ -96,7 +96,7 @@ dashboards-grafana: $(TESTS) tools needs-npm ## Every panel through Grafana's ow
 
 # --- Installations
 
-install-existing: $(TESTS) tools ## The README for an existing Prometheus, with ACLs and TLS. ARGS="--source wheel --scrapes-nomad"
+install-existing: $(TESTS) tools ## The README's steps for an existing Prometheus, with ACLs and TLS. ARGS="--source wheel --scrapes-nomad"
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.install.existing "$$program" $(ARGS)
 
 install-deploy: $(TESTS) tools $(if $(filter docker,$(DRIVERS)),needs-docker) needs-root ## The README's `outrider deploy`: pages without a quorum, updates, job files. DRIVERS=exec
@@ -129,19 +129,19 @@ raft-sim-planted: $(TESTS) ## The simulation finds each bug that is planted in t
 crash-points: $(TESTS) ## A server's log, vote and snapshot, cut and damaged at every byte.
 	@$(BIN)/python -m tests.sim.crash_points $(ARGS)
 
-histories: $(TESTS) ## Real servers under faults: one order explains what all clients saw. SEED=7 SECONDS=600
+histories: $(TESTS) ## Real servers under faults: the histories of all clients are linearizable. SEED=7 SECONDS=600
 	@$(BIN)/python -m tests.integration.registers --seed $(SEED) --seconds $(SECONDS) $(ARGS)
 
 upgrade: $(TESTS) ## A running cluster of each release is upgraded one agent at a time, under writes. FROM=COMMIT
 	@for release in $(or $(FROM),$(RELEASES)); do $(BIN)/python -m tests.integration.upgrade --from $$release || exit 1; done
 
-corpus: $(TESTS) nomad ## The job files of tests/jobs/corpus, here and on a real Nomad.
+corpus: $(TESTS) nomad ## The job files of tests/jobs/corpus, on our agent and on a real Nomad.
 	@$(BIN)/pytest -rs tests/jobs/test_corpus.py
 
-sequences: $(TESTS) needs-root ## 500 generated sequences of jobs and commands, here and on a real Nomad. ARGS="--only 7"
+sequences: $(TESTS) needs-root ## 500 generated sequences of jobs and commands, on our agent and on a real Nomad. ARGS="--only 7"
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.sequences.compare "$$program" --seed $(SEED) $(ARGS)
 
-acl-matrix: $(TESTS) ## Every request with every token, here and on a real Nomad.
+acl-matrix: $(TESTS) ## Every request with every token, on our agent and on a real Nomad.
 	@program=$$(compose/fetch-nomad $(VERSION)) && $(BIN)/python -m tests.acl.matrix "$$program"
 
 vault: $(TESTS) needs-vault ## Logins, renewals, templates and an outage on a real Vault. VAULT=/path/to/vault

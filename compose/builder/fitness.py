@@ -79,8 +79,8 @@ def _slow_evaluations(rules: RuleSettings) -> str:
     return (
         f"{_interval(rules)}, so the rules can miss an outage of several minutes, and the promised detection times do"
         f" not hold.{expired} Set `evaluation_interval` to {FAST_SECONDS:g}s or less; it applies only to Outrider's rule"
-        f" groups. For an interval up to {format_duration(SLOWEST_SECONDS)}, you can instead leave `backend.form` unset,"
-        f" {_ADD_SERVE}."
+        f" groups. For an interval up to {format_duration(SLOWEST_SECONDS)}, it is enough to have a section `serve`, run"
+        " `outrider serve` and leave `backend.form` unset."
     )
 
 
