@@ -23,7 +23,7 @@ from tests.tools import find_or_explain
 
 PROMETHEUSES, ABSENT = find_or_explain("prometheus")
 PROMTOOLS, _ = find_or_explain("promtool")
-pytestmark = [pytest.mark.slow, pytest.mark.timeout(900), pytest.mark.skipif(not PROMETHEUSES, reason=ABSENT)]
+pytestmark = [pytest.mark.proof, pytest.mark.timeout(900), pytest.mark.skipif(not PROMETHEUSES, reason=ABSENT)]
 
 TEXTS = {board.uid: render(board, SHIPPED) for board in DASHBOARDS}
 BOARDS = {uid: read_board(uid, text) for uid, text in TEXTS.items()}
