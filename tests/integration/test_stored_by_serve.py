@@ -56,7 +56,7 @@ def serve(request, tmp_path_factory):
 
 
 def assert_pages_go_on(running):
-    """The pages are open before a new one could be due, and the healthy job and the one that never worked have none."""
+    """The three stored pages are open at once, sooner than a new page could fire. No other job has a page."""
     watcher = running.watcher
     wait_until(lambda: "never-worked" in watcher.jobs("outrider_job_service_failing")[0], 20, "the checks are read")
     _, pages = wait_until(lambda: len(found := watcher.pages()) >= len(PAGED) and found, 5, "the pages")
