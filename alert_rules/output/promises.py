@@ -7,13 +7,13 @@ from alert_rules.budget import PROMISE_SECONDS_MAX
 from alert_rules.rule_set import rule_set
 from alert_rules.settings import RuleSettings, Severity
 from telemetry.exporting.groups import SIDECAR_SECONDS
-from telemetry.exporting.job_bodies import STEADY_SECONDS
 from telemetry.exporting.members import LOST_SECONDS, RECOVERED_SECONDS, STOPPING_SECONDS
 from telemetry.exporting.owner import DOWN_AFTER_SECONDS
 from telemetry.exporting.pages import ALONE_SECONDS, MEMORY_SECONDS, TOGETHER_JOBS, TOGETHER_SECONDS
 from telemetry.exporting.service_checks import READ_SECONDS
 from telemetry.exporting.settings import CHECKS_PER_SECOND
 from telemetry.exporting.sight import SETTLE_SECONDS
+from telemetry.nomad.job_bodies import STEADY_SECONDS
 
 _PAGE_SECONDS = PROMISE_SECONDS_MAX[Severity.CRITICAL]
 _HOURS = MEMORY_SECONDS / 3_600

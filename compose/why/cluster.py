@@ -12,9 +12,9 @@ from compose.why.evidence import Node
 from compose.why.gather import CannotExplain, Reader
 from compose.why.job import explain
 from telemetry.apis.nomad_api import ApiError, ApiFailure
-from telemetry.exporting.job_bodies import NANOSECONDS, JobStub
 from telemetry.exporting.job_lists import ANY_NAMESPACE
 from telemetry.history.faults import Kind
+from telemetry.nomad.job_bodies import NANOSECONDS, JobStub
 
 JOBS_MAX = 4
 """Jobs that are explained."""

@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from telemetry.exporting.job_bodies import Allocation, Deployment, Evaluation, Job, PlacementFailure
+from telemetry.nomad.job_bodies import Allocation, Deployment, Evaluation, Job, PlacementFailure
 
 
 class CheckResult(msgspec.Struct, frozen=True):

@@ -17,7 +17,11 @@ from compose.why.answer import moment
 from compose.why.evidence import CheckResult, Evidence, Node
 from compose.why.history import HistorySource, noted
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
-from telemetry.exporting.job_bodies import (
+from telemetry.history.faults import Kind, faults_of
+from telemetry.history.keeper import is_refusal
+from telemetry.history.logs import stderr_of
+from telemetry.history.records import History, merged
+from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Allocation,
     Deployment,
@@ -27,10 +31,6 @@ from telemetry.exporting.job_bodies import (
     PlacementFailure,
     Summaries,
 )
-from telemetry.history.faults import Kind, faults_of
-from telemetry.history.keeper import is_refusal
-from telemetry.history.logs import stderr_of
-from telemetry.history.records import History, merged
 from telemetry.shared.terminal import printable
 
 TIMEOUT_SECONDS = 10.0

@@ -7,7 +7,8 @@ from itertools import pairwise
 
 from compose.why.changes import changes_of
 from compose.why.evidence import CheckResult, Evidence
-from telemetry.exporting.job_bodies import (
+from telemetry.history.faults import Fault, Kind, faults_of
+from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Allocation,
     Job,
@@ -16,7 +17,6 @@ from telemetry.exporting.job_bodies import (
     TaskGroup,
     seconds_of,
 )
-from telemetry.history.faults import Fault, Kind, faults_of
 
 STEADY_SECONDS = 30.0
 """A task that has run this long has worked, as for the alert NomadJobDown."""

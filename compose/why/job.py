@@ -8,8 +8,8 @@ from compose.why.changes import changes_of
 from compose.why.evidence import Evidence
 from compose.why.groups import GroupCase, Verdict, unplaced
 from telemetry.exporting.deployments import versions_as_intended
-from telemetry.exporting.job_bodies import NANOSECONDS, Allocation, Job
 from telemetry.history.faults import Fault, Kind, faults_of
+from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Job
 
 EVENTS_MAX = STDERR_LINES_MAX = 5
 CHANGES_MAX = 4

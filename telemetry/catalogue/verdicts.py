@@ -63,3 +63,28 @@ CLIENTS = _known(
 CLIENTS_DOWN = _known(
     "outrider_verdict_clients_down", "Clients that Nomad lists as down or disconnected, of those counted.", Unit.COUNT
 )
+
+# The records of alerts.
+
+SUBJECTS = ("namespace", "job", "task_group", "agent", "zone", "server", "client", "node_id", "driver", "plugin")
+"""The labels that say what a record is about. The rules rename `agent` to `instance`, and `zone` to `datacenter`."""
+
+ALERT = _known(
+    "outrider_alert",
+    "One series for each alert that `outrider serve` has opened. The value is when it last found the alert true. The labels"
+    " are fixed when the alert opens: `cause` explains it, and `argument` is the task, run or client for its command.",
+    Unit.UNIX_SECONDS,
+    labels=("alert", *SUBJECTS, "incident", "together", "team", "severity", "runbook", "cause", "argument"),
+)
+ALERT_JUDGED = _known(
+    "outrider_alert_judged_seconds",
+    "When `outrider serve` last judged this alert; absent while it cannot. An `outrider_alert` with an earlier time has ended.",
+    Unit.UNIX_SECONDS,
+    labels=("alert",),
+)
+ALERT_SETTING = _known(
+    "outrider_alert_setting",
+    "A value under `rules` in outrider.yaml with which `outrider serve` judges an alert; absent for a default.",
+    Unit.NONE,
+    labels=("alert", "setting"),
+)

@@ -10,7 +10,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 
 from telemetry.catalogue import exporter, outrider
-from telemetry.exporting.bodies import Autopilot, Client, NodeCounts
 from telemetry.exporting.series import Expiry, Found, ServerView, certificate_series, cluster_series, server_series
 from telemetry.exporting.settings import CLIENTS_ASKED, ExporterSettings
 from telemetry.exporting.sight import Sight
@@ -18,6 +17,7 @@ from telemetry.exporting.source import OF_EACH_SERVER, OF_THE_CLUSTER, Source
 from telemetry.exporting.verdicts import Answer, Evidence, State, Verdicts
 from telemetry.exporting.workload import Workload
 from telemetry.metrics.registry import Sampled
+from telemetry.nomad.bodies import Autopilot, Client, NodeCounts
 
 log = logging.getLogger(__name__)
 

@@ -7,14 +7,14 @@ import logging
 from collections import deque
 
 from telemetry.apis.nomad_api import ApiFailure, ApiUnreachable, NomadApi
-from telemetry.exporting.bodies import BodyError
 from telemetry.exporting.consul import ConsulChecks
-from telemetry.exporting.job_bodies import decode_checks
 from telemetry.exporting.pages import GroupKey
 from telemetry.exporting.readers import Reading
 from telemetry.exporting.service_checks import READ_SECONDS, Passes
 from telemetry.exporting.settings import ConsulSettings, ExporterSettings
 from telemetry.exporting.workload import Workload
+from telemetry.nomad.bodies import BodyError
+from telemetry.nomad.job_bodies import decode_checks
 
 log = logging.getLogger(__name__)
 

@@ -13,12 +13,12 @@ import msgspec
 
 from telemetry.apis.nomad_api import ApiError, NomadApi
 from telemetry.catalogue import conditions
-from telemetry.exporting.bodies import BodyError, Client
-from telemetry.exporting.job_bodies import Allocation, decode_list
 from telemetry.exporting.readers import Reading
 from telemetry.exporting.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
 from telemetry.exporting.source import Source
 from telemetry.metrics.registry import Sampled
+from telemetry.nomad.bodies import BodyError, Client
+from telemetry.nomad.job_bodies import Allocation, decode_list
 
 ROUND_SECONDS = 10.0
 KEPT_SECONDS = 60.0

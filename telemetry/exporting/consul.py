@@ -12,8 +12,8 @@ import msgspec
 
 from telemetry.apis.nomad_api import ApiAnswer, ApiError, ApiFailure, ApiSettings, NomadApi
 from telemetry.apis.tokens import CONSUL_NAMES, TokenError, read_token, shown_path
-from telemetry.exporting.bodies import BodyError
 from telemetry.exporting.settings import ConsulSettings
+from telemetry.nomad.bodies import BodyError
 
 Results = dict[str, dict[str, bool]]
 """Whether the checks pass, by allocation ID and service name."""

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from msgspec.structs import replace
 
 from telemetry.exporting.groups import Group
-from telemetry.exporting.job_bodies import NANOSECONDS, Deployment, Job
+from telemetry.nomad.job_bodies import NANOSECONDS, Deployment, Job
 
 ROLLED_BACK_SECONDS = 3_600.0
 UNFINISHED = frozenset({"running", "pending", "paused", "blocked", "unblocking", "initializing"})

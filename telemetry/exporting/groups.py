@@ -7,7 +7,12 @@ from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import KW_ONLY, dataclass, field
 
-from telemetry.exporting.job_bodies import (
+from telemetry.exporting.members import RECOVERED_SECONDS, Member, Standing
+from telemetry.exporting.outages import REPLACED_SECONDS, History, State, Verdict, advance, last_recovery
+from telemetry.exporting.owner import DOWN_AFTER_SECONDS
+from telemetry.exporting.service_checks import Checks, Passes
+from telemetry.exporting.spans import OPEN, Span, union, without
+from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Allocation,
     DeploymentGroup,
@@ -18,11 +23,6 @@ from telemetry.exporting.job_bodies import (
     Strategy,
     TaskGroup,
 )
-from telemetry.exporting.members import RECOVERED_SECONDS, Member, Standing
-from telemetry.exporting.outages import REPLACED_SECONDS, History, State, Verdict, advance, last_recovery
-from telemetry.exporting.owner import DOWN_AFTER_SECONDS
-from telemetry.exporting.service_checks import Checks, Passes
-from telemetry.exporting.spans import OPEN, Span, union, without
 
 WELL_SECONDS = 300.0
 """How long an allocation has to run after a failure to be well again."""

@@ -7,7 +7,11 @@ from urllib.parse import quote
 
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
 from telemetry.exporting.deployments import versions_as_intended
-from telemetry.exporting.job_bodies import (
+from telemetry.exporting.jobs import JobKey
+from telemetry.exporting.journal import DENIED, is_denied
+from telemetry.exporting.sight import STALE_SECONDS
+from telemetry.exporting.workload import Workload
+from telemetry.nomad.job_bodies import (
     Allocation,
     Deployment,
     Evaluation,
@@ -18,10 +22,6 @@ from telemetry.exporting.job_bodies import (
     decode_list,
     decode_versions,
 )
-from telemetry.exporting.jobs import JobKey
-from telemetry.exporting.journal import DENIED, is_denied
-from telemetry.exporting.sight import STALE_SECONDS
-from telemetry.exporting.workload import Workload
 
 PAGE_ITEMS = 500
 CATCH_UP_SECONDS = 2.0

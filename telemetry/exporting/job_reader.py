@@ -11,7 +11,6 @@ from dataclasses import dataclass, field
 
 from telemetry.apis.nomad_api import ApiError, ApiUnreachable, NomadApi
 from telemetry.exporting.event_stream import LINES_MAX, SILENCE_SECONDS, TOPICS, Stream
-from telemetry.exporting.job_bodies import Event, decode_events
 from telemetry.exporting.job_lists import ANY_NAMESPACE, PAGE_ITEMS, JobLists, NoLeader, T
 from telemetry.exporting.jobs import JobKey
 from telemetry.exporting.journal import DENIED, Trouble, is_denied
@@ -20,6 +19,7 @@ from telemetry.exporting.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_S
 from telemetry.exporting.sight import STALE_SECONDS, Blindness
 from telemetry.exporting.source import Source
 from telemetry.exporting.workload import Workload
+from telemetry.nomad.job_bodies import Event, decode_events
 
 __all__ = ["LINES_MAX", "PAGE_ITEMS", "SILENCE_SECONDS", "TOPICS", "JobsReader", "T"]
 

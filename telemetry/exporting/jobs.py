@@ -9,11 +9,11 @@ from telemetry.catalogue.metric import Metric
 from telemetry.exporting.deployments import ENDED, ROLLED_BACK_SECONDS, UNFINISHED, Progress, progressed_at, steps_of
 from telemetry.exporting.group_series import group_samples, lacks_secrets
 from telemetry.exporting.groups import Group
-from telemetry.exporting.job_bodies import NANOSECONDS, Deployment, DeploymentGroup, Job
 from telemetry.exporting.owner import Default, Owner, owner_of, problems
 from telemetry.exporting.runs import Runs
 from telemetry.metrics import exposition
 from telemetry.metrics.registry import Sampled
+from telemetry.nomad.job_bodies import NANOSECONDS, Deployment, DeploymentGroup, Job
 
 PROBLEM_LETTERS_MAX = 500
 COUNTS = (series.WANTED, series.RUNNING, series.PENDING)

@@ -4,8 +4,8 @@ import logging
 import threading
 
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiUnreachable
-from telemetry.exporting.bodies import BodyError
 from telemetry.exporting.source import Source
+from telemetry.nomad.bodies import BodyError
 
 log = logging.getLogger(__name__)
 

@@ -8,7 +8,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from functools import reduce
 
-from telemetry.exporting.job_bodies import (
+from telemetry.exporting.spans import OPEN, Span, overlap
+from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Allocation,
     Failure,
@@ -18,7 +19,6 @@ from telemetry.exporting.job_bodies import (
     is_about_vault,
     seconds_of,
 )
-from telemetry.exporting.spans import OPEN, Span, overlap
 
 LOST_SECONDS = 15.0
 """An allocation stopped serving this long before Nomad marked it lost: a missed heartbeat takes 10 to 30 s to notice."""

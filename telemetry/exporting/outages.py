@@ -14,9 +14,9 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from enum import Enum
 
-from telemetry.exporting.job_bodies import NANOSECONDS, STEADY_SECONDS
 from telemetry.exporting.members import RECOVERED_SECONDS, Member
 from telemetry.exporting.spans import OPEN, Span
+from telemetry.nomad.job_bodies import NANOSECONDS, STEADY_SECONDS
 
 REPLACED_SECONDS = 300.0
 """How long a replacement may take to start: the `healthy_deadline` of a job that says nothing."""

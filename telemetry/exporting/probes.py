@@ -5,12 +5,12 @@ from http import HTTPStatus
 from urllib.parse import quote
 
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiMalformed, ApiUnreachable, NomadApi
-from telemetry.exporting import bodies
-from telemetry.exporting.bodies import BodyError
 from telemetry.exporting.readers import Reading
 from telemetry.exporting.settings import CLIENTS_ASKED, ExporterSettings
 from telemetry.exporting.source import Source
 from telemetry.exporting.verdicts import Answer
+from telemetry.nomad import bodies
+from telemetry.nomad.bodies import BodyError
 from telemetry.scrape.description import Target
 from telemetry.shared.address import is_host_port
 

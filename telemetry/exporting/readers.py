@@ -12,13 +12,13 @@ from typing import Any, TypeVar
 
 from telemetry.apis.certificate import CertificateError, authority_of, shown_by
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiUnreachable, NomadApi
-from telemetry.exporting import bodies
 from telemetry.exporting.board import Board
-from telemetry.exporting.bodies import BodyError, NotAServer
 from telemetry.exporting.journal import Journal, Trouble, is_denied, is_final
 from telemetry.exporting.series import Expiry, Found, ServerView
 from telemetry.exporting.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
 from telemetry.exporting.source import LISTS, Source
+from telemetry.nomad import bodies
+from telemetry.nomad.bodies import BodyError, NotAServer
 from telemetry.scrape.description import Target
 from telemetry.shared.clock import Clock
 

@@ -9,7 +9,9 @@ from dataclasses import dataclass, field
 
 from telemetry.catalogue import workload as series
 from telemetry.exporting.attempts import SETTLED_SECONDS, FailedRun, Result, Run, Wait
-from telemetry.exporting.job_bodies import (
+from telemetry.exporting.owner import Owner
+from telemetry.metrics.registry import Sampled
+from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     NO_SECRET,
     Allocation,
@@ -19,8 +21,6 @@ from telemetry.exporting.job_bodies import (
     Schedule,
     is_about_vault,
 )
-from telemetry.exporting.owner import Owner
-from telemetry.metrics.registry import Sampled
 from telemetry.shared.cron import Cron, CronError
 
 __all__ = ["SETTLED_SECONDS", "FailedRun", "Run", "Runs", "lineage"]

@@ -5,9 +5,9 @@ from dataclasses import dataclass
 
 from telemetry.catalogue import conditions, exporter, outrider
 from telemetry.catalogue.metric import Metric
-from telemetry.exporting.bodies import Autopilot, NodeCounts, OwnView, Troubles
 from telemetry.exporting.source import Source
 from telemetry.metrics.registry import Sampled
+from telemetry.nomad.bodies import Autopilot, NodeCounts, OwnView, Troubles
 
 Counts = Mapping[str, int]
 Found = Autopilot | NodeCounts | Troubles | Counts

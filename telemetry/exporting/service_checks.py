@@ -9,9 +9,9 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Mapping
 from dataclasses import dataclass, field
 
-from telemetry.exporting.job_bodies import Service
 from telemetry.exporting.members import HISTORY_MAX, Member
 from telemetry.exporting.spans import OPEN, Span, union, without
+from telemetry.nomad.job_bodies import Service
 
 READ_SECONDS = 4.0
 """The least time between two reads of an allocation's checks."""

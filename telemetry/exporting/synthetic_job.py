@@ -15,12 +15,12 @@ import msgspec
 
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
 from telemetry.catalogue import conditions
-from telemetry.exporting.bodies import BodyError
-from telemetry.exporting.job_bodies import NANOSECONDS, Allocation, JobStub, PlacementFailure, decode_list
 from telemetry.exporting.journal import is_denied
 from telemetry.exporting.readers import Reading
 from telemetry.exporting.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings, SyntheticJob
 from telemetry.metrics.registry import Sampled
+from telemetry.nomad.bodies import BodyError
+from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, JobStub, PlacementFailure, decode_list
 
 log = logging.getLogger(__name__)
 

@@ -11,8 +11,8 @@ from dataclasses import dataclass
 from enum import Enum
 
 from telemetry.catalogue import verdicts as series
-from telemetry.exporting.bodies import Autopilot, NodeCounts
 from telemetry.metrics.registry import Sampled
+from telemetry.nomad.bodies import Autopilot, NodeCounts
 
 REFUSED_SECONDS = 2.0
 """Without a leader, while a majority refuses connections. No election can succeed then, so three probes are enough."""

@@ -12,7 +12,6 @@ import msgspec
 from telemetry.catalogue import workload as series
 from telemetry.exporting.deployments import ROLLED_BACK_SECONDS, Progress, as_intended, versions_as_intended
 from telemetry.exporting.groups import Group
-from telemetry.exporting.job_bodies import Allocation, Deployment, Evaluation, Event, Job, JobStub
 from telemetry.exporting.jobs import COUNTS, PROBLEM_LETTERS_MAX, JobKey, Known, line_of
 from telemetry.exporting.owner import Default, Owner
 from telemetry.exporting.pages import GroupKey, Owned, Pages
@@ -21,6 +20,7 @@ from telemetry.exporting.service_checks import UNREADABLE, Passes
 from telemetry.exporting.sight import Blindness, Sight
 from telemetry.metrics import exposition
 from telemetry.metrics.registry import Sampled
+from telemetry.nomad.job_bodies import Allocation, Deployment, Evaluation, Event, Job, JobStub
 
 __all__ = ["COUNTS", "GROUPS_MAX", "PROBLEM_LETTERS_MAX", "ROLLED_BACK_SECONDS", "Known", "Progress", "Workload"]
 

@@ -21,7 +21,9 @@ FORMER_NAMES = {
     "cli:*": "cli.metrics_command",
     "clock": "shared.clock",
     "exporter": "exporting.exporter",
+    "exporting.bodies": "nomad.bodies",
     "exporting.cron": "shared.cron",
+    "exporting.job_bodies": "nomad.job_bodies",
     "exporting.groups:Group.__init__(is_followed, ran, lost_client, is_told_down, up_at, drained_until, standing)": (
         "former.records:make_group"
     ),

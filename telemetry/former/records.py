@@ -5,10 +5,10 @@ from collections.abc import Iterable, Mapping
 
 from telemetry.exporting.attempts import Attempt, FailedRun, Run, Stage
 from telemetry.exporting.groups import Group, Streak
-from telemetry.exporting.job_bodies import DeploymentGroup
 from telemetry.exporting.members import Member, Standing
 from telemetry.exporting.outages import State, Verdict
 from telemetry.exporting.spans import OPEN, Span
+from telemetry.nomad.job_bodies import DeploymentGroup
 
 
 def make_group(

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum
 
-from telemetry.exporting.job_bodies import NANOSECONDS, Allocation, TaskEvent, TaskState
+from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, TaskEvent, TaskState
 
 _RESTARTS = frozenset({"Restarting", "Not Restarting"})
 _PULL = re.compile(r"\bpull|failed to create image|manifest (for .* )?(unknown|not found)", re.IGNORECASE)

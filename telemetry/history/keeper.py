@@ -9,7 +9,6 @@ from typing import TypeVar
 
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiUnreachable, NomadApi
 from telemetry.catalogue import workload
-from telemetry.exporting.job_bodies import Allocation, Evaluation
 from telemetry.exporting.jobs import line_of
 from telemetry.exporting.settings import ExporterSettings
 from telemetry.history.faults import faults_of
@@ -17,6 +16,7 @@ from telemetry.history.logs import stderr_of
 from telemetry.history.records import History, Log, merged
 from telemetry.history.store import Damaged, Store, StoreError
 from telemetry.metrics import exposition
+from telemetry.nomad.job_bodies import Allocation, Evaluation
 from telemetry.shared.clock import Clock
 
 log = logging.getLogger(__name__)

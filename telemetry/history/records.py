@@ -5,7 +5,7 @@ import re
 import msgspec
 from msgspec.structs import replace
 
-from telemetry.exporting.job_bodies import Allocation, Evaluation, TaskState
+from telemetry.nomad.job_bodies import Allocation, Evaluation, TaskState
 
 KEPT_SECONDS = 7 * 86_400.0
 EVENTS_MAX = 50

@@ -11,9 +11,9 @@ from typing import TypeVar
 
 import msgspec
 
-from telemetry.exporting.job_bodies import NANOSECONDS, Allocation, Evaluation
 from telemetry.history.faults import faults_of
 from telemetry.history.records import KEPT_SECONDS, History, Log, family_of, merged
+from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Evaluation
 from telemetry.shared.whole_files import File, Way, write_files
 
 FORMAT = 1

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 from functools import cache
 from pathlib import Path
 
-from telemetry.exporting.job_bodies import (
+from telemetry.nomad.job_bodies import (
     Allocation,
     Evaluation,
     Job,

@@ -9,7 +9,7 @@ from compose.why.answer import screen
 from compose.why.changes import changes_of
 from compose.why.evidence import CheckResult, Evidence, Node
 from compose.why.job import explain
-from telemetry.exporting.job_bodies import Evaluation, Reschedules, Task, TaskLifecycle, Transition
+from telemetry.nomad.job_bodies import Evaluation, Reschedules, Task, TaskLifecycle, Transition
 from tests.why.bodies import NOW, allocation, crash, diff, event, task, unplaced, version
 
 OLD = version(0, 90_000, stable=True)

@@ -4,9 +4,9 @@ from datetime import UTC, datetime
 
 import msgspec
 
-from telemetry.exporting import job_bodies as bodies
 from telemetry.exporting.owner import Owner
 from telemetry.exporting.runs import Runs
+from telemetry.nomad import job_bodies as bodies
 
 START = 1_800_000_000.0  # 08:00 UTC
 HOURLY = bodies.Schedule(Enabled=True, Spec="0 * * * *")

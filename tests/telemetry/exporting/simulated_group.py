@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 
 from msgspec.structs import replace
 
-from telemetry.exporting import job_bodies as bodies
+from telemetry.nomad import job_bodies as bodies
 
 START = 1_800_000_000
 DEADLINE = 120

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from telemetry.exporting import bodies
+from telemetry.nomad import bodies
 
 GOLDEN = Path(__file__).parents[2] / "golden" / "nomad-2.0.5" / "api"
 
@@ -100,7 +100,7 @@ def test_what_is_no_such_body_is_an_error_with_its_place(understand, body, place
 
 _AT_ONCE = """
 import importlib, json, sys, threading
-from telemetry.exporting import bodies
+from telemetry.nomad import bodies
 
 sys.setswitchinterval(1e-6)
 body = json.load(open(sys.argv[1]))

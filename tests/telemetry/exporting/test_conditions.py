@@ -7,8 +7,8 @@ import pytest
 
 from telemetry.catalogue import conditions, exporter, workload
 from telemetry.exporting.conditions import DRAINS_MAX, KEPT_SECONDS, ConditionsReader
-from telemetry.exporting.job_bodies import Allocation, Event, Payload, Task, TaskEvent, TaskGroup, TaskState
 from telemetry.exporting.source import Source
+from telemetry.nomad.job_bodies import Allocation, Event, Payload, Task, TaskEvent, TaskGroup, TaskState
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.telemetry.exporting.workload_life import START, Life, moment
 

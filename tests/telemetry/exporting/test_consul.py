@@ -7,9 +7,9 @@ from random import Random
 import pytest
 
 from telemetry.apis.nomad_api import ApiFailure
-from telemetry.exporting.bodies import BodyError
 from telemetry.exporting.consul import Check, ConsulChecks, results_of
 from telemetry.exporting.settings import ConsulSettings
+from telemetry.nomad.bodies import BodyError
 from telemetry.scrape.access import Access
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 

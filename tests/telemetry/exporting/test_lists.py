@@ -3,7 +3,7 @@
 import pytest
 
 from telemetry.catalogue import workload as series
-from telemetry.exporting import job_bodies as bodies
+from telemetry.nomad import job_bodies as bodies
 from tests.telemetry.exporting.simulated_group import START
 from tests.telemetry.exporting.workload_life import Life
 

@@ -13,9 +13,9 @@ import pytest
 
 from telemetry.apis.nomad_api import ApiSettings, NomadApi
 from telemetry.catalogue import exporter, outrider
-from telemetry.exporting import bodies
 from telemetry.exporting.readers import PAGE_ITEMS
 from telemetry.exporting.source import LISTS, Source
+from telemetry.nomad import bodies
 from tests.telemetry.exporting.recorded import RecordedNomad, answer
 
 AT_REST = {

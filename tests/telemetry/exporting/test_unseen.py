@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from telemetry.catalogue import workload as series
-from telemetry.exporting import job_bodies as bodies
+from telemetry.nomad import job_bodies as bodies
 from tests.telemetry.exporting.test_serving import Stage
 
 

@@ -6,9 +6,9 @@ from dataclasses import dataclass
 import pytest
 
 from telemetry.catalogue import verdicts
-from telemetry.exporting import bodies
-from telemetry.exporting.bodies import Autopilot
 from telemetry.exporting.verdicts import CLIENTS_MAX, Answer, Evidence, Verdicts
+from telemetry.nomad import bodies
+from telemetry.nomad.bodies import Autopilot
 
 HOLD = 75
 ANSWERS = {"L": Answer.LEADER, "n": Answer.NO_LEADER, "r": Answer.REFUSED, "-": Answer.SILENT, "?": Answer.UNCLEAR}

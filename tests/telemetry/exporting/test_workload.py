@@ -6,7 +6,9 @@ from pathlib import Path
 import pytest
 
 from telemetry.catalogue import workload
-from telemetry.exporting.job_bodies import (
+from telemetry.exporting.owner import Default
+from telemetry.exporting.workload import GROUPS_MAX, Workload
+from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Allocation,
     Event,
@@ -18,8 +20,6 @@ from telemetry.exporting.job_bodies import (
     TaskState,
     decode_events,
 )
-from telemetry.exporting.owner import Default
-from telemetry.exporting.workload import GROUPS_MAX, Workload
 from tests.telemetry.exporting.workload_life import START, Life, moment
 
 RECORDED = Path(__file__).parents[2] / "golden" / "events"

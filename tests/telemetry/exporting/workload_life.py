@@ -3,7 +3,8 @@
 from datetime import UTC, datetime
 
 from telemetry.catalogue.workload import PAGED
-from telemetry.exporting.job_bodies import (
+from telemetry.exporting.workload import Workload
+from telemetry.nomad.job_bodies import (
     Allocation,
     AllocationHealth,
     Deployment,
@@ -16,7 +17,6 @@ from telemetry.exporting.job_bodies import (
     TaskState,
     Transition,
 )
-from telemetry.exporting.workload import Workload
 
 START = 1_800_000_000.0
 

@@ -13,7 +13,7 @@ from typing import Any, NamedTuple, TypeVar
 
 import msgspec
 
-from telemetry.exporting.bodies import BodyError
+from telemetry.nomad.bodies import BodyError
 
 NANOSECONDS = 1e9
 

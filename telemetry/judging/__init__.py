@@ -1,0 +1,1 @@
+"""What `outrider serve` decides and remembers: findings, and the records of open alerts. Pure."""

@@ -1,0 +1,88 @@
+"""The alerts that `outrider serve` decides, with the defaults of their settings.
+
+`alert_rules` takes names and defaults from here, and adds the texts and the reason for each default.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+
+MEMORY_SECONDS = 86_400.0
+"""How long an alert stays open while no process can judge it. OutriderBlind pages long before that."""
+
+JOB = ("namespace", "job")
+GROUP = (*JOB, "task_group")
+
+
+@dataclass(frozen=True, slots=True, eq=False)
+class Alert:
+    """An alert as `serve` knows it."""
+
+    name: str
+    subject: tuple[str, ...] = ()
+    """The labels of `outrider_alert` that say what a record is about. Without any, it is about the region."""
+    hold_seconds: float = 0.0
+    """The setting `for`: how long a finding must last before its record opens."""
+    numbers: Mapping[str, float] = field(default_factory=dict)
+    """The thresholds, by their names in outrider.yaml."""
+    has_fallback: bool = False
+    """Whether a rule on Nomad's metrics reports it while no process can judge it."""
+
+
+QUORUM_LOST = Alert("NomadQuorumLost", has_fallback=True)
+NO_LEADER = Alert("NomadNoLeader", (), 5.0, {"contact": 4.0}, has_fallback=True)
+TWO_LEADERS = Alert("NomadTwoLeaders", (), 20.0, has_fallback=True)
+AT_RISK = Alert("NomadQuorumAtRisk", (), 40.0, {"removal": 75.0}, has_fallback=True)
+SHRUNK = Alert("NomadClusterShrunk", (), 45.0, has_fallback=True)
+SERVER_DOWN = Alert("NomadServerDown", ("agent",), 130.0, has_fallback=True)
+SERVER_UNHEALTHY = Alert("NomadServerUnhealthy", (), 215.0, has_fallback=True)
+
+ZONE_DOWN = Alert("NomadZoneDown", ("zone",), 15.0, has_fallback=True)
+MANY_CLIENTS_DOWN = Alert("NomadManyClientsDown", (), 20.0, {"clients": 2.0, "share": 0.2}, has_fallback=True)
+CLIENT_DOWN = Alert("NomadClientDown", ("agent",), 25.0, has_fallback=True)
+DRAIN_STUCK = Alert("NomadDrainStuck", ("client",), 3_600.0, has_fallback=True)
+DRIVER_UNHEALTHY = Alert("NomadDriverUnhealthy", ("client", "node_id", "driver"), 75.0)
+
+KEYRING_BROKEN = Alert("NomadKeyringBroken", ("server",), 25.0)
+BROKER_PAUSED = Alert("NomadEvalBrokerPaused", (), 60.0)
+CSI_UNHEALTHY = Alert("NomadCsiUnhealthy", ("plugin",), 600.0)
+SECRETS_UNAVAILABLE = Alert("NomadVaultSecretsUnavailable", (), 60.0, {"jobs": 3.0})
+
+JOB_DOWN = Alert("NomadJobDown", GROUP)
+SIDECAR_DOWN = Alert("NomadJobSidecarDown", GROUP, 60.0, {"failures": 3.0})
+SERVICE_FAILING = Alert("NomadJobServiceFailing", GROUP, 300.0)
+ALLOCATIONS_UNKNOWN = Alert("NomadJobAllocationsUnknown", GROUP, 60.0)
+CRASH_LOOPING = Alert("NomadJobCrashLooping", GROUP, 0.0, {"failures": 3.0})
+OUT_OF_MEMORY = Alert("NomadJobOutOfMemory", GROUP, has_fallback=True)
+DEPLOYMENT_FAILED = Alert("NomadDeploymentFailed", JOB)
+DEPLOYMENT_STUCK = Alert("NomadDeploymentStuck", JOB, 0.0, {"patience": 900.0, "promotion": 3_600.0})
+NOT_STARTING = Alert("NomadAllocationNotStarting", GROUP, 0.0, {"patience": 240.0})
+ALLOCATIONS_MISSING = Alert("NomadJobAllocationsMissing", GROUP, 120.0)
+SYSTEM_MISSING = Alert("NomadSystemJobMissing", GROUP, 60.0)
+AT_MAXIMUM = Alert("NomadJobAtMaximum", GROUP, 0.0, {"patience": 3_600.0})
+
+RUN_FAILED = Alert("NomadBatchJobFailed", JOB)
+RUN_MISSED = Alert("NomadPeriodicJobMissed", JOB, 0.0, {"patience": 120.0})
+RUN_SLOW = Alert("NomadBatchJobSlow", JOB, 0.0, {"times": 3.0, "least": 600.0})
+RUN_NOT_STARTING = Alert("NomadBatchJobNotStarting", JOB, 0.0, {"patience": 600.0})
+RUN_BLOCKING = Alert("NomadPeriodicJobBlocked", JOB, 0.0, {"patience": 3_600.0})
+
+BY_NAME: Mapping[str, Alert] = {each.name: each for each in list(globals().values()) if isinstance(each, Alert)}
+
+
+@dataclass(frozen=True, slots=True)
+class Thresholds:
+    """What outrider.yaml sets under `rules`, by alert and setting. `enabled` is 0 or 1."""
+
+    chosen: Mapping[tuple[str, str], float] = field(default_factory=dict)
+
+    def hold(self, alert: Alert) -> float:
+        """Return the `for` of *alert*."""
+        return self.chosen.get((alert.name, "for"), alert.hold_seconds)
+
+    def number(self, alert: Alert, name: str) -> float:
+        """Return a threshold of *alert*."""
+        return self.chosen.get((alert.name, name), alert.numbers[name])
+
+    def is_enabled(self, alert: Alert) -> bool:
+        """Say whether the rules have *alert*."""
+        return bool(self.chosen.get((alert.name, "enabled"), True))
