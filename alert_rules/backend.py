@@ -1,4 +1,4 @@
-"""What stores the series and evaluates the rules, and which form of the rules it can run."""
+"""What stores the series and evaluates the rules."""
 
 from dataclasses import dataclass
 from enum import Enum
@@ -21,14 +21,11 @@ class Kind(Enum):
 
 
 class Form(Enum):
-    """How the rules are written; the value is the word in outrider.yaml."""
+    """The values of `backend.form`. The rules have one form, and `standard` allows slow evaluations without `serve`."""
 
     STANDARD = "standard"
-    """For a Prometheus that scrapes every agent itself, and often."""
     VERDICTS = "verdicts"
-    """The same, but an alert that `outrider serve` can decide rests on its verdict alone."""
     PORTABLE = "portable"
-    """With verdicts, and without anything that needs Prometheus's own ruler; see `alert_rules.portable`."""
 
 
 DELAY_SECONDS = {Kind.PROMETHEUS: 0.0, Kind.VICTORIAMETRICS: 30.0, Kind.MIMIR: 60.0, Kind.GRAFANA: 60.0}
@@ -54,7 +51,7 @@ GRAFANA_STEP_SECONDS = 10.0
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Backend:
-    """With *remote_write* the series arrive from other scrapers. Without a *form*, the back end and the intervals decide."""
+    """With *remote_write* the series arrive from other scrapers."""
 
     kind: Kind = Kind.PROMETHEUS
     remote_write: bool = False

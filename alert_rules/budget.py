@@ -5,9 +5,10 @@ hold (which ends at an evaluation), the back end's delay, and Alertmanager's gro
 """
 
 import math
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 
-from alert_rules.settings import Severity, Times
+from alert_rules.settings import RuleSettings, Severity, Times
 
 WINDOW_SCRAPES = 4.4
 """Scrape intervals in a window: at least four samples, and no sample on its edge, which Prometheus 2 counts as inside
@@ -62,6 +63,19 @@ class Onset:
     def plus(self, *, seconds: float = 0.0, evaluations: float = 0.0) -> "Onset":
         """Return this onset with more to wait for."""
         return replace(self, seconds=self.seconds + seconds, evaluations=self.evaluations + evaluations)
+
+
+@dataclass(frozen=True, slots=True)
+class Context:
+    """What an onset may depend on: the intervals, the settings, and the alert's numbers as chosen."""
+
+    settings: RuleSettings
+    numbers: Mapping[str, float]
+
+    @property
+    def times(self) -> Times:
+        """The intervals."""
+        return self.settings.times
 
 
 NOTHING = Onset()
@@ -129,6 +143,16 @@ def promised_seconds(onset: Onset, hold_seconds: float, times: Times) -> float:
 def bridge_seconds(times: Times) -> float:
     """Return how far a look-back must reach to find what was there before one scrape that failed."""
     return BRIDGE_SCRAPES * times.scrape_interval_seconds
+
+
+def overlap_seconds(times: Times) -> float:
+    """Return how old a judgement must be to end a record.
+
+    By then every process has been scraped, and the rules have seen the record once. With remote write, the samples of
+    one scrape can arrive apart, and one shard can stall alone.
+    """
+    apart = APART_SECONDS + times.gap_seconds if times.gap_seconds else 0.0
+    return (BRIDGE_SCRAPES - 1) * times.scrape_interval_seconds + times.evaluation_interval_seconds + apart
 
 
 def turn_seconds(times: Times) -> float:

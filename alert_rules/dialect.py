@@ -16,7 +16,7 @@ CLUSTER, REGION, INSTANCE, ROLE = "cluster", "region", "instance", "role"
 SERVER_ROLE, CLIENT_ROLE, PROMETHEUS_ROLE, ALERTMANAGER_ROLE = "server", "client", "prometheus", "alertmanager"
 EXPORTER_ROLE = "exporter"
 INCIDENT = "incident"
-"""The label that tells the incidents of one alert apart; see `alert_rules.incidents`."""
+"""The label that `outrider serve` gives the second and later incidents of one subject."""
 ONLY_CLIENT_ROLE = "only client"
 """Stands in expressions for clients that are no servers, where some are both."""
 

@@ -1,8 +1,8 @@
 """The groups of the rule file, one for each subject.
 
 Prometheus evaluates the rules of a group in order and at one timestamp, but each group at its own offset. So a rule
-sees another group's series up to one evaluation late. The invariant: a page, and every recording rule under it, reads
-only scraped series, rules of its own group, and the constants of `Group.EXPECTED`.
+sees another group's series up to one evaluation late. Whatever changes when a page opens is a scraped series, or a
+rule of the page's own group.
 """
 
 from enum import Enum
@@ -14,10 +14,10 @@ RULES_MAX = 20
 class Group(Enum):
     """A group, with the comment above it. The file has the groups in this order."""
 
-    EXPECTED = "The number of servers in outrider.yaml. These constants are the only series that a page reads from another group."
-    INCIDENTS = "The numbers behind the label `incident`."
+    EXPECTED = "The number of servers in outrider.yaml."
     QUORUM = "The leader and the quorum of each region."
-    CLIENTS = "Clients and zones that are down or accept no work."
+    CLIENTS = "The loss of a zone or of many clients."
+    NODES = "Single clients that are down or accept no work."
     HEARTBEATS = "Heartbeats from the clients to the leader."
     VOTERS = "The voters that the leader counts, their health, and the failures that a region tolerates."
     SERVERS = "Single servers that are down, and the number of servers."

@@ -7,20 +7,18 @@ from functools import lru_cache
 from typing import Any
 
 from alert_rules import budget
-from alert_rules.alerts import BY_NAME, causes_first
-from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH
+from alert_rules.alerts import BY_NAME, SPECS, causes_first, inhibitions
+from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH, RULES_FAILING
+from alert_rules.backend import Kind
 from alert_rules.groups import RULES_MAX, Group
-from alert_rules.incidents import WHY, incident_number
-from alert_rules.portable import portable, recording_for, slowed, specs_for
 from alert_rules.printing import printed
 from alert_rules.promql import resolve
 from alert_rules.recording.rules import recording_rules
-from alert_rules.recording.series import INCIDENT_NUMBER
 from alert_rules.recording.slow import SLOW_SECONDS
+from alert_rules.rewriting import has_range_below, widened
 from alert_rules.rule_types import AlertRule, Part, RecordingRule, RuleError
 from alert_rules.settings import Choice, RuleSettings, Severity
-from alert_rules.sight import outlasting, outlasting_targets
-from alert_rules.spec import AlertSpec, with_inhibition
+from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec
 from telemetry.scrape.duration import format_duration
 
 NOMAD_FILE = "rules/nomad.yml"
@@ -28,6 +26,8 @@ GROUP, SLOW_GROUP = "outrider-nomad", Group.USAGE.title
 """`GROUP` names the single group of a file that an older Outrider built."""
 
 _HOLD_STEP_SECONDS = 5.0
+_HOLD_SCRAPES = 3
+"""The least hold of a warning. Targets are scraped at different moments, and a counter needs two samples to show growth."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -64,33 +64,87 @@ class RuleGroup:
 @lru_cache(maxsize=8)  # one build or check asks for the same rules up to ten times
 def rule_set(settings: RuleSettings) -> RuleSet:
     """Return the rules that *settings* give; raise RuleError when a chosen number or hold cannot be."""
-    incident = RecordingRule(record=INCIDENT_NUMBER, group=Group.INCIDENTS, expr=incident_number(settings), why=WHY)
-    recording = recording_for([*recording_rules(settings), *([] if settings.is_portable else [incident])], settings)
+    recording = recording_rules(settings)
     alerts: dict[str, AlertRule] = {}
     on_time: dict[str, AlertRule] = {}
-    for spec in causes_first(
-        spec for spec in specs_for(settings) if settings.choices.get(spec.alert, Choice()).enabled
-    ):
-        rule = spec.rule(settings, _hold_seconds(spec, alerts, alerts | on_time, settings))
-        rule = slowed(rule, settings) if settings.needs_verdicts else rule
-        if settings.is_portable:  # that form counts every link of a chain
-            alerts[spec.alert] = portable(spec, rule, recording, settings)
+    for spec in causes_first(spec for spec in SPECS if _is_built(spec, settings)):
+        hold = _hold_seconds(spec, alerts, on_time, settings)
+        recording += spec.recording(settings, hold)
+        rule = on_time[spec.alert] = _kept(spec.rule(settings, hold), _outlasting_seconds(spec))
+        if settings.needs_verdicts:
+            alerts[spec.alert] = _slowed(spec, rule, recording, settings)
         else:
-            rule = on_time[spec.alert] = _stateful(spec, rule, alerts, settings)
             late = _crossings(rule, recording) if spec.waits_for_other_groups else 0
             alerts[spec.alert] = replace(rule, onset=rule.onset.plus(evaluations=late))
-    alerts[DEAD_MANS_SWITCH.alert] = DEAD_MANS_SWITCH.rule(settings, 0.0)
-    return RuleSet(recording=tuple(recording), alerts=tuple(alerts.values()))
+    if settings.needs_verdicts:
+        recording = [
+            replace(each, expr=widened(each.expr, budget.window_seconds(settings.times))) for each in recording
+        ]
+    promised = (_as_served(rule, settings) for rule in alerts.values())
+    return RuleSet(recording=tuple(recording), alerts=(*promised, DEAD_MANS_SWITCH.rule(settings, 0.0)))
 
 
-def _stateful(spec: AlertSpec, rule: AlertRule, earlier: dict[str, AlertRule], settings: RuleSettings) -> AlertRule:
-    """Return *rule* with the clauses that read `ALERTS`: it yields to its causes, and outlasts blindness."""
-    causes = tuple(cause for cause in spec.silenced_by if cause in earlier)
-    fresh = budget.window_seconds(settings.times) if rule.severity is Severity.CRITICAL else 0.0
-    rule = with_inhibition(rule, causes, settings.windows.events_seconds if spec.counts_events else 0.0, fresh)
-    if spec.needs_client_targets and settings.has_discovery:
-        rule = outlasting_targets(rule, budget.window_seconds(settings.times))
-    return outlasting(rule) if spec.is_owned and not spec.is_portable else rule
+def _is_built(spec: AlertSpec, settings: RuleSettings) -> bool:
+    has_metrics = spec is not RULES_FAILING or settings.backend.kind is Kind.PROMETHEUS
+    return has_metrics and settings.choices.get(spec.alert, Choice()).enabled
+
+
+def _as_served(rule: AlertRule, settings: RuleSettings) -> AlertRule:
+    """Return *rule* with the times of `outrider serve` in place of those of its fall-back, if `serve` runs."""
+    if not (rule.is_judged and (settings.has_serve or settings.needs_verdicts)):
+        return rule
+    spec, chosen = BY_NAME[rule.alert], settings.choices.get(rule.alert, Choice()).hold_seconds
+    hold = spec.hold_seconds if chosen is None else chosen
+    return replace(rule, onset=spec.onset_with(settings, has_serve=True), hold_seconds=hold)
+
+
+def _outlasting_seconds(spec: AlertSpec) -> float:
+    """Return how long a cause fires on. Alertmanager would notify a consequence that ends a moment after its cause."""
+    consequences = inhibitions()
+    if spec.alert not in consequences or spec.alert in OUTAGE:
+        return 0.0
+    return KEPT_SECONDS * (3 if consequences.keys() & consequences[spec.alert] else 2)
+
+
+def _kept(rule: AlertRule, seconds: float) -> AlertRule:
+    return replace(rule, keep_firing_seconds=max(rule.keep_firing_seconds, seconds))
+
+
+def _slowed(spec: AlertSpec, rule: AlertRule, recording: Sequence[RecordingRule], settings: RuleSettings) -> AlertRule:
+    """Return *rule* with ranges and waits that allow for slow scrapes, a gap in remote write, and rules in any order."""
+    times = settings.times
+    window, interval = budget.window_seconds(times), times.evaluation_interval_seconds
+    parts = tuple(replace(part, expr=widened(part.expr, window)) for part in rule.parts)
+    rule = replace(rule, expr=widened(rule.expr, window), parts=parts)
+    rule = _kept(rule, _outlasting_seconds(spec) / KEPT_SECONDS * interval)
+    if spec.judged:
+        return rule
+    if has_range_below(rule.expr, window):
+        rule = _kept(rule, times.gap_seconds)
+    hold = spec.hold_seconds
+    if hold and spec.severity is not Severity.CRITICAL:
+        # A window is empty until the first samples are older than the delay.
+        start = times.delay_seconds if spec.onset is budget.WINDOW else 0.0
+        hold = max(hold, _HOLD_SCRAPES * times.scrape_interval_seconds + start)
+    if settings.backend.is_plain_prometheus:
+        lag = interval * _crossings(rule, recording) * spec.waits_for_other_groups
+    else:
+        lag = _lag_seconds(rule.expr, recording, interval)
+        hold += lag  # Inputs of different age can disagree for as long as the oldest lags.
+        lag += interval * bool(parts)
+    is_fixed = spec.hold_is_stated or settings.choices.get(spec.alert, Choice()).hold_seconds is not None
+    hold = rule.hold_seconds if is_fixed else max(rule.hold_seconds, hold)
+    return replace(rule, onset=rule.onset.plus(seconds=lag), hold_seconds=hold)
+
+
+def _lag_seconds(expr: str, recording: Sequence[RecordingRule], interval_seconds: float) -> float:
+    """Return how much later than its scraped inputs *expr* can change: one evaluation for each link of a chain."""
+    lags: dict[str, float] = {}
+    for rule in recording:
+        inputs = max((lags.get(name, 0.0) for name in resolve(rule.expr).metrics), default=None)
+        own_lag = SLOW_SECONDS if rule.is_slow else interval_seconds
+        lags[rule.record.name] = 0.0 if inputs is None else inputs + own_lag
+    return max((lags.get(name, 0.0) for name in resolve(expr).metrics), default=0.0)
 
 
 def rule_groups(rules: RuleSet) -> list[RuleGroup]:
@@ -156,9 +210,9 @@ def _crossings(rule: AlertRule | RecordingRule, recording: Sequence[RecordingRul
     read = resolve(rule.expr).metrics
     return max(
         (
-            _crossings(each, recording) + (each.group is not rule.group)
-            for each in recording
-            if each.record.name in read and each is not rule and each.group not in {Group.EXPECTED, Group.USAGE}
+            _crossings(each, recording[:place]) + (each.group is not rule.group)
+            for place, each in enumerate(recording)
+            if each.record.name in read and each.group not in {Group.EXPECTED, Group.USAGE}
         ),
         default=0,
     )
@@ -176,7 +230,7 @@ def _hold_seconds(
     if chosen is None:
         return max(spec.hold_seconds, _least_hold(spec, causes, settings)[0])
     least, because = _least_hold(spec, on_time, settings)
-    if chosen < least:
+    if chosen < least and not (spec.judged and settings.needs_verdicts):
         raise RuleError(
             f"{spec.alert}: `for` is {chosen:g}s, but {because} inhibits this alert and may take longer to fire: set "
             f"`for` to {least:g}s or more"
@@ -191,9 +245,6 @@ def _least_hold(spec: AlertSpec, causes: dict[str, AlertRule], settings: RuleSet
         fires = budget.firing_seconds(cause.onset, cause.hold_seconds, times)
         if cause.alert == spec.same_onset_as:
             fires -= budget.onset_seconds(cause.onset, times) + times.evaluation_interval_seconds
-        elif settings.needs_verdicts and spec.verdict and BY_NAME[cause.alert].verdict:
-            # One target has both verdicts, so only the difference between their waits counts.
-            fires -= budget.firing_seconds(spec.rule(settings, 0.0).onset, 0.0, times)
         needed = math.ceil((fires - times.group_wait_seconds) / _HOLD_STEP_SECONDS) * _HOLD_STEP_SECONDS
         if needed > least:
             least, because = needed, cause.alert

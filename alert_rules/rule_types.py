@@ -7,10 +7,9 @@ from typing import Any
 
 from alert_rules import budget
 from alert_rules.budget import Onset
-from alert_rules.dialect import INCIDENT, Dialect
+from alert_rules.dialect import Dialect
 from alert_rules.groups import Group
-from alert_rules.incidents import REPEAT_SECONDS, incident_label, is_numbered
-from alert_rules.owners import chosen_labels, chosen_runbook, with_details
+from alert_rules.owners import chosen_labels, chosen_runbook
 from alert_rules.printing import printed
 from alert_rules.promql import Query, QueryError, resolve
 from alert_rules.quoting import with_quoted_values
@@ -38,13 +37,11 @@ class Part:
 
     A restarted Prometheus keeps the last sample of a series for five minutes. So a part must exist in every evaluation,
     or vanish only together with its inputs: record a value or 0 and 1, and keep the threshold in the alert.
-    With *is_condition*, *expr* selects regions. The file then records 1 for those regions, and 0 for the others.
     """
 
     name: str
     expr: str
     why: str
-    is_condition: bool = False
 
     @property
     def series(self) -> str:
@@ -56,18 +53,9 @@ class Part:
         """The part as it stands in the whole expression."""
         return f"({' '.join(self.expr.split())})"
 
-    @property
-    def reference(self) -> str:
-        """What replaces `text` in the rule file."""
-        return f"{self.series} == 1" if self.is_condition else self.series
-
     def document(self, dialect: Dialect = OURS) -> dict[str, Any]:
         """Return the rule that records the part."""
-        condition = f"group by (cluster, region) ({self.expr}) or 0 * outrider:servers_expected"
-        return {
-            "record": self.series,
-            "expr": printed(dialect.expression(condition if self.is_condition else self.expr)),
-        }
+        return {"record": self.series, "expr": printed(dialect.expression(self.expr))}
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -76,8 +64,8 @@ class AlertRule:
 
     *unit* is that of the value, which the description shows. *hold_seconds* becomes `for`, *keep_firing_seconds*
     becomes `keep_firing_for`. *onset* says what makes the expression true, for the promise; *stated_seconds* is how
-    long the condition has to last by what the summary says. *condition* is the expression alone, where *expr* also
-    gives way to causes. A notification leads to *panel* of *dashboard*. Raises RuleError when the expression does not resolve, has another unit, or lacks a label that
+    long the condition has to last by what the summary says. *condition*, if given, is the part of *expr* that
+    decides its labels and unit. A notification leads to *panel* of *dashboard*. Raises RuleError when the expression does not resolve, has another unit, or lacks a label that
     a text or an inhibition uses.
     """
 
@@ -93,8 +81,6 @@ class AlertRule:
     hold_seconds: float = 0.0
     keep_firing_seconds: float = 0.0
     stated_seconds: float = 0.0
-    repeat_seconds: float = REPEAT_SECONDS
-    """Alertmanager's repeat_interval, for which the number of an incident is remembered."""
     unit: Unit = Unit.COUNT
     condition: str = ""
     parts: tuple[Part, ...] = ()
@@ -106,8 +92,8 @@ class AlertRule:
     """Whether the owner of a job may choose severity, team and runbook."""
     is_about_serve: bool = False
     """Whether it fires while `outrider serve` is down, so that a link to the runbooks there would be dead."""
-    has_incidents: bool = True
-    """Whether the ruler can number its incidents, which takes `query` and `ALERTS`."""
+    is_judged: bool = False
+    """Whether `outrider serve` decides it. The rule then has no `for`, because the expression is true only after the hold."""
 
     def __post_init__(self) -> None:
         query = _resolved(self.alert, self.condition or self.expr)
@@ -141,8 +127,8 @@ class AlertRule:
         parts: list[Part] = []
         expr = self.expr
         for part in reversed([part for part in self.parts if part.text in self.expr]):
-            parts = [part, *(replace(later, expr=later.expr.replace(part.text, part.reference)) for later in parts)]
-            expr = expr.replace(part.text, part.reference)
+            parts = [part, *(replace(later, expr=later.expr.replace(part.text, part.series)) for later in parts)]
+            expr = expr.replace(part.text, part.series)
         return parts, expr
 
     def promised_seconds(self, times: Times) -> float:
@@ -152,15 +138,11 @@ class AlertRule:
     def document(self, links: Links, dialect: Dialect = OURS) -> dict[str, Any]:
         """Return the rule for a rule file, with its whole expression."""
         document: dict[str, Any] = {"alert": self.alert, "expr": printed(dialect.expression(self.expr))}
-        if self.hold_seconds:
+        if self.hold_seconds and not self.is_judged:
             document["for"] = format_duration(self.hold_seconds)
         if self.keep_firing_seconds:
             document["keep_firing_for"] = format_duration(self.keep_firing_seconds)
         document["labels"] = {"severity": self.severity.value}
-        if self.has_incidents and is_numbered(self.severity, self.hold_seconds):
-            document["labels"][INCIDENT] = incident_label(
-                self.alert, self.surely_labelled, dialect, self.repeat_seconds
-            )
         document["labels"] |= self.labels
         runbook = self._runbook(links, dialect)
         if self.is_owned:
@@ -168,7 +150,7 @@ class AlertRule:
         dashboard = links.dashboard_url and dashboard_link(
             self.dashboard, links.dashboard_url, self.surely_labelled, dialect, self.panel
         )
-        description = " ".join(with_details(dialect.text(self.description), dialect).split())
+        description = " ".join(dialect.text(self.description).split())
         document["annotations"] = {
             "summary": dialect.text(self.summary),
             "description": with_quoted_values(description, trusted=dialect.grouping(("cluster", "region"))),

@@ -177,29 +177,16 @@ class RuleSettings:
     alertmanagers: int = 1
     mute_times: tuple[MuteTime, ...] = ()
     alertmanager_version: AlertmanagerVersion = OLDEST
-    has_discovery: bool = False
-    """Whether Prometheus gets its targets from an HTTP endpoint, which may be down."""
+    has_serve: bool = False
+    """Whether every region has `outrider serve`. It changes the promised times, and no rule."""
     backend: Backend = field(default_factory=Backend)
-
-    @property
-    def form(self) -> Form:
-        """The form of the rules. Unless the settings choose it, it follows from the back end and the intervals."""
-        if self.backend.form is not None:
-            return self.backend.form
-        if not self.backend.is_plain_prometheus:
-            return Form.PORTABLE
-        slowest = max(self.times.scrape_interval_seconds, self.times.evaluation_interval_seconds)
-        return Form.VERDICTS if slowest > FAST_SECONDS else Form.STANDARD
-
-    @property
-    def is_portable(self) -> bool:
-        """Whether the rules have the portable form."""
-        return self.form is Form.PORTABLE
 
     @property
     def needs_verdicts(self) -> bool:
         """Whether the rules are right only with `outrider serve` or `outrider exporter`."""
-        return self.form is not Form.STANDARD
+        slowest = max(self.times.scrape_interval_seconds, self.times.evaluation_interval_seconds)
+        is_slow = slowest > FAST_SECONDS and self.backend.form is not Form.STANDARD
+        return is_slow or not self.backend.is_plain_prometheus
 
     @property
     def has_existing_receivers(self) -> bool:

@@ -9,14 +9,16 @@ import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 
-from alert_rules import budget
+from alert_rules import budget, records
+from alert_rules.budget import Context as Context  # noqa: PLC0414, a released name
 from alert_rules.budget import Onset
-from alert_rules.dialect import INCIDENT
 from alert_rules.groups import Group
-from alert_rules.rule_types import AlertRule, Part, RuleError
-from alert_rules.settings import Choice, RuleSettings, Severity, Times
+from alert_rules.records import Fallback
+from alert_rules.rule_types import AlertRule, Part, RecordingRule, RuleError
+from alert_rules.settings import Choice, RuleSettings, Severity
 from alert_rules.views import CLUSTER, Also, On, View
 from telemetry.catalogue.metric import Unit
+from telemetry.judging import alerts as judging
 from telemetry.scrape.duration import format_duration
 from telemetry.shared.nomad_version import OLDEST_NOMAD, is_older
 
@@ -30,10 +32,8 @@ NOT_SCHEDULING = ("NomadKeyringBroken", "NomadEvalBrokerPaused", "NomadNoSchedul
 """What explains why a region that has a leader places no allocations."""
 
 KEPT_SECONDS = 10.0
-"""How long a consequence outlasts its cause, so that its end is not swallowed with the cause's."""
+"""A scrape and an evaluation: how long an alert fires on, so that one missing sample does not resolve it."""
 
-_CAUSES_IN_PLACE = 3
-"""A list of more causes gets a name."""
 _WHY = " `outrider why` shows an overview of the cluster's problems."
 
 _NAME = re.compile(r"\$([a-z][a-z_]*)")
@@ -73,76 +73,29 @@ class Number:
                 return f"{value:g} {self.unit.value}"
 
 
-@dataclass(frozen=True, slots=True)
-class Context:
-    """What an onset may depend on: the intervals, the settings, and the alert's numbers as chosen."""
-
-    settings: RuleSettings
-    numbers: Mapping[str, float]
-
-    @property
-    def times(self) -> Times:
-        """The intervals."""
-        return self.settings.times
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class VerdictForm:
-    """An alert on the verdicts of `outrider serve` alone. It reads only scraped series and constants.
-
-    *summary* and *description* are empty where those of the alert fit.
-    """
-
-    expr: str
-    onset: Onset | Callable[[Context], Onset]
-    summary: str = ""
-    description: str = ""
-    hold_seconds: float = 0.0
-    unit: Unit = Unit.BOOLEAN
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
-class Carried:
-    """A detail of the description that the portable form gets from its expression, because it has no `query`.
-
-    *said* replaces *word*, with *label* of the newest *series* as `.`. *by* lists the alert's labels, and *on* those that
-    the series shares. *always* must have a series for every alert: an alert without one would not fire.
-    """
-
-    word: str
-    series: str
-    label: str
-    on: str
-    by: str
-    always: str
-    said: str = "{{ . }}"
-
-
 @dataclass(frozen=True, slots=True, kw_only=True)
 class AlertSpec:
     """One alert as it ships.
 
     The rule stands in *group*. *why* is the comment above it: the reason for the form of its expression.
+    An alert that `outrider serve` decides has no *expr*, and may have a *fallback*. Its *onset* is that of `serve`.
     `$name` in the expression stands for the one of *parts* that is called `name` or `name:ALERT`.
     The promise includes one evaluation for each step to another group's series. Set *waits_for_other_groups* to False
     if the fault does not change those series, for example if they only say which server is the leader.
     *hold_seconds* is the least it is held; the rules lengthen it to what the causes that silence it promise.
     *hold_is_stated* says that the summary or description states the hold ("for longer than an hour"), so that it is no
-    delay of detection. *counts_events* says that the expression remembers events for `windows.events`: for as long,
-    what a cause set off is not news after the cause ended. *expr_with_both* replaces the expression where agents are
-    server and client at once.
+    delay of detection. *counts_events* says that the expression remembers events for `windows.events`.
+    *expr_with_both* replaces the expression where agents are server and client at once.
     *oldest_nomad* is the oldest version whose own series let it fire, None where no Nomad says enough by itself;
     *works_with_exporter* says that with `outrider exporter` it fires on every version.
-    *is_owned* says that it is about a job, whose owner may choose severity, team and runbook. The rules keep such an
-    alert open while no exporter sees, with a clause that reads `ALERTS`; *is_portable* leaves that clause out.
+    *is_owned* says that it is about a job, whose owner may choose severity, team and runbook.
     *is_about_serve* says that it fires while `outrider serve` is down, so it does not link to the runbooks there.
-    *needs_client_targets* says that it would resolve if a dead discovery cost Prometheus the clients. The rules keep it open.
 
     A notification leads to the first of *panels* on *dashboard*. The runbook names them all, in the order in which they
     are looked at; a title alone is on *dashboard*. Then it names those of *see_also*.
 
     One fault is one notification: while an alert of *silenced_by* fires in the same region, this one is not notified.
-    The rules see to it that it neither begins under such a cause nor ends before it. *same_onset_as* is the cause that
+    The rules let a cause fire earlier and resolve later than its consequences. *same_onset_as* is the cause that
     waits for the same evidence, so that only the holds tell which of the two comes first. Without
     *lengthens_holds*, the alerts that this one silences do not wait for it: many clusters can never have it.
 
@@ -152,10 +105,10 @@ class AlertSpec:
     alert: str
     group: Group = Group.MONITORING
     why: str = ""
-    expr: str
+    expr: str = ""
     parts: tuple[Part, ...] = ()
     expr_with_both: str = ""
-    verdict: VerdictForm | None = None
+    fallback: Fallback | None = None
     severity: Severity
     summary: str
     description: str
@@ -171,10 +124,7 @@ class AlertSpec:
     oldest_nomad: str | None = OLDEST_NOMAD
     works_with_exporter: bool = False
     is_owned: bool = False
-    is_portable: bool = False
-    carried: Carried | None = None
     is_about_serve: bool = False
-    needs_client_targets: bool = False
     dashboard: View = CLUSTER
     panels: tuple[str | On, ...] = ()
     see_also: tuple[Also, ...] = ()
@@ -199,22 +149,33 @@ class AlertSpec:
         """Every panel that the runbook names, the one to look at first in front."""
         return (*self.own_panels, *(On(each.dashboard, title) for each in self.see_also for title in each.titles))
 
-    def on_verdicts(self) -> "AlertSpec":
-        """Return the alert in its `verdict` form; unchanged if it has none."""
-        form = self.verdict
-        if form is None:
-            return self
-        return replace(
-            self,
-            expr=form.expr,
-            expr_with_both="",
-            onset=form.onset,
-            summary=form.summary or self.summary,
-            description=form.description or self.description,
-            hold_seconds=form.hold_seconds,
-            unit=form.unit,
-            needs_client_targets=False,
-        )
+    @property
+    def judged(self) -> judging.Alert | None:
+        """The alert as `outrider serve` knows it; None if its expression decides."""
+        return None if self.expr else judging.BY_NAME[self.alert]
+
+    def onset_with(self, settings: RuleSettings, *, has_serve: bool) -> Onset:
+        """Return what has to happen before the alert's `for` begins."""
+        onset = self.onset if has_serve or self.fallback is None else self.fallback.onset
+        numbers = self.chosen(settings.choices.get(self.alert, Choice()))
+        return onset if isinstance(onset, Onset) else onset(Context(settings, numbers))
+
+    def recording(self, settings: RuleSettings, hold_seconds: float) -> list[RecordingRule]:
+        """Return the recording rules of the fall-back."""
+        if self.judged is None or self.fallback is None:
+            return []
+        other, words = self.fallback.yields_to, self._words(settings)
+        yields = other is not None and settings.choices.get(other[0].name, Choice()).enabled
+        return [
+            RecordingRule(
+                record=each.record, group=each.group, expr=substitute(each.expr, words, self.alert), why=each.why
+            )
+            for each in self.fallback.recorded(self.judged, self.group, hold_seconds, yields=yields)
+        ]
+
+    def _words(self, settings: RuleSettings) -> dict[str, str]:
+        values = self.chosen(settings.choices.get(self.alert, Choice()))
+        return standard(settings) | {number.name: number.written(values[number.name]) for number in self.numbers}
 
     def can_fire(self, version: str, *, has_exporter: bool) -> bool:
         """Tell whether the alert can fire on a Nomad of *version*."""
@@ -242,10 +203,10 @@ class AlertSpec:
         return values
 
     def rule(self, settings: RuleSettings, hold_seconds: float) -> AlertRule:
-        """Return the alert as *settings* want it, held for *hold_seconds*, before it gives way to any cause."""
+        """Return the alert as *settings* want it, held for *hold_seconds*."""
         choice = settings.choices.get(self.alert, Choice())
         values = self.chosen(choice)
-        words = standard(settings) | {number.name: number.written(values[number.name]) for number in self.numbers}
+        words = self._words(settings)
         parts = []
         for part in self.parts:
             parts.append(replace(part, expr=substitute(part.expr, words, self.alert)))
@@ -253,22 +214,26 @@ class AlertSpec:
         texts = {number.name: number.shown(values[number.name]) for number in self.numbers}
         texts |= windows(settings) | {"hold": format_duration(hold_seconds)}
         expr = self.expr_with_both if self.expr_with_both and settings.has_servers_and_clients else self.expr
+        severity, labels = choice.severity or self.severity, {**settings.alert_labels, **choice.labels}
+        if self.judged:
+            expr = records.record_rule(self.judged, {"severity": severity.value, **labels})
+            expr += self.fallback.operand(self.judged, hold_seconds) if self.fallback else ""
         return AlertRule(
             alert=self.alert,
             group=self.group,
-            why=self.why,
+            why=records.WHY if self.judged else self.why,
+            is_judged=self.judged is not None,
             expr=substitute(expr, words, self.alert),
             parts=tuple(parts),
-            severity=choice.severity or self.severity,
+            severity=severity,
             summary=substitute(self.summary, texts, self.alert),
             description=substitute(self.description, texts, self.alert) + (_WHY if self.is_about_a_cluster else ""),
-            onset=self.onset if isinstance(self.onset, Onset) else self.onset(Context(settings, values)),
+            onset=self.onset_with(settings, has_serve=settings.needs_verdicts),
             hold_seconds=hold_seconds,
             keep_firing_seconds=self.keep_firing_seconds,
             stated_seconds=hold_seconds if self.hold_is_stated else 0.0,
-            repeat_seconds=settings.times.repeat_interval_seconds,
-            unit=self.unit,
-            labels={**settings.alert_labels, **choice.labels},
+            unit=Unit.UNIX_SECONDS if self.judged else self.unit,
+            labels=labels,
             dashboard=self.dashboard,
             panel=self.own_panels[0].title if self.panels else "",
             is_owned=self.is_owned,
@@ -281,9 +246,10 @@ def standard(settings: RuleSettings) -> dict[str, str]:
 
     `$window`: at least four scrapes. `$bridge`: across one that failed. `$scrape` and `$fine`: the interval and a fifth
     of it. `$index_age`: as old as an index can look. `$restart`: longer than a restart is seen. `$forming`: until a new
-    region has a leader. `$turn`: until what two servers do at once is seen. `$seen`: until the rules have seen a sample.
-    `$mean`, `$recent` and `$events`: the windows. `$scrape_seconds`, `$window_seconds` and `$alertmanagers` are plain
-    numbers. `$clusters`: 1 for each cluster.
+    region has a leader. `$turn`: until what two servers do at once is seen. `$overlap`: until a judgement ends a record.
+    `$memory`: how long a record outlives `serve`. `$drains`: from a drain until the loss of its client is not recent.
+    `$mean`, `$recent` and `$events`: the windows. `$scrape_seconds`, `$window_seconds`, `$gap_seconds` and
+    `$alertmanagers` are plain numbers. `$clusters`: 1 for each cluster.
     """
     times = settings.times
     return {
@@ -302,7 +268,10 @@ def standard(settings: RuleSettings) -> dict[str, str]:
         "index_age": format_duration(_INDEX_SECONDS + 2 * times.scrape_interval_seconds),
         "restart": format_duration(budget.restart_seconds(times)),
         "forming": format_duration(budget.FORMING_SECONDS),
-        "seen": format_duration(times.evaluation_interval_seconds + budget.APART_SECONDS),
+        "overlap": format_duration(budget.overlap_seconds(times)),
+        "memory": format_duration(judging.MEMORY_SECONDS),
+        "drains": format_duration(settings.windows.recent_seconds + budget.LINGER_SECONDS),
+        "gap_seconds": f"{times.gap_seconds:.15g}",
         "turn": format_duration(budget.turn_seconds(times)),
     }
 
@@ -329,51 +298,3 @@ def substitute(text: str, words: Mapping[str, str], name: str) -> str:
         raise RuleError(f"{name}: ${word} is no number of it; there are {', '.join(sorted(words))}")
 
     return _NAME.sub(replace_word, text)
-
-
-def with_inhibition(
-    rule: AlertRule, causes: tuple[str, ...], memory_seconds: float, fresh_seconds: float = 0.0
-) -> AlertRule:
-    """Return *rule* so that it neither begins under one of *causes* nor ends before it.
-
-    Alertmanager drops what is inhibited, the end of an alert included. So what fired before its cause stays until the
-    cause is over, and what did not may not begin under it, nor within the *memory_seconds* for which the expression
-    remembers what it set off; what fires already goes on in these as long as its condition holds. `ALERTS` tells all
-    of it; a cause in another group is seen up to one evaluation late. What has a memory is about a region as a whole.
-
-    With *fresh_seconds*, a cause counts only if it fired that recently. A restarted Prometheus shows the causes that
-    ended meanwhile for five minutes, longer than Alertmanager does: a page must not wait for them.
-    """
-    if not causes:
-        return rule
-    firing = f'ALERTS{{alertname=~"{"|".join(causes)}", alertstate="firing"}}'
-    itself = f'ALERTS{{alertname="{rule.alert}", alertstate="firing"}}'
-    added = ", ".join(dict.fromkeys(("alertname", "alertstate", "severity", INCIDENT, *rule.labels)))
-    kept = f"max without ({added}) ({itself}) and on (cluster, region)"
-    parts = list(rule.parts)
-
-    def named(name: str, expr: str, why: str) -> str:
-        parts.append(Part(f"{name}:{rule.alert}", expr, why))
-        return parts[-1].text
-
-    inhibits = f"1 for each region in which an alert fires that inhibits {rule.alert}."
-    if fresh_seconds:
-        fresh = f"group by (cluster, region) (timestamp({firing}) > time() - {fresh_seconds:g})"
-        why = f"{inhibits} Otherwise 0. Samples from before a restart of Prometheus do not count."
-        active = named("inhibited", f"{fresh} or 0 * outrider:servers_expected", why) + " == 1"
-    elif len(causes) > _CAUSES_IN_PLACE and not memory_seconds:
-        active = named("inhibited", f"group by (cluster, region) ({firing})", inhibits)
-    else:
-        active = firing
-    explained = active
-    if memory_seconds:
-        lately = f"group by (cluster, region) (max_over_time({firing}[{format_duration(memory_seconds)}]))"
-        why = (
-            f"1 for each region in which {rule.alert} must not begin, because another alert's fault caused its events."
-        )
-        explained = named("explained", f"{lately} unless on (cluster, region) {itself}", why)
-    kept = f"{kept} {active}"
-    if not fresh_seconds:
-        kept = named("kept_open", kept, f"Keeps {rule.alert} open while it is inhibited, so that its end is notified.")
-    expr = f"({rule.expr}) unless on (cluster, region) {explained} or ({kept})"
-    return replace(rule, expr=expr, condition=rule.expr, parts=tuple(parts))

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from alert_rules import views
 from alert_rules.alerts.agents import CERTIFICATE_ALMOST_EXPIRED, CERTIFICATE_EXPIRING, DESCRIPTORS, SCRAPE_SLOW
-from alert_rules.owners import SEES_NO_JOB
+from alert_rules.alerts.blindness import SEES_NO_JOB
 from alert_rules.settings import RuleSettings
 from dashboards.panel import Choice, Color, Dashboard, Limit, Panel, PanelKind, Row, Series
 from dashboards.selecting import (

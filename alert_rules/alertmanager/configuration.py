@@ -6,14 +6,11 @@ Understood by the Alertmanager that the settings name and by all later ones.
 from typing import Any
 
 from alert_rules.alertmanager.integrations import receiver_entry
-from alert_rules.alertmanager.routes import JOB_LABELS, equal_labels, route_of
+from alert_rules.alertmanager.routes import equal_labels, route_of
 from alert_rules.alertmanager.templates import TEMPLATES_FILE
 from alert_rules.alerts import inhibitions
-from alert_rules.dialect import INCIDENT
-from alert_rules.matchers import OUR_ALERTS, equal, one_of
-from alert_rules.portable import job_inhibitions, specs_for
+from alert_rules.matchers import equal, one_of
 from alert_rules.receivers import Existing, MuteInterval, MuteTime
-from alert_rules.recording.series import INCIDENT_NUMBER
 from alert_rules.settings import NOBODY, RuleSettings
 
 
@@ -45,10 +42,7 @@ def inhibit_rules(settings: RuleSettings, mark: str | None = None) -> list[dict[
     """Return what stands under `inhibit_rules`; *mark* is a matcher that each gets on top."""
     marks = [] if mark is None else [mark]
     region = equal_labels(settings)
-    rules = [_inhibit_rule(*pair, region, marks) for pair in inhibitions(specs_for(settings)).items()]
-    if settings.is_portable:
-        return [*rules, *(_inhibit_rule(*pair, [*region, *JOB_LABELS], marks) for pair in job_inhibitions().items())]
-    return [*rules, *(_earlier_incident(settings, number, marks) for number in (1, 2, 3))]
+    return [_inhibit_rule(*pair, region, marks) for pair in inhibitions().items()]
 
 
 def time_intervals(settings: RuleSettings, prefix: str = "") -> list[dict[str, Any]]:
@@ -61,19 +55,6 @@ def _inhibit_rule(cause: str, silenced: tuple[str, ...], same: list[str], marks:
         "source_matchers": [equal("alertname", cause), *marks],
         "target_matchers": [one_of("alertname", silenced)],
         "equal": same,
-    }
-
-
-def _earlier_incident(settings: RuleSettings, number: int, marks: list[str]) -> dict[str, Any]:
-    """Return the rule that silences the end of incident *number* while a later one of the same alert fires.
-
-    Prometheus reports an end for 15 minutes, and what silenced it may be over by then: "resolved" would mislead.
-    """
-    numbers = ["", *(str(earlier) for earlier in range(2, number + 1))]
-    return {
-        "source_matchers": [OUR_ALERTS, f'{INCIDENT}!~"{"|".join(numbers)}"', *marks],
-        "target_matchers": [OUR_ALERTS, equal(INCIDENT, numbers[-1])],
-        "equal": settings.dialect.grouping(INCIDENT_NUMBER.labels),
     }
 
 

@@ -9,7 +9,7 @@ from typing import Any
 
 from alert_rules.dialect import INCIDENT
 from alert_rules.matchers import equal, one_of
-from alert_rules.receivers import Existing
+from alert_rules.receivers import Existing, Opsgenie, PagerDuty, Raw, Webhook
 from alert_rules.settings import NOBODY, WATCHDOG, Receiver, RuleSettings, Severity
 from telemetry.scrape.duration import format_duration
 
@@ -21,6 +21,8 @@ JOB_LABELS = ("namespace", "exported_job")
 """What names a job within its region."""
 START_DELAY = "--dispatch.start-delay=70s"
 """Lets a restarted Alertmanager wait until Prometheus has repeated every alert, which takes a minute and an evaluation."""
+
+_AT_ONCE = ("NomadQuorumLost", "NomadZoneDown", "NomadManyClientsDown")
 
 # A change in an existing group waits for its interval. A page has 60 s, and reaches Alertmanager after 41 s at most.
 _JOB_INTERVAL_SECONDS = 10.0
@@ -44,7 +46,7 @@ def route_of(settings: RuleSettings, prefix: str = "") -> dict[str, Any]:
     times = settings.times
     return {
         "receiver": prefix + NOBODY,
-        "group_by": ["alertname", *equal_labels(settings), INCIDENT],
+        "group_by": ["alertname", *equal_labels(settings)],
         "group_wait": format_duration(times.group_wait_seconds),
         "group_interval": format_duration(times.group_interval_seconds),
         "repeat_interval": format_duration(times.repeat_interval_seconds),
@@ -111,12 +113,13 @@ def _routes(settings: RuleSettings, receiver: Receiver, prefix: str) -> Iterator
             continue
         matchers = [one_of("severity", (each.value for each in severities)), *_scope(settings, receiver)]
         route: dict[str, Any] = {"receiver": _target(receiver, prefix), "matchers": matchers, "continue": True}
-        # group_wait gives a cause the time to inhibit its consequences, and a lost quorum has no cause among the alerts.
-        at_once = {"matchers": [equal("alertname", "NomadQuorumLost")], "group_wait": "0s"}
-        no_leader = {"matchers": [equal("alertname", "NomadNoLeader")]}
-        # The rules keep these two pages open for a minute after the outage. "Resolved" should not wait another minute.
-        of_leader = (each | {"group_interval": _interval(settings)} for each in (at_once, no_leader))
-        children = [*_job_routes(settings, receiver), *of_leader]
+        if _incident(receiver):
+            route["group_by"] = ["alertname", *equal_labels(settings), INCIDENT]
+        # group_wait gives a cause the time to inhibit its consequences, and these pages have no cause among the alerts.
+        at_once = {"matchers": [one_of("alertname", _AT_ONCE)], "group_wait": "0s"}
+        others = {"matchers": [equal("severity", Severity.CRITICAL.value)]}
+        pages = (each | {"group_interval": _interval(settings)} for each in (at_once, others))
+        children = [*_job_routes(settings, receiver), *pages]
         if mute:
             for each in (route, *children):  # A route inherits its receiver, but no mute times.
                 each["mute_time_intervals"] = [prefix + name for name in mute]
@@ -131,13 +134,21 @@ def _job_routes(settings: RuleSettings, receiver: Receiver) -> Iterator[dict[str
         yield {"matchers": [equal("together", "yes")], "group_by": region, "group_interval": _interval(settings)}
     yield {
         "matchers": ['exported_job!=""'],
-        "group_by": [*region, *JOB_LABELS, INCIDENT],
+        "group_by": [*region, *JOB_LABELS, *_incident(receiver)],
         "group_interval": _interval(settings),
     }
 
 
+def _incident(receiver: Receiver) -> list[str]:
+    """Return the label `incident` if *receiver* keys its incidents on the group: it would add a new outage to an old one.
+
+    Chat and e-mail get one group, so that the end of an outage never arrives after the start of the next.
+    """
+    return [INCIDENT] if isinstance(receiver.channel, PagerDuty | Opsgenie | Webhook | Raw | Existing) else []
+
+
 def _interval(settings: RuleSettings) -> str:
-    """Return the group_interval of a route about jobs or the leader."""
+    """Return the group_interval of a route for pages or for alerts about jobs."""
     longest = _PAIR_INTERVAL_SECONDS if settings.alertmanagers > 1 else _JOB_INTERVAL_SECONDS
     return format_duration(min(longest, settings.times.group_interval_seconds))
 

@@ -44,6 +44,12 @@ _VARIABLES = {
     {{- if not (match (print " " $group " ") $keys) }}{{ $keys = print $keys $group " " }}{{ $groups = print $groups "." }}{{ end }}
   {{- end }}
 {{- end""",
+    # $over: up to ten instances whose alerts have ended, without those that fire under another incident number.
+    "OVER": """$over := "" }}{{ $count := "" }}{{ range .Alerts.Resolved }}{{ $name := .Labels.instance }}
+{{- if lt (len $count) 10 }}{{ range $.Alerts.Firing }}{{ if eq .Labels.instance $name }}{{ $name = "" }}{{ end }}{{ end }}
+  {{- if $name }}{{ $over = printf "%s%s%.200s" $over (and $over ", ") $name }}{{ end }}
+{{- end }}{{ if $name }}{{ $count = print $count "." }}{{ end }}{{ end }}
+{{- if gt (len $count) 10 }}{{ $over = print $over " and " (len (slice $count 10)) " more" }}{{ end""",
     # Characters that break a line, steer a terminal, reverse the text or cannot be seen.
     "CONTROL": r'"[\\pC\\x{2028}\\x{2029}]"',
     # Characters that are mark-up in Markdown. Teams runs functions that stand in braces.

@@ -2,8 +2,8 @@
 
 from alert_rules import budget
 from alert_rules.alerts.blindness import EXPORTER_DOWN as EXPORTER_DOWN  # noqa: PLC0414, a released name
+from alert_rules.alerts.blindness import QUORUM_HOLDS
 from alert_rules.groups import Group
-from alert_rules.owners import VERSIONS
 from alert_rules.recording.evidence import SCRAPED, current
 from alert_rules.recording.rules import own
 from alert_rules.rule_types import Part
@@ -18,7 +18,7 @@ MISSING = AlertSpec(
     group=Group.VOTERS,
     why="The alerts about the quorum are blind in five cases: too few scrapes; clients reach servers that Prometheus"
     " does not; Raft series are missing; the leader counts more voters than answer; a leader exists although too"
-    " few servers answer.",
+    " few servers answer. `serve` also knows of healthy agents that Prometheus cannot scrape.",
     expr=f"""
     (outrider:servers_up - outrider:servers_blind)
     and (
@@ -27,6 +27,10 @@ MISSING = AlertSpec(
         (outrider:clients_connected > 0 and outrider:servers_up == 0)
       or
         outrider:servers_blind > 0
+      or
+        $healthy_servers_unscraped == 1
+      or
+        $ready_clients_unscraped == 1
       or
         outrider:servers_up < {current("outrider:voters_healthy")}
       or
@@ -37,6 +41,40 @@ MISSING = AlertSpec(
         )
     )
     """,
+    parts=(
+        Part(
+            "healthy_servers_unscraped",
+            f"""
+            group by (cluster, region) (
+              max_over_time(outrider:servers_up[1m])
+              < max by (cluster, region) (outrider_raft_voters_healthy{{role="exporter"}})
+              or (outrider:servers_up == 0 and on (cluster, region) {QUORUM_HOLDS})
+            )
+            or 0 * outrider:servers_expected
+            """,
+            "1 while `serve` knows more live servers than answer scrapes; otherwise 0. Autopilot calls a dead server healthy"
+            " for a minute.",
+        ),
+        Part(
+            "ready_clients_unscraped",
+            """
+            group by (cluster, region) (
+              outrider:clients_targeted - outrider:clients_down
+              < min by (cluster, region) (outrider_verdict_clients - outrider_verdict_clients_down)
+              and on (cluster, region) (
+                outrider:client_target_down and outrider:client_target_down offset 1m
+                unless on (cluster, region, instance)
+                  label_replace(outrider_verdict_client_down == 1, "instance", "$1", "client", "(.+)")
+              )
+              and outrider:clients_down > 0
+              unless (outrider:servers_gone > 0 and outrider:elections > 0)
+            )
+            or 0 * outrider:servers_expected
+            """,
+            "1 while a client fails its scrapes, and Nomad lists more ready clients than answer; otherwise 0. After a"
+            " failover, Nomad lists a dead client as ready for five minutes.",
+        ),
+    ),
     onset=budget.WINDOW,
     hold_seconds=45.0,
     hold_why="Longer than a restart. The leader also needs time to stop counting a lost server.",
@@ -44,8 +82,9 @@ MISSING = AlertSpec(
     severity=Severity.WARNING,
     summary="Metrics of Nomad cluster {{ $labels.cluster }} are missing in region {{ $labels.region }}.",
     description="""
-    Run `outrider check`. Either Prometheus does not scrape some servers, or a filter drops their Raft metrics. The
-    cluster may be healthy, but an outage would be detected late or not at all. Servers with Raft metrics: {{ $value }}.
+    Run `outrider check`. Either Prometheus cannot scrape some servers or clients, or a filter drops the Raft metrics.
+    The cluster may be healthy, but a fault would be detected late or not at all. Servers with Raft metrics:
+    {{ $value }}.
     """,
     dashboard=TELEMETRY,
     panels=(
@@ -307,8 +346,8 @@ VERSION_SKEW = AlertSpec(
     description="""
     Upgrade all servers to the same version. The servers have been running {{ $value }} different versions for longer
     than $hold. An upgrade may have stopped halfway. Older servers may not understand what newer servers write.
-    """
-    + VERSIONS,
+    `nomad server members` shows each version.
+    """,
     dashboard=FLEET,
     panels=("Server versions by region",),
     no_fault="Needs two versions of the agent.",

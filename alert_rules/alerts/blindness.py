@@ -3,16 +3,17 @@
 from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.groups import Group
-from alert_rules.owners import BLINDNESS, DENIED, REGION_BLINDNESS, SEEING
+from alert_rules.records import carrying, judged
 from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
-from alert_rules.spec import AlertSpec, Number, VerdictForm
+from alert_rules.spec import AlertSpec, Number
 from alert_rules.views import TELEMETRY
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
-from telemetry.exporting.pages import MEMORY_SECONDS
 from telemetry.exporting.sight import STALE_SECONDS
 from telemetry.exporting.source import LIST_SECONDS
+from telemetry.judging import alerts
+from telemetry.judging.alerts import MEMORY_SECONDS
 
 RESTART_SECONDS = 60.0
 """An exporter that sees again within this time is no event."""
@@ -22,6 +23,39 @@ _EXPORTER = "cluster, region, instance"
 _NAMED = "{{ $labels.instance }} of Nomad cluster {{ $labels.cluster }}"
 _SIGHT = "Jobs seen by the exporter"
 _NEEDS_ACLS = "Needs ACLs, which the drill's cluster with an exporter does not have."
+
+SEES_NO_JOB = "starting|denied|unreachable|no leader|unreadable"
+"""The reasons of `outrider_jobs_blind` with which an exporter has no current view of any job."""
+
+_REMEDIES = {
+    "starting": "Read the exporter's log. The exporter has not finished reading the jobs.",
+    "denied": "Give the exporter a token that has the policy from generated/policy.hcl. The current token expired, was revoked or lacks permissions.",
+    "unreachable": (
+        "Check the exporter's server addresses, its TLS settings and the firewall. The exporter cannot reach any Nomad"
+        " server."
+    ),
+    "no leader": "Check the Nomad servers. They report that the cluster has no leader.",
+    "unreadable": "Read the exporter's log. The exporter cannot parse a response from Nomad.",
+    "too many jobs": "Purge dead jobs with `nomad system gc`. The cluster has more jobs than the exporter can monitor.",
+    "checks": (
+        "Check the exporter's token. Also check that the Nomad servers can reach the clients. The exporter cannot read the"
+        " results of Nomad's health checks."
+    ),
+    "consul": "Check Consul's address and token in outrider.yaml. The exporter cannot read Consul's health checks.",
+    "older release": "Upgrade and restart `outrider serve`. It is older than the rules, and decides no alerts.",
+}
+"""For each `reason` of `outrider_jobs_blind`, and for a process that judges nothing."""
+_REMEDY = (
+    '{{ with index $labels "__name__" }}'
+    + "".join(f'{{{{ if eq . "{reason}" }}}}{remedy} {{{{ end }}}}' for reason, remedy in _REMEDIES.items())
+    + "Reason: {{ . }}.{{ else }}Check why the exporter is restarting.{{ end }}"
+)
+
+_SERVERS_GONE = '(avg by (cluster, region) (up{role="server"}) <= 0.5 or outrider_verdict_quorum_lost == 1)'
+QUORUM_HOLDS = f"""(
+  {judged(alerts.QUORUM_LOST, "$window")} unless on (cluster, region) outrider_alert{{alert=~"NomadQuorumLost|NomadNoLeader"}}
+)"""
+"""Regions in which `serve` finds the servers alive, even if they refuse our certificate."""
 
 _MEMORY = Number(
     name="memory",
@@ -46,23 +80,12 @@ EXPORTER_DOWN = AlertSpec(
     why="The alert also fires when the exporter's target disappears, unless the region has another exporter.",
     expr="""
     up{role="exporter"} == 0
-    or
-    (0 * present_over_time(up{role="exporter"}[$memory]) unless on (cluster, region) up{role="exporter"})
+    or (
+      0 * present_over_time(up{role="exporter"}[$memory])
+      unless on (cluster, region) (up{role="exporter"} and present_over_time(up{role="exporter"}[$window]))
+    )
     """,
-    # A scraper that dies with the exporter's host reports no failure, and its last `up` stays for five minutes.
-    verdict=VerdictForm(
-        expr="""
-        up{role="exporter"} == 0
-        or
-        (
-          0 * present_over_time(up{role="exporter"}[$memory])
-          unless on (cluster, region) present_over_time(up{role="exporter"}[$window])
-        )
-        """,
-        onset=lambda context: budget.WINDOW if context.times.gap_seconds else budget.GONE,
-        hold_seconds=RESTART_SECONDS,
-    ),
-    onset=budget.GONE,
+    onset=lambda context: budget.WINDOW if context.times.gap_seconds else budget.GONE,
     hold_seconds=RESTART_SECONDS,
     hold_why="Longer than a restart.",
     unit=UP.unit,
@@ -80,18 +103,24 @@ EXPORTER_DOWN = AlertSpec(
     fault="exporter-dead",
 )
 
+_UNWATCHED = f"""
+(outrider_jobs_blind and on ({_EXPORTER}) present_over_time(outrider_jobs_blind{{reason!="no leader"}}[$restart]))
+or label_replace(outrider_exporter_source_denied{{source="workload"}} == 1, "reason", "denied", "", "")
+or label_replace(
+  0 * outrider_jobs_left_out unless on ({_EXPORTER}) (outrider_alert_judged_seconds or outrider_jobs_blind),
+  "reason", "older release", "", ""
+)
+or (up{{role="exporter"}} == 0 and max_over_time(up{{role="exporter"}}[$gap]) == 1)
+"""
+
 JOBS_UNWATCHED = AlertSpec(
     alert="OutriderJobsUnwatched",
     group=Group.EXPORTER,
     why="An election or a restart of the exporter does not reset `for`. An outage of the servers has its own page. "
     "`source_denied` covers an exporter that has no `outrider_jobs_blind`.",
     expr=f"""
-    group by ({_EXPORTER}) (
-      (outrider_jobs_blind and on ({_EXPORTER}) present_over_time(outrider_jobs_blind{{reason!="no leader"}}[$restart]))
-      or outrider_exporter_source_denied{{source="workload"}} == 1
-      or (up{{role="exporter"}} == 0 and max_over_time(up{{role="exporter"}}[$gap]) == 1)
-    )
-    unless on (cluster, region) avg by (cluster, region) (up{{role="server"}}) <= 0.5
+    {carrying(_UNWATCHED, _EXPORTER, "reason")}
+    unless on (cluster, region) ({_SERVERS_GONE} unless on (cluster, region) {QUORUM_HOLDS})
     """,
     onset=_NOTICED,
     hold_seconds=RESTART_SECONDS,
@@ -111,7 +140,7 @@ JOBS_UNWATCHED = AlertSpec(
     severity=Severity.WARNING,
     summary=f"The exporter {_NAMED} cannot monitor the jobs of region {{{{ $labels.region }}}}.",
     description=f"""
-    {BLINDNESS} If a job goes down now, you may not be paged. Job alerts that are already firing do not
+    {_REMEDY} If a job goes down now, you may not be paged. Job alerts that are already firing do not
     resolve.
     """,
     dashboard=TELEMETRY,
@@ -126,7 +155,11 @@ BLIND = AlertSpec(
     "own page. An election does not reset `for`.",
     expr=f"""
     group by (cluster, region) (present_over_time(up{{role="exporter"}}[$memory]))
-    unless on (cluster, region) ({SEEING})
+    unless on (cluster, region) (
+      outrider_jobs_left_out
+      and on ({_EXPORTER}) outrider_alert_judged_seconds
+      unless on ({_EXPORTER}) outrider_jobs_blind{{reason=~"{SEES_NO_JOB}"}}
+    )
     unless on (cluster, region) (
       outrider_jobs_blind{{reason="no leader"}} and outrider_jobs_blind{{reason="no leader"}} offset $restart
     )
@@ -139,8 +172,9 @@ BLIND = AlertSpec(
     numbers=(_MEMORY,),
     severity=Severity.CRITICAL,
     summary="The jobs of Nomad cluster {{ $labels.cluster }} in region {{ $labels.region }} are not being monitored.",
-    description=f"""
-    {REGION_BLINDNESS} No exporter has been able to read the jobs for $hold. If a job goes down, you may not be paged.
+    description="""
+    Run `outrider check`. The exporter is down, cannot read Nomad, or is older than the rules.
+    No exporter has been able to read the jobs for $hold. If a job goes down, you may not be paged.
     Job alerts that are already firing do not resolve.
     """,
     dashboard=TELEMETRY,
@@ -196,9 +230,10 @@ EXPORTER_DENIED = AlertSpec(
     works_with_exporter=True,
     severity=Severity.WARNING,
     summary=f"The exporter {_NAMED} has a token with too few permissions.",
-    description=f"""
+    description="""
     Give the exporter a token that has the policy from generated/policy.hcl. The current token cannot read
-    {{{{ $value }}}} of the exporter's data sources. {DENIED} Alerts that need these sources fire late or not at all.
+    {{ $value }} of the exporter's data sources. `outrider check` names them.
+    Alerts that need these sources fire late or not at all.
     """,
     dashboard=TELEMETRY,
     panels=("Reasons for blindness",),
@@ -215,7 +250,7 @@ DISCOVERY_STALE = AlertSpec(
     unless on ({_EXPORTER}) (
       outrider_jobs_blind{{reason=~"denied|unreachable"}} or outrider_exporter_source_denied == 1
     )
-    unless on (cluster, region) avg by (cluster, region) (up{{role="server"}}) <= 0.5
+    unless on (cluster, region) {_SERVERS_GONE}
     """,
     onset=lambda context: Onset(scrapes=1, seconds=context.numbers["age"]),
     hold_seconds=RESTART_SECONDS,

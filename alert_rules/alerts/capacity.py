@@ -1,13 +1,15 @@
 """Alerts about the room that jobs have: for the work of a lost client, on disks, in memory and on the CPU."""
 
 from alert_rules import budget
-from alert_rules.alerts.jobs import OF_A_GROUP, WHY_COMMAND, group_summary
+from alert_rules.alerts.jobs import WHY_COMMAND, group_summary
 from alert_rules.groups import Group
-from alert_rules.recording.slow import SLOW_SECONDS
+from alert_rules.recording.slow import FILLING, PRESSURE, SLOW_SECONDS, THROTTLED_PERIODS
+from alert_rules.records import CAUSE
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, AlertSpec, Number
 from alert_rules.views import CLIENTS, JOB
 from telemetry.catalogue.metric import Unit
+from telemetry.judging import alerts
 
 _RECORDED = budget.SCRAPE.plus(seconds=SLOW_SECONDS)
 _STATE = f"{WHY_COMMAND} shows the state of the job."
@@ -40,9 +42,15 @@ NO_SPARE_CLIENT = AlertSpec(
 
 DISK_FILLING = AlertSpec(
     alert="NomadClientDiskFilling",
-    group=Group.CAPACITY,
-    why="The disk must be both filling and already well used, so that a burst on an empty disk does not fire.",
-    expr="outrider:disk_filling_percent > $used",
+    group=Group.USAGE,
+    why="The disk must be both filling and already well used, so that a burst on an empty disk does not fire."
+    " A full disk has stopped filling. A read-only image is always full, and has no free inode or is a CD.",
+    expr=f"""
+    max by (cluster, region, instance, disk) (
+      (nomad_client_host_disk_used_percent > $used and {FILLING})
+      or (nomad_client_host_disk_used_percent{{disk!~"/dev/sr.*"}} >= 99 unless nomad_client_host_disk_inodes_percent == 100)
+    )
+    """,
     onset=_RECORDED,
     hold_seconds=120.0,
     hold_why="Longer than it takes to unpack an image.",
@@ -59,7 +67,7 @@ DISK_FILLING = AlertSpec(
         ),
     ),
     severity=Severity.WARNING,
-    summary="Disk {{ $labels.disk }} on Nomad client {{ $labels.instance }} will be full within four hours"
+    summary="Disk {{ $labels.disk }} on Nomad client {{ $labels.instance }} is full or will be within four hours"
     " (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
     description="""
     Free up space on this disk. Look for large logs, old allocations and unused images. The disk is
@@ -73,9 +81,9 @@ DISK_FILLING = AlertSpec(
 
 NODE_PRESSURE = AlertSpec(
     alert="NomadClientExhausted",
-    group=Group.CAPACITY,
+    group=Group.USAGE,
     why="Tasks fail on a client without free memory or inodes, whatever Nomad has reserved for them.",
-    expr="outrider:client_pressure_percent > $used",
+    expr=f"{PRESSURE} > $used",
     onset=_RECORDED,
     hold_seconds=120.0,
     hold_why="A starting task may briefly need a lot of memory.",
@@ -154,9 +162,9 @@ MEMORY_FILLING = AlertSpec(
 
 THROTTLED = AlertSpec(
     alert="NomadTaskThrottled",
-    group=Group.CAPACITY,
+    group=Group.USAGE,
     why="Two minutes have 1,200 CPU periods. The share is clamped, because Nomad samples the counter at its own pace.",
-    expr="clamp_max(100 * outrider:task_throttled_periods / 1200, 100) > $share",
+    expr=f"clamp_max(100 * {THROTTLED_PERIODS} / 1200, 100) > $share",
     onset=_RECORDED,
     hold_seconds=600.0,
     hold_why="A starting task may need a lot of CPU for a while.",
@@ -184,17 +192,14 @@ THROTTLED = AlertSpec(
 )
 
 AT_MAXIMUM = AlertSpec(
-    alert="NomadJobAtMaximum",
+    alert=alerts.AT_MAXIMUM.name,
     group=Group.CAPACITY,
-    why="The autoscaler cannot add allocations to a group at its maximum.",
-    expr=f"max by ({OF_A_GROUP}) (outrider_job_at_maximum_seconds) > $patience",
     onset=budget.SCRAPE,
     hold_why="The group has been at its maximum for long enough.",
-    unit=Unit.SECONDS,
     numbers=(
         Number(
             name="patience",
-            default=3_600.0,
+            default=alerts.AT_MAXIMUM.numbers["patience"],
             unit=Unit.SECONDS,
             least=60.0,
             why="A daily peak may need the maximum for a while.",
@@ -204,11 +209,10 @@ AT_MAXIMUM = AlertSpec(
     works_with_exporter=True,
     severity=Severity.WARNING,
     summary=group_summary("has reached its autoscaling maximum"),
-    description="""
-    The group has been at its maximum count for {{ $value | humanizeDuration }}, so the autoscaler cannot add
-    allocations.
-    """
-    f"{_STATE} Raise `max` in the group's `scaling` block if the cluster has capacity.",
+    description=f"""
+    {CAUSE} The autoscaler cannot add allocations. {_STATE} Raise `max` in the group's `scaling` block if the cluster
+    has capacity.
+    """,
     is_owned=True,
     dashboard=JOB,
     panels=("Task groups", "CPU usage by allocation", "Memory usage by allocation"),

@@ -2,71 +2,134 @@
 
 from alert_rules import budget
 from alert_rules.budget import Onset
-from alert_rules.dialect import ONLY_CLIENT_ROLE
 from alert_rules.groups import Group
-from alert_rules.owners import DOWN_CLIENTS, DRAINED, MARKED_CLIENTS
-from alert_rules.recording.evidence import current
-from alert_rules.recording.rules import UNLESS_OUT_OF_SERVICE
-from alert_rules.rule_types import Part
+from alert_rules.recording import series as recorded
+from alert_rules.recording.evidence import LEADERLESS, current, greater
+from alert_rules.recording.rules import UNLESS_OUT_OF_SERVICE, events
+from alert_rules.records import CAUSE, Fallback, cause_or, judged, open_records, with_argument
+from alert_rules.rule_types import Part, Recorded
 from alert_rules.settings import Severity
-from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, VerdictForm
-from alert_rules.verdicts import last_known, warned
+from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number
 from alert_rules.views import CLIENTS, CLUSTER, REVIEW, SCHEDULER, Also, On
-from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.source import LIST_SECONDS
+from telemetry.judging import alerts
 
-_DOWN = f" == 0 {UNLESS_OUT_OF_SERVICE}"
-_ONLY_CLIENT_DOWN = current(f'up{{role="{ONLY_CLIENT_ROLE}"}}') + _DOWN
-_ONLY_CLIENTS_DOWN = f"count by (cluster, region) ({_ONLY_CLIENT_DOWN})"
-_LISTED = Onset(scrapes=1, seconds=30.0 + LIST_SECONDS)
-"""Nomad marks a client down after up to 30 s, and the exporter reads the list."""
+_MARKED_SECONDS = 30.0
+"""The longest time from a client's last heartbeat until Nomad marks it down, in a region of up to 500 clients."""
+_LISTED = Onset(scrapes=1, seconds=_MARKED_SECONDS + 2.0 - 20.0)
+"""`serve` reads the list within 2 s, and counts 20 s of Nomad's own wait towards `for`."""
+_OR_ZERO = "or 0 * outrider:servers_expected"
+_MANY = "outrider:clients_many"
+
+_DRAINED = """
+count by (cluster, region) (
+  group by (cluster, region, instance) (
+    last_over_time(nomad_client_allocations_running{node_scheduling_eligibility="ineligible"}[$drains])
+    or (max_over_time(up{role="server"}[$drains]) == 1 and outrider:client_target_down)
+  )
+  unless on (cluster, region, instance) last_over_time(up{role="client"}[$window]) == 1
+)
+"""
+_NEWLY_UNSCRAPED = f"""
+count by (cluster, region) ({current("outrider:client_target_down")} and max_over_time(up{{role="client"}}[$recent]) == 1)
+"""
+_NEWLY_UNHEARD = "max_over_time(outrider:heartbeats_active[$recent]) - outrider:heartbeats_active"
+_LEADER_CANNOT_TELL = f"""
+outrider:clients_down >= {_MANY}
+and on (cluster, region) (
+  present_over_time(nomad_raft_state_leader[5m]) and on (cluster, region) outrider:heartbeats_active offset 6m
+  or count by (cluster, region) (present_over_time(outrider:leader[6m])) > 1
+  or (outrider:servers_up > 0 unless on (cluster, region) nomad_nomad_heartbeat_active)
+)
+"""
+"""A new leader waits five minutes for the first heartbeats, and a filter may drop their metrics. Then failed scrapes count."""
+
+_LOSS = (
+    Recorded(
+        recorded.CLIENTS_BEFORE,
+        Group.HEARTBEATS,
+        """
+        (
+          last_over_time(outrider:clients_before[1h]) <= max_over_time(outrider:heartbeats_active[1d])
+          and last_over_time(outrider:many_clients_down_fallback[1h]) == 1
+        )
+        or max_over_time(outrider:heartbeats_active[$recent]) > 0
+        or outrider:clients_targeted
+        """,
+        "It stands still while the page is open, for a day at most.",
+    ),
+    Recorded(recorded.CLIENTS_MANY, Group.HEARTBEATS, "clamp_min($share * outrider:clients_before, $clients)"),
+    Recorded(
+        recorded.CLIENTS_EXCUSED,
+        Group.CLIENTS,
+        f"{greater(_DRAINED, events('nomad_nomad_client_update_drain_count', '$drains'))} {_OR_ZERO}",
+        "An idle client can be gone before a scrape has seen its drain, so the leader's count of drains is read too.",
+    ),
+    Recorded(
+        recorded.CLIENTS_LOST,
+        Group.CLIENTS,
+        f"{greater(_NEWLY_UNSCRAPED, _NEWLY_UNHEARD)} - outrider:clients_excused > 0 {_OR_ZERO}",
+    ),
+    Recorded(
+        recorded.LOSS_CONFIRMED,
+        Group.CLIENTS,
+        f"""
+        group by (cluster, region) (
+          outrider:heartbeats_missed - outrider:clients_excused >= {_MANY} or ({_LEADER_CANNOT_TELL})
+        )
+        {_OR_ZERO}
+        """,
+        "A firewall in front of Prometheus costs no heartbeats. A new leader waits five minutes for them.",
+    ),
+    Recorded(
+        recorded.LOSS_LASTS,
+        Group.CLIENTS,
+        f"""
+        group by (cluster, region) (
+          outrider:clients_before - last_over_time(outrider:heartbeats_active[1h]) >= {_MANY} or ({_LEADER_CANNOT_TELL})
+        )
+        {_OR_ZERO}
+        """,
+    ),
+)
+
+
+def unless_dismissed(alert: alerts.Alert) -> str:
+    """Return the clause that keeps a fall-back from opening, during a restart of `serve`, for a fault that `serve` knew."""
+    known = f"{recorded.BY_METRICS[alert].name} offset 50s == 1"
+    return f"unless ({known} and on (cluster, region) {judged(alert, '$recent')})"
+
 
 MANY_DOWN = AlertSpec(
-    alert="NomadManyClientsDown",
+    alert=alerts.MANY_CLIENTS_DOWN.name,
     group=Group.CLIENTS,
-    why="The number of clients and their share must both be reached, so that one client of a small region does not"
-    " page.",
-    expr="""
-    outrider:clients_down
-    and outrider:clients_down >= $clients
-    and outrider:clients_down / outrider:clients_targeted >= $share
-    """,
-    parts=(
-        Part(
-            "only_clients_down",
-            f"{_ONLY_CLIENTS_DOWN} or 0 * outrider:servers_expected",
-            "Clients whose last scrape failed, without those that are also servers.",
-        ),
+    waits_for_other_groups=False,
+    fallback=Fallback(
+        condition=f"outrider:clients_lost >= {_MANY} unless on (cluster, region) outrider:zone_down_fallback == 1",
+        why="The number of clients and their share must both be reached, so that one client of a small region does not"
+        " page.",
+        onset=Onset(scrapes=1, seconds=_MARKED_SECONDS - alerts.MANY_CLIENTS_DOWN.hold_seconds),
+        steps=_LOSS,
+        opens=f"and outrider:client_loss_confirmed == 1 {unless_dismissed(alerts.MANY_CLIENTS_DOWN)}",
+        yields_to=(alerts.ZONE_DOWN, f"outrider:zone_down_by_metrics == 1 or {open_records(alerts.ZONE_DOWN)}"),
+        stays="outrider:client_loss_lasts == 1",
     ),
-    # An agent that is both server and client is reported as a server, so that one fault is one notification.
-    expr_with_both="""
-    $only_clients_down >= $clients
-    and $only_clients_down / outrider:clients_targeted >= $share
-    """,
-    verdict=VerdictForm(
-        expr=f"""
-        {last_known("outrider_verdict_clients_down")}
-        >= clamp_min($share * {last_known("outrider_verdict_clients")}, $clients)
-        """,
-        onset=_LISTED,
-        unit=Unit.COUNT,
-    ),
-    onset=budget.GONE,
-    hold_seconds=20.0,
+    onset=_LISTED,
+    hold_seconds=alerts.MANY_CLIENTS_DOWN.hold_seconds,
     hold_why="Longer than a restart of many agents at once, such as for a new configuration.",
     keep_firing_seconds=KEPT_SECONDS,
     numbers=(
         Number(
             name="clients",
-            default=2.0,
+            default=alerts.MANY_CLIENTS_DOWN.numbers["clients"],
             unit=Unit.COUNT,
             least=1.0,
             why="A single failed client is reported by NomadClientDown, even in a small cluster.",
         ),
         Number(
             name="share",
-            default=0.2,
+            default=alerts.MANY_CLIENTS_DOWN.numbers["share"],
             unit=Unit.RATIO,
             least=0.01,
             most=1.0,
@@ -75,12 +138,11 @@ MANY_DOWN = AlertSpec(
     ),
     severity=Severity.CRITICAL,
     summary="Many clients of Nomad cluster {{ $labels.cluster }} are down in region {{ $labels.region }}.",
-    description="""
-    Look for a common cause, such as a failed rack, a network outage or a recent update. {{ $value }} clients are down
-    at the same time (alert threshold: $share of all clients). Nomad reschedules their allocations on other clients if
-    there is capacity.
-    """
-    + DOWN_CLIENTS,
+    description=f"""
+    Look for a common cause, such as a failed rack, a network outage or a recent update.
+    {cause_or("At least $share of the clients failed within $recent. `nomad node status` lists them.")} Nomad
+    reschedules their allocations on other clients if there is capacity.
+    """,
     dashboard=CLIENTS,
     panels=(
         "Client availability",
@@ -106,39 +168,34 @@ MANY_DOWN = AlertSpec(
         ),
         Also(CLUSTER, ("Evaluations by state",), "whether their allocations are placed on other clients"),
     ),
-    silenced_by=("NomadZoneDown",),
-    needs_client_targets=True,
     fault="zone-lost",
 )
 
 CLIENT_DOWN = AlertSpec(
-    alert="NomadClientDown",
-    group=Group.CLIENTS,
-    why="A client that was ineligible before it stopped is left out. A drained client stays a target until the"
-    " discovery notices.",
-    expr=current('up{role="client"}') + _DOWN,
-    expr_with_both=_ONLY_CLIENT_DOWN,
-    verdict=VerdictForm(
-        expr=warned("outrider_verdict_client_down", "client"),
-        onset=_LISTED,
-        # Clients that fail together can be in two lists. NomadManyClientsDown then comes with the second one.
-        hold_seconds=LIST_SECONDS,
-        description="""
-        Check this client's host, its Nomad agent and its network. The servers of region {{ $labels.region }} get no
-        heartbeats from the client, so Nomad reschedules its allocations. The old tasks may still be running.
-        """,
+    alert=alerts.CLIENT_DOWN.name,
+    group=Group.NODES,
+    waits_for_other_groups=False,
+    fallback=Fallback(
+        condition=current('up{role="client"}') + f' == 0 unless up{{role="server"}} {UNLESS_OUT_OF_SERVICE}',
+        why="A client that was ineligible before it stopped is left out. A drained client stays a target until the"
+        " discovery notices."
+        " An agent that is also a server is reported as a server.",
+        onset=budget.GONE,
+        yields_to=(
+            alerts.MANY_CLIENTS_DOWN,
+            "outrider:many_clients_down_by_metrics == 1 unless outrider:many_clients_down_by_metrics offset 45s == 1",
+        ),
     ),
-    onset=budget.GONE,
-    hold_seconds=25.0,
+    onset=_LISTED.plus(seconds=15.0),
+    hold_seconds=alerts.CLIENT_DOWN.hold_seconds,
     hold_why="Longer than a restart of 15 s. The warning still arrives within 20 s after the servers mark the client down.",
     keep_firing_seconds=KEPT_SECONDS,
     severity=Severity.WARNING,
-    unit=UP.unit,
     summary="Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.",
-    description="""
-    Check this client's host and its Nomad agent. Prometheus cannot scrape the client in region {{ $labels.region }}
-    (`up` is {{ $value }}). Nomad reschedules the client's allocations once the client misses a heartbeat. If only the
-    agent died, the tasks are still running.
+    description=f"""
+    Check this client's host, its Nomad agent and its network. {cause_or("Prometheus cannot scrape the client.")}
+    Without heartbeats, the servers of region {{{{ $labels.region }}}} reschedule the client's allocations. The old tasks
+    may still be running. {with_argument("`nomad node status {{ . }}` shows the client's events.")}
     """,
     dashboard=CLIENTS,
     panels=(
@@ -158,7 +215,6 @@ CLIENT_DOWN = AlertSpec(
     ),
     silenced_by=("NomadZoneDown", "NomadManyClientsDown"),
     same_onset_as="NomadManyClientsDown",
-    needs_client_targets=True,
     fault="kill-client",
 )
 
@@ -167,22 +223,16 @@ _LISTED_DOWN = "last_over_time(outrider_verdict_client_down[15m]) == 1"
 
 NOT_READY = AlertSpec(
     alert="NomadClientNotReady",
-    group=Group.CLIENTS,
-    why="A client exports `initializing` until it has registered. After that, only the servers know that the client is"
-    " down. Clients are matched by ID, because a target may have another name than its node.",
+    group=Group.NODES,
+    why="A client exports `initializing` until it has registered, which takes a leader with its root key."
+    " NomadClientDown reports a client that Nomad lists as down. Clients are matched by ID, because a target may"
+    " have another name than its node.",
     expr=f"""
-    group by (cluster, region, instance) (
-      {_NOT_REGISTERED}
-      or (last_over_time(nomad_client_allocations_running[$window]) and on (cluster, region, node_id) {_LISTED_DOWN})
-    )
+    group by (cluster, region, instance) ({_NOT_REGISTERED} unless on (cluster, region, node_id) {_LISTED_DOWN})
+    unless on (cluster, region) ({LEADERLESS} or outrider_keyring_broken == 1)
     """,
-    # In this form, NomadClientDown reports every client that Nomad lists as down.
-    verdict=VerdictForm(
-        expr=f"group by (cluster, region, instance) ({_NOT_REGISTERED} unless on (cluster, region, node_id) {_LISTED_DOWN})",
-        onset=budget.SCRAPE,
-        hold_seconds=120.0,
-    ),
-    onset=_LISTED,
+    waits_for_other_groups=False,
+    onset=budget.SCRAPE,
     hold_seconds=120.0,
     hold_why="A client that has registered keeps exporting `initializing` for a minute.",
     # Until NomadClientDown has taken over, or the restarted agent exports its status again.
@@ -192,8 +242,7 @@ NOT_READY = AlertSpec(
     summary="Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is running but is not ready.",
     description="""
     Check that this client can reach the servers of region {{ $labels.region }} on port 4647. The Nomad agent on the
-    client is running. Either Nomad lists the client as down, or the agent has not registered. Nomad places no work on
-    this client.
+    client is running, but has not registered. Nomad places no work on this client.
     """,
     dashboard=CLIENTS,
     panels=("Client availability", On(SCHEDULER, "Clients up without heartbeat")),
@@ -203,26 +252,21 @@ NOT_READY = AlertSpec(
 
 HEARTBEATS_MISSED = AlertSpec(
     alert="NomadHeartbeatsMissed",
-    group=Group.HEARTBEATS,
+    group=Group.CLIENTS,
     why="Nomad's count names no client, and one dead client can raise it several times. So while a client is or was"
     " lately down, more clients must also answer scrapes than send heartbeats. A leader that is missing a root key"
-    " rejects heartbeats, and NomadKeyringBroken reports that.",
-    expr="""
+    " rejects heartbeats, and NomadKeyringBroken reports that."
+    " `serve` gets a minute to report the client by its name instead.",
+    expr=f"""
     outrider:heartbeats_missed > 0
-    and (
-        (
-          max_over_time(outrider:clients_gone[$recent]) == 0
-          unless on (cluster, region) ALERTS{alertname=~"NomadClientDown|NomadManyClientsDown|NomadZoneDown"}
-        )
-      or
-        (
-          min_over_time(outrider:clients_unheard[$restart]) > 0
-          unless on (cluster, region) ALERTS{alertname="NomadClientNotReady", alertstate="firing"}
-        )
+    and (max_over_time(outrider:clients_gone[$recent]) == 0 or min_over_time(outrider:clients_unheard[$restart]) > 0)
+    unless on (cluster, region) (
+      max_over_time(outrider_keyring_broken[$recent]) == 1
+      or present_over_time(outrider_alert{{alert=~"NomadClientDown|NomadManyClientsDown|NomadZoneDown"}}[$events])
+      or ({judged(alerts.CLIENT_DOWN, "90s")} unless on (cluster, region) outrider:heartbeats_missed offset 1m > 0)
     )
-    unless on (cluster, region) max_over_time(outrider_keyring_broken[$recent]) == 1
     """,
-    onset=Onset(scrapes=1.2),
+    onset=lambda context: Onset(scrapes=1.2, seconds=60.0 if context.settings.has_serve else 0.0),
     waits_for_other_groups=False,
     hold_seconds=0.0,
     hold_why="The servers have already waited for the heartbeat. If the client were dead, its scrapes would have"
@@ -234,8 +278,7 @@ HEARTBEATS_MISSED = AlertSpec(
     as down, but Prometheus saw no outage of those clients. Nomad reschedules their allocations, so two copies of an
     allocation may be running. Missed heartbeats within $recent: {{ $value }}. On the leader,
     `journalctl -u nomad | grep 'node TTL expired'` shows the IDs of the clients.
-    """
-    + MARKED_CLIENTS,
+    """,
     dashboard=SCHEDULER,
     panels=(
         "Missed heartbeats",
@@ -296,7 +339,7 @@ HEARTBEATS_STRETCHED = AlertSpec(
 
 INELIGIBLE = AlertSpec(
     alert="NomadClientIneligible",
-    group=Group.CLIENTS,
+    group=Group.NODES,
     why="An ineligible client gets no new work, so its capacity is lost to the cluster.",
     expr="$ineligible_client_allocations",
     parts=(
@@ -328,27 +371,29 @@ INELIGIBLE = AlertSpec(
 )
 
 DRAIN_STUCK = AlertSpec(
-    alert="NomadDrainStuck",
-    group=Group.CLIENTS,
-    why="Nomad has no metric of drains. The exporter names each draining client. Outrider's agent only counts them.",
+    alert=alerts.DRAIN_STUCK.name,
+    group=Group.NODES,
     oldest_nomad=None,
     works_with_exporter=True,
-    expr="""
-    max by (cluster, region, client) (outrider_drain_allocations)
-    or on (cluster, region) label_replace(outrider:nodes_draining > 0, "client", "", "", "")
-    """,
     keep_firing_seconds=60.0,
+    fallback=Fallback(
+        condition=f"""
+        label_replace(max_over_time(outrider:nodes_draining[$window]) > 0, "client", "", "", "")
+        unless on (cluster, region) {open_records(alerts.DRAIN_STUCK)}
+        """,
+        why="Nomad has no metric of drains. Outrider's agent counts them, and names no client.",
+        onset=Onset(scrapes=1, seconds=2 * LIST_SECONDS),
+    ),
     onset=Onset(scrapes=1, seconds=2 * LIST_SECONDS),
-    hold_seconds=3_600.0,
+    hold_seconds=alerts.DRAIN_STUCK.hold_seconds,
     hold_why="The default deadline of a drain in Nomad.",
     hold_is_stated=True,
     severity=Severity.WARNING,
     summary="The drain of {{ with $labels.client }}Nomad client {{ . }}{{ else }}a Nomad client{{ end }} is stuck (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
-    description="""
-    Check why the remaining allocations are not moving to other clients. The drain has taken longer than $hold.
-    {{ if $labels.client }}Allocations left on the client{{ else }}Draining clients{{ end }}: {{ $value }}.
-    """
-    + DRAINED,
+    description=f"""
+    Check why the remaining allocations are not moving to other clients. The drain has taken longer than $hold. {CAUSE}
+    {with_argument("`nomad node status {{ . }}` shows their status.")}
+    """,
     dashboard=CLIENTS,
     panels=(
         "Ineligible clients",

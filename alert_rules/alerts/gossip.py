@@ -3,8 +3,7 @@
 from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.groups import Group
-from alert_rules.owners import FAILED_MEMBERS, MEMBER_COUNTS
-from alert_rules.recording.rules import events
+from alert_rules.recording.rules import ALIVE, events
 from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number
@@ -29,7 +28,6 @@ def lists_number() -> Number:
 
 
 _FLAPS = events("nomad_serf_member_flap", "$events", "cluster, region, instance", aggregate="max", as_moments=True)
-_ALIVE = 'nomad_memberlist_node_instances{node_state="alive"}'
 
 FLAPPING = AlertSpec(
     alert="NomadMemberFlapping",
@@ -79,8 +77,7 @@ FLAPPING = AlertSpec(
     dropped out of gossip and came back {{ $value | printf "%.0f" }} times within $events. Prometheus saw no server
     outage that would explain this. On any server, `journalctl -u nomad | grep EventMemberFailed` names the server that
     dropped out.
-    """
-    + FAILED_MEMBERS,
+    """,
     dashboard=RAFT,
     panels=("Gossip member changes",),
     silenced_by=(*OUTAGE, "NomadZoneDown", "NomadQuorumAtRisk"),
@@ -106,7 +103,7 @@ FAILED = AlertSpec(
     and outrider:servers_up >= outrider:servers_expected
     unless on (cluster, region) outrider:autopilot_healthy == 0
     unless on (cluster, region) outrider:failure_tolerance < outrider:servers_expected - outrider:servers_quorum
-    unless on (cluster) ALERTS{alertname="NomadRegionCutOff"}
+    unless on (cluster) outrider:region_cut_off
     """,
     parts=(
         Part(
@@ -118,7 +115,7 @@ FAILED = AlertSpec(
             "members_lost",
             f"""
             min by (cluster, region) (
-              topk by (cluster, region) (2, max_over_time({_ALIVE}[$events]) - last_over_time({_ALIVE}[$lists]))
+              topk by (cluster, region) (2, max_over_time({ALIVE}[$events]) - last_over_time({ALIVE}[$lists]))
             )
             - on (cluster) group_left ()
             sum by (cluster) (max_over_time(outrider:servers_up[$events]) - outrider:servers_up)
@@ -130,7 +127,7 @@ FAILED = AlertSpec(
             f"""
             sum by (cluster) (outrider:servers_up)
             - on (cluster) group_right ()
-            max by (cluster, region) (bottomk by (cluster, region) (2, last_over_time({_ALIVE}[$lists])))
+            max by (cluster, region) (bottomk by (cluster, region) (2, last_over_time({ALIVE}[$lists])))
             """,
             "Servers of the cluster that answer scrapes, minus the live members on the second shortest list of a region.",
         ),
@@ -149,9 +146,7 @@ FAILED = AlertSpec(
     Check that port 4648 is open between the servers, for both TCP and UDP. Prometheus reaches every server, but gossip
     between the servers fails. Autopilot will remove the server that gossip has marked as failed. Gossip failures within
     $events: {{ $value | printf "%.0f" }}. `nomad server members` names the failed server.
-    """
-    + FAILED_MEMBERS
-    + MEMBER_COUNTS,
+    """,
     dashboard=RAFT,
     panels=("Gossip member changes",),
     silenced_by=(
@@ -180,8 +175,8 @@ DISAGREE = AlertSpec(
         Part(
             "member_count_spread",
             f"""
-            max by (cluster, region) (max_over_time({_ALIVE}[$lists]))
-            - min by (cluster, region) (max_over_time({_ALIVE}[$lists]))
+            max by (cluster, region) (max_over_time({ALIVE}[$lists]))
+            - min by (cluster, region) (max_over_time({ALIVE}[$lists]))
             """,
             "The most live members that a server of the region lists, minus the fewest.",
         ),
@@ -198,8 +193,7 @@ DISAGREE = AlertSpec(
     Compare the output of `nomad server members` on all servers. If two servers show different lists, check port 4648
     between them. The servers have disagreed about the number of live members for longer than $hold. Their counts differ
     by {{ $value }}.
-    """
-    + MEMBER_COUNTS,
+    """,
     dashboard=RAFT,
     panels=("Gossip members",),
     silenced_by=(

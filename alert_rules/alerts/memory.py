@@ -13,7 +13,7 @@ SERVER_MEMORY = AlertSpec(
     why="Without GOMEMLIMIT, Go reports a limit of 2^63 bytes, and an older Nomad reports none. Then the configured size applies.",
     expr="""
     process_resident_memory_bytes{role="server"}
-    / (go_gc_gomemlimit_bytes{role="server"} < 2^62 or up{role="server"} * $gibibytes * 2^30)
+    / (go_gc_gomemlimit_bytes{role="server"} < 2^62 or (up{role="server"} == 1) * $gibibytes * 2^30)
     > $share
     """,
     onset=budget.SCRAPE,

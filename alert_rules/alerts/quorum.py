@@ -1,22 +1,24 @@
 """Alerts about the leader and the quorum of a region.
 
-They work with Nomad's own metrics. The two pages also fire on the exporter's verdicts, and end only when both sources
-agree. The expected number of servers comes from the settings, because any measured number shrinks with each loss.
+`outrider serve` decides most of them, and Nomad's own metrics are the fall-back. The expected number of servers comes
+from the settings, because any measured number shrinks with each loss.
 """
 
 from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.groups import Group
-from alert_rules.owners import GONE_SERVERS, SILENT_SERVERS, UNHEARD_SERVERS
+from alert_rules.recording import series as recorded
 from alert_rules.recording.evidence import SCRAPED, UNCOUNTED_LEADER, current, nested
-from alert_rules.rule_types import Part
+from alert_rules.records import CAUSE, Fallback, cause_or, open_records
+from alert_rules.rule_types import Recorded
 from alert_rules.settings import Severity
-from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Carried, Context, Number, VerdictForm
-from alert_rules.verdicts import after, paged, recent, until_led, warned
+from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number
 from alert_rules.views import CLUSTER, FLEET, RAFT, TELEMETRY, Also, On
-from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting import verdicts
+from telemetry.exporting.probes import PROBE_SECONDS
+from telemetry.exporting.source import LIST_SECONDS
+from telemetry.judging import alerts
 
 _SMALL = 2
 """Clusters of so few servers lose their quorum with each restart."""
@@ -29,16 +31,29 @@ _WITHOUT_QUORUM = (
     " accept changes."
 )
 
-_UNWITNESSED = """
-group by (cluster, region) (present_over_time(outrider_verdict_unknown[1d]))
-unless on (cluster, region) outrider_verdict_unknown == 0
-unless count by (cluster, region) (max_over_time(up{role="server"}[$window]) == 1) > outrider:servers_expected / 2
-and present_over_time(outrider:servers_expected[90s] offset 2m)
-"""
-"""Regions whose exporter is gone together with most servers. A series without a staleness marker takes five minutes to go.
+_UNWITNESSED = Recorded(
+    recorded.SERVERS_AND_EXPORTER_GONE,
+    Group.SERVERS,
+    """
+    group by (cluster, region) (
+      outrider:servers_expected * $gap_seconds > 0
+      and on (cluster, region) present_over_time(outrider_verdict_unknown[1d])
+      unless on (cluster, region) outrider_verdict_unknown == 0
+      unless count by (cluster, region) (max_over_time(up{role="server"}[$window]) == 1) > outrider:servers_expected / 2
+      and present_over_time(outrider:servers_expected[90s] offset 2m)
+    )
+    or 0 * outrider:servers_expected
+    """,
+    "A scraper that dies with its host reports no failure. A back end that was down itself gets two minutes to receive"
+    " samples again.",
+)
+_TOO_FEW = "outrider:servers_up < outrider:servers_quorum"
+_ONLY_UNSCRAPED = "(outrider:servers_up == 0 and outrider:clients_connected > 0)"
 
-The last line gives a back end that was down itself two minutes to get samples again.
-"""
+
+def probed(seconds: float = 0.0) -> Onset:
+    """Return the onset of a finding that waits for *seconds*, about a server that may hang."""
+    return Onset(scrapes=1, seconds=2 * PROBE_SECONDS + budget.EXPORTER_SECONDS + seconds)
 
 
 def _outage(context: Context) -> Onset:
@@ -51,13 +66,13 @@ def _outage(context: Context) -> Onset:
 
 def _verdict_on_leader(context: Context) -> Onset:
     """Return how long the exporter waits for a leader."""
-    return after(verdicts.FAILOVER_SECONDS if context.settings.smallest_region > _SMALL else verdicts.SMALL_SECONDS)
+    return probed(verdicts.FAILOVER_SECONDS if context.settings.smallest_region > _SMALL else verdicts.SMALL_SECONDS)
 
 
 def _verdict_on_risk(context: Context) -> Onset:
     """Return how long the exporter waits for a server. In a large region autopilot may first remove it."""
     is_large = any(region.expected_servers > _SMALL + 1 for region in context.settings.regions)
-    return after(_GOSSIP_SECONDS + verdicts.RESTART_SECONDS + (verdicts.REMOVAL_SECONDS if is_large else 0.0))
+    return probed(_GOSSIP_SECONDS + (context.numbers["removal"] if is_large else 0.0))
 
 
 def _leaderless(context: Context) -> Onset:
@@ -67,75 +82,44 @@ def _leaderless(context: Context) -> Onset:
     return budget.FROZEN.plus(seconds=budget.restart_seconds(context.times))
 
 
-def _by_verdict(verdict: str, alert: str) -> Part:
-    """Return the part with which the exporter's *verdict* opens the page *alert*."""
-    return Part(
-        f"{verdict}_by_verdict",
-        f"group by (cluster, region) ({paged(f'outrider_verdict_{verdict}', alert)}) or 0 * outrider:servers_expected",
-        f"1 while the exporter's verdict opens {alert} or keeps it open; otherwise 0. The exporter sees a leader again when"
-        " it counts the failures tolerated. Without an exporter, the last verdict stands until Nomad's metrics show a leader.",
-    )
-
-
 QUORUM_LOST = AlertSpec(
-    alert="NomadQuorumLost",
+    alert=alerts.QUORUM_LOST.name,
     group=Group.QUORUM,
-    why="The exporter's verdict pages at once. Nomad's metrics must show the loss in two evaluations, so that one"
-    " failed scrape of all servers does not page.",
-    expr=f"""
-    outrider:servers_up
-    and (
-        (outrider:quorum_lost_by_metrics == 1 and outrider:quorum_lost_by_metrics offset {_CONFIRM_SECONDS:g}s == 1)
-      or
-        $quorum_lost_by_verdict == 1
-    )
-    """,
-    parts=(
-        _by_verdict("quorum_lost", "NomadQuorumLost"),
-        Part(
-            "servers_and_exporter_gone",
-            _UNWITNESSED,
-            "1 while no exporter has a verdict and a majority of the servers fails its scrapes; otherwise 0.",
-            is_condition=True,
-        ),
-    ),
-    # If every host is off, the exporter cannot tell that from its own isolation. The scrapers are the second witness.
-    verdict=VerdictForm(
-        expr=f"""
-          {until_led("outrider_verdict_quorum_lost")}
-        or
-          (
-            {recent("outrider_verdict_unknown")} == 1
-            unless on (cluster, region) max_over_time(up{{role="server"}}[$window]) == 1
-          )
-        or
-          $servers_and_exporter_gone
+    waits_for_other_groups=False,
+    fallback=Fallback(
+        condition=f"""
+        (
+          {_TOO_FEW}
+          and outrider:leader_signals == 0
+          and on (cluster, region) outrider:server_up
+          and on (cluster, region) {SCRAPED}
+          unless {current("outrider:region_forms")}
+          unless {_ONLY_UNSCRAPED}
+          and (outrider:servers_expected > 2 or max_over_time(outrider:servers_up[$restart]) < outrider:servers_quorum)
+        )
+        or outrider:servers_and_exporter_gone == 1
         """,
-        onset=_verdict_on_leader,
-        description=f"""
-        Start the servers that are down, or restore the network to them. {SILENT_SERVERS} A majority of the servers is
-        unreachable, and no agent reports a leader. If the servers are healthy, find out why their metrics are missing.
-        {_WITHOUT_QUORUM}
+        why="If a server has a leader, or clients reach the servers, only the scrapes fail: NomadMetricsMissing reports"
+        " that. A new region gets time to form. One or two servers lose their quorum with any restart, so the rule"
+        " waits for a restart there.",
+        onset=_outage,
+        steps=(_UNWITNESSED,),
+        wait_seconds=_CONFIRM_SECONDS,
+        yields_to=(alerts.NO_LEADER, open_records(alerts.NO_LEADER)),
+        # A former leader's series stay for a minute. Until they are gone, consequences would be notified.
+        stays=f"""
+        ({_TOO_FEW} and outrider:leader_signals == 0 unless {_ONLY_UNSCRAPED})
+        or (max_over_time(outrider:quorum_lost_by_metrics[62s]) == 1 and on (cluster, region) {SCRAPED})
         """,
     ),
-    carried=Carried(
-        word=SILENT_SERVERS,
-        series="outrider_verdict_servers_silent",
-        label="servers",
-        on="cluster, region",
-        by="cluster, region",
-        always="present_over_time(outrider_verdict_unknown[1d])",
-        said="Unreachable servers: {{ . }}.",
-    ),
-    onset=_outage,
-    hold_why="The exporter and the expression have already waited.",
-    # A former leader's series stay for a minute. Until they are gone, consequences would fire when this alert ends.
-    keep_firing_seconds=budget.LINGER_SECONDS,
+    onset=_verdict_on_leader,
+    hold_why="`serve` has already waited. Nomad's metrics must show the loss in two evaluations.",
     severity=Severity.CRITICAL,
     summary="Nomad cluster {{ $labels.cluster }} has lost its quorum in region {{ $labels.region }}.",
     description=f"""
-    Start the servers that are down, or restore the network to them. {GONE_SERVERS} The region has no leader, and needs
-    a majority of its servers to elect one. {_WITHOUT_QUORUM}
+    Start the servers that are down, or restore the network to them.
+    {cause_or("Most servers do not answer Prometheus. Either the region is down, or the monitoring is cut off from it.")}
+    {_WITHOUT_QUORUM}
     """,
     dashboard=CLUSTER,
     panels=(
@@ -146,49 +130,49 @@ QUORUM_LOST = AlertSpec(
 )
 
 NO_LEADER = AlertSpec(
-    alert="NomadNoLeader",
+    alert=alerts.NO_LEADER.name,
     group=Group.QUORUM,
-    why="Nomad's metrics and the exporter's verdict can each open this page. The page ends when neither reports the fault.",
-    expr="outrider:leader_signals and $no_leader_by_metrics == 1 or $no_leader_by_verdict == 1",
-    parts=(
-        Part(
-            "no_leader_by_metrics",
-            f"""
-            group by (cluster, region) (
-              outrider:leader_signals == 0
-              and on (cluster, region) outrider:server_up
-              and on (cluster, region) {SCRAPED}
-              unless {current("outrider:region_forms")}
-              unless (outrider:servers_blind > 0 and outrider:servers_blind == outrider:servers_up)
-              unless on (cluster, region) (
-                {nested(UNCOUNTED_LEADER, 6)}
-                unless on (cluster, region) present_over_time(nomad_raft_rpc_processHeartbeat_count[$window])
-              )
-              unless (outrider:servers_up == 0 and outrider:clients_connected > 0)
-              and (
-                  (outrider:leaderless_seconds >= $contact and outrider:servers_expected > 2)
-                or
-                  (max_over_time(outrider:leader_signals[$patience]) == 0 and outrider:servers_expected > 2)
-                or
-                  max_over_time(outrider:leader_signals[$restart]) == 0
-              )
-            )
-            or 0 * outrider:servers_expected
-            """,
-            "1 while no server has had a leader for longer than a failover takes; otherwise 0. The wait is shorter if a "
-            "server exports its time without a leader. The wait is longer with only Raft counters, which can stand "
-            "still for a moment. NomadMetricsMissing reports servers whose Raft series are missing.",
+    waits_for_other_groups=False,
+    fallback=Fallback(
+        condition=f"""
+        outrider:leader_signals == 0
+        and on (cluster, region) outrider:server_up
+        and on (cluster, region) {SCRAPED}
+        unless {current("outrider:region_forms")}
+        unless (outrider:servers_blind > 0 and outrider:servers_blind == outrider:servers_up)
+        unless on (cluster, region) (
+          {nested(UNCOUNTED_LEADER, 6)}
+          unless on (cluster, region) present_over_time(nomad_raft_rpc_processHeartbeat_count[$window])
+        )
+        unless {_ONLY_UNSCRAPED}
+        and (
+            (outrider:leaderless_seconds >= $contact and outrider:servers_expected > 2)
+          or
+            (max_over_time(outrider:leader_signals[$patience]) == 0 and outrider:servers_expected > 2)
+          or
+            max_over_time(outrider:leader_signals[$restart]) == 0
+        )
+        """,
+        why="The wait is shorter if a server exports its time without a leader. The wait is longer with only Raft"
+        " counters, which can stand still for a moment. NomadMetricsMissing reports servers whose Raft series are"
+        " missing.",
+        onset=_leaderless,
+        yields_to=(
+            alerts.QUORUM_LOST,
+            f"{_TOO_FEW} or outrider:quorum_lost_fallback == 1 or {open_records(alerts.QUORUM_LOST)}",
         ),
-        _by_verdict("no_leader", "NomadNoLeader"),
+        stays="""
+        (outrider:leader_signals == 0 unless outrider:servers_blind > 0)
+        or max_over_time(outrider:no_leader_by_metrics[$window]) == 1
+        """,
     ),
-    verdict=VerdictForm(expr=until_led("outrider_verdict_no_leader"), onset=_verdict_on_leader),
-    onset=_leaderless,
-    hold_seconds=5.0,
+    onset=_verdict_on_leader,
+    hold_seconds=alerts.NO_LEADER.hold_seconds,
     hold_why="Two evaluations. Together with `patience` this is longer than a failover, which takes Nomad 2 to 4 s.",
     numbers=(
         Number(
             name="contact",
-            default=4.0,
+            default=alerts.NO_LEADER.numbers["contact"],
             unit=Unit.SECONDS,
             least=1.0,
             most=60.0,
@@ -207,12 +191,11 @@ NO_LEADER = AlertSpec(
         ),
     ),
     severity=Severity.CRITICAL,
-    # After a quick restart, Prometheus fires on its old samples and then lacks three recent scrapes for up to 15 s.
-    keep_firing_seconds=20.0,
     summary="Nomad cluster {{ $labels.cluster }} has no leader in region {{ $labels.region }}.",
-    description="""
+    description=f"""
     Check the servers' disks and the network between the servers. The region has had no leader for longer than a normal
-    failover takes. Running tasks keep running. Until there is a leader, Nomad cannot schedule work or accept changes.
+    failover takes. {CAUSE} Running tasks keep running. Until there is a leader, Nomad cannot schedule work or accept
+    changes.
     """,
     dashboard=CLUSTER,
     panels=(
@@ -231,40 +214,27 @@ NO_LEADER = AlertSpec(
             "whether other regions lost their leader at the same time",
         ),
     ),
-    silenced_by=("NomadQuorumLost",),
-    same_onset_as="NomadQuorumLost",
     fault="cut-all",
 )
 
 TWO_LEADERS = AlertSpec(
-    alert="NomadTwoLeaders",
+    alert=alerts.TWO_LEADERS.name,
     group=Group.QUORUM,
-    why="Two leaders at once mean that the servers have split into two clusters.",
-    expr=f"count by (cluster, region) {current('outrider:leader')} > 1",
-    # Each exporter counts for itself: the last samples of a dead one name a former leader.
-    verdict=VerdictForm(
-        expr="""
-        max by (cluster, region) (
-          count by (cluster, region, instance) (
-            outrider_server_is_leader{role="exporter"} == 1
-            and min_over_time(outrider_server_is_leader{role="exporter"}[$window]) == 1
-          )
-        ) > 1
-        """,
-        onset=budget.WINDOW,
-        hold_seconds=20.0,
-        unit=Unit.COUNT,
+    fallback=Fallback(
+        condition=f"count by (cluster, region) {current('outrider:leader')} > 1",
+        why="Two leaders at once mean that the servers have split into two clusters.",
+        onset=budget.SCRAPE,
     ),
-    onset=budget.SCRAPE,
-    hold_seconds=20.0,
+    onset=probed(),
+    hold_seconds=alerts.TWO_LEADERS.hold_seconds,
     hold_why="After a failover, the former leader can still look like a leader for two scrapes.",
     severity=Severity.CRITICAL,
     summary="Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.",
-    description="""
-    Run `nomad operator raft list-peers` on each server, and compare the output. Currently, {{ $value }} servers are
-    acting as leader at the same time. This has lasted longer than a normal failover. Either the servers have formed two
-    separate clusters, or an old leader has not stepped down. Both leaders accept changes, and one leader's changes will
-    be lost.
+    description=f"""
+    Run `nomad operator raft list-peers` on each server, and compare the output.
+    {cause_or("Several servers act as leader at the same time.")} This has lasted longer than a normal failover. Either
+    the servers have formed two separate clusters, or an old leader has not stepped down. Both leaders accept changes,
+    and one leader's changes will be lost.
     """,
     dashboard=RAFT,
     panels=(
@@ -276,59 +246,62 @@ TWO_LEADERS = AlertSpec(
 )
 
 AT_RISK = AlertSpec(
-    alert="NomadQuorumAtRisk",
+    alert=alerts.AT_RISK.name,
     group=Group.VOTERS,
-    why="One or two servers never tolerate a failure, so they are never at risk. In a rolling restart, each server's "
-    "restart resets `for`.",
-    expr="""
-    outrider:servers_up
-    and outrider:servers_expected > 2
-    and on (cluster, region) outrider:server_up
-    and $no_failure_tolerated == 1
-    unless $rolling_restart == 1
-    """,
-    parts=(
-        Part(
-            "no_failure_tolerated",
-            """
-            group by (cluster, region) (
-              (outrider:failure_tolerance == 0 unless outrider:voters_healthy > 2)
-              or max_over_time(outrider:failure_tolerance[$removal]) == 0
-              or (
-                outrider:servers_up <= outrider:servers_quorum
-                and max_over_time(outrider:servers_up[$bridge]) >= outrider:servers_quorum
-                unless outrider:failure_tolerance
-              )
-            )
-            or 0 * outrider:servers_expected
-            """,
-            "1 while one more failed server would cost the quorum; otherwise 0. With three or more healthy voters, the rule"
-            " waits for autopilot to remove the dead ones. Without a leader, the servers that answer count.",
-        ),
-        Part(
-            "rolling_restart",
-            """
-            group by (cluster, region) (
-              (outrider:server_up == 0 and max_over_time(outrider:server_up[$turn]) == 1)
-              and on (cluster, region) (
-                outrider:server_up == 1 and min_over_time(outrider:server_up[$window]) == 0
-                unless on (cluster, region, instance) changes(process_start_time_seconds{role="server"}[$mean]) == 0
-              )
-            )
-            or 0 * outrider:servers_expected
-            """,
-            "1 when a server has just stopped and another server has just restarted; otherwise 0.",
+    fallback=Fallback(
+        condition="""
+        outrider:servers_up
+        and outrider:servers_expected > 2
+        and on (cluster, region) outrider:server_up
+        and outrider:no_failure_tolerated == 1
+        unless outrider:rolling_restart == 1
+        """,
+        why="One or two servers never tolerate a failure, so they are never at risk. In a rolling restart, each server's "
+        "restart resets `for`.",
+        onset=budget.JUDGED,
+        steps=(
+            Recorded(
+                recorded.NO_FAILURE_TOLERATED,
+                Group.VOTERS,
+                """
+                group by (cluster, region) (
+                  (outrider:failure_tolerance == 0 unless outrider:voters_healthy > 2)
+                  or max_over_time(outrider:failure_tolerance[$removal]) == 0
+                  or (
+                    outrider:servers_up <= outrider:servers_quorum
+                    and max_over_time(outrider:servers_up[$bridge]) >= outrider:servers_quorum
+                    unless outrider:failure_tolerance
+                  )
+                )
+                or 0 * outrider:servers_expected
+                """,
+                "With three or more healthy voters, the rule waits for autopilot to remove the dead ones. Without a"
+                " leader, the servers that answer count.",
+            ),
+            Recorded(
+                recorded.ROLLING_RESTART,
+                Group.VOTERS,
+                """
+                group by (cluster, region) (
+                  (outrider:server_up == 0 and max_over_time(outrider:server_up[$turn]) == 1)
+                  and on (cluster, region) (
+                    outrider:server_up == 1 and min_over_time(outrider:server_up[$window]) == 0
+                    unless on (cluster, region, instance) changes(process_start_time_seconds{role="server"}[$mean]) == 0
+                  )
+                )
+                or 0 * outrider:servers_expected
+                """,
+            ),
         ),
     ),
-    verdict=VerdictForm(expr=warned("outrider_verdict_quorum_at_risk"), onset=_verdict_on_risk),
-    onset=budget.JUDGED,
-    hold_seconds=40.0,
+    onset=_verdict_on_risk,
+    hold_seconds=alerts.AT_RISK.hold_seconds,
     hold_why="Longer than a restart. A server that left and rejoined also has no vote for 20 to 33 s.",
     keep_firing_seconds=KEPT_SECONDS,
     numbers=(
         Number(
             name="removal",
-            default=75.0,
+            default=alerts.AT_RISK.numbers["removal"],
             unit=Unit.SECONDS,
             least=0.0,
             most=600.0,
@@ -340,7 +313,7 @@ AT_RISK = AlertSpec(
     summary="Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.",
     description=f"""
     Bring the missing server back. If you removed the server on purpose, lower `expected_servers` instead.
-    {UNHEARD_SERVERS} If one more server fails, the quorum is lost, and Nomad cannot schedule work or accept changes.
+    {CAUSE} If one more server fails, the quorum is lost, and Nomad cannot schedule work or accept changes.
     """,
     dashboard=CLUSTER,
     panels=(
@@ -354,26 +327,28 @@ AT_RISK = AlertSpec(
 )
 
 SHRUNK = AlertSpec(
-    alert="NomadClusterShrunk",
+    alert=alerts.SHRUNK.name,
     group=Group.VOTERS,
-    why="Autopilot removes dead servers, and the cluster then counts as healthy with a smaller majority. The removed"
-    " servers can form a second cluster if they come back with their old data.",
-    expr="""
-    outrider:voters_quorum < outrider:servers_quorum
-    and outrider:servers_expected > 2
-    and outrider:voters_quorum > 0
-    """,
-    onset=Onset(scrapes=1, seconds=budget.AUTOPILOT_SECONDS),
+    fallback=Fallback(
+        condition="""
+        outrider:voters_quorum < outrider:servers_quorum
+        and outrider:servers_expected > 2
+        and outrider:voters_quorum > 0
+        """,
+        why="Autopilot removes dead servers, and the cluster then counts as healthy with a smaller majority. The removed"
+        " servers can form a second cluster if they come back with their old data.",
+        onset=Onset(scrapes=1, seconds=budget.AUTOPILOT_SECONDS),
+    ),
+    onset=probed(LIST_SECONDS),
     waits_for_other_groups=False,
-    hold_seconds=45.0,
+    hold_seconds=alerts.SHRUNK.hold_seconds,
     hold_why="Longer than a restart of servers that left the cluster gracefully.",
     keep_firing_seconds=KEPT_SECONDS,
     severity=Severity.WARNING,
     summary="Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.",
-    description="""
-    Bring the dead servers back. If you shut them down on purpose, lower `expected_servers` instead. Autopilot has
-    removed the dead servers from the cluster, so the cluster tolerates fewer failures. Servers now needed for a quorum:
-    {{ $value }}.
+    description=f"""
+    Bring the dead servers back. If you shut them down on purpose, lower `expected_servers` instead. {CAUSE} Autopilot
+    has removed the dead servers from the cluster, so the cluster tolerates fewer failures.
     """,
     dashboard=CLUSTER,
     panels=(
@@ -386,38 +361,32 @@ SHRUNK = AlertSpec(
 )
 
 SERVER_DOWN = AlertSpec(
-    alert="NomadServerDown",
+    alert=alerts.SERVER_DOWN.name,
     group=Group.SERVERS,
-    why="A server that left the cluster gracefully is not down. NomadQuorumAtRisk fires if the region needs that"
-    " server. `for` does not run while the region is forming, so that a page about its quorum comes first.",
-    expr=f"""
-    {current('up{role="server"}')} == 0
-    unless on (cluster, region, instance) outrider:server_left
-    unless on (cluster, region) {current("outrider:region_forms")}
-    """,
-    verdict=VerdictForm(
-        # This verdict comes later than that of a lost quorum, so it would outlast the page that inhibits it.
-        expr=f"""
-        {warned("outrider_verdict_server_down", "server")}
-        unless on (cluster, region) {warned("outrider_verdict_quorum_lost")}
+    fallback=Fallback(
+        condition=f"""
+        {current('up{role="server"}')} == 0
+        unless on (cluster, region, instance) outrider:server_left
+        unless on (cluster, region) {current("outrider:region_forms")}
+        unless on (cluster, region) min_over_time(outrider:voters_healthy[$window]) >= outrider:servers_expected
+        unless on (cluster, region) ({_TOO_FEW} and outrider:leader_signals > 0 unless outrider:failure_tolerance)
+        unless on (cluster, region) {_ONLY_UNSCRAPED}
         """,
-        onset=after(_GOSSIP_SECONDS + verdicts.RESTART_SECONDS),
-        description="""
-        Bring this server back before another one fails. `outrider serve` has been unable to reach the server for longer
-        than a normal restart takes. The other servers of region {{ $labels.region }} still have a quorum.
-        """,
+        why="A server that left the cluster gracefully is not down. NomadQuorumAtRisk fires if the region needs that"
+        " server. `for` does not run while the region is forming, so that a page about its quorum comes first."
+        " NomadMetricsMissing reports servers that only Prometheus cannot reach.",
+        onset=budget.GONE,
     ),
-    onset=budget.GONE,
+    onset=probed(_GOSSIP_SECONDS),
     waits_for_other_groups=False,
-    hold_seconds=130.0,
+    hold_seconds=alerts.SERVER_DOWN.hold_seconds,
     hold_why="Lets NomadQuorumAtRisk or NomadClusterShrunk fire first. Autopilot takes up to 67 s to remove a dead server.",
     keep_firing_seconds=KEPT_SECONDS,
     severity=Severity.WARNING,
-    unit=UP.unit,
     summary="Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.",
-    description="""
-    Bring this server back before another one fails. Prometheus cannot scrape the server (`up` is {{ $value }}). The
-    other servers of region {{ $labels.region }} still have a quorum.
+    description=f"""
+    Bring this server back before another one fails. {cause_or("Prometheus cannot scrape the server.")} The other
+    servers of region {{{{ $labels.region }}}} still have a quorum.
     """,
     dashboard=CLUSTER,
     panels=(
@@ -428,39 +397,42 @@ SERVER_DOWN = AlertSpec(
         Also(CLUSTER, ("Server memory usage",), "whether the server ran out of memory"),
         Also(CLUSTER, ("Clients down",), "whether clients failed too, as when a rack or a network fails"),
     ),
-    silenced_by=(*OUTAGE, "NomadZoneDown", "NomadQuorumAtRisk", "NomadMetricsMissing", "NomadClusterShrunk"),
+    silenced_by=(*OUTAGE, "NomadZoneDown", "NomadQuorumAtRisk", "NomadClusterShrunk"),
     fault="kill-leader",
 )
 
 SERVER_UNHEALTHY = AlertSpec(
-    alert="NomadServerUnhealthy",
+    alert=alerts.SERVER_UNHEALTHY.name,
     group=Group.VOTERS,
-    why="Autopilot reports an unhealthy server. Or all servers answer, but the leader tolerates fewer failures than"
-    " their number allows.",
-    expr="""
-    outrider:failure_tolerance
-    and outrider:servers_expected > 1
-    and (
-        outrider:autopilot_healthy == 0
-      or
-        (
-          outrider:servers_up >= outrider:servers_expected
-          and outrider:failure_tolerance < outrider:servers_expected - outrider:servers_quorum
+    fallback=Fallback(
+        condition="""
+        outrider:failure_tolerance
+        and outrider:servers_expected > 1
+        and (
+            outrider:autopilot_healthy == 0
+          or
+            (
+              outrider:servers_up >= outrider:servers_expected
+              and outrider:failure_tolerance < outrider:servers_expected - outrider:servers_quorum
+            )
         )
-    )
-    """,
-    onset=budget.JUDGED,
-    hold_seconds=215.0,
+        """,
+        why="Autopilot reports an unhealthy server. Or all servers answer, but the leader tolerates fewer failures than"
+        " their number allows.",
+        onset=budget.JUDGED,
+    ),
+    onset=probed(LIST_SECONDS),
+    hold_seconds=alerts.SERVER_UNHEALTHY.hold_seconds,
     hold_why="Lets the alerts about a dead server or slow followers fire first. A new server also has no vote until"
     " it has been stable for ten seconds.",
     keep_firing_seconds=KEPT_SECONDS,
     severity=Severity.WARNING,
     summary="A Nomad server is unhealthy or is not a voter (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",
-    description="""
-    Run `nomad operator api /v1/operator/autopilot/health` to find the server. That server answers too slowly, lags behind or is not a
-    voter. The region tolerates fewer failures than it should. Failures tolerated: {{ $value }}.
-    """
-    + UNHEARD_SERVERS,
+    description=f"""
+    Run `nomad operator api /v1/operator/autopilot/health` to find the server.
+    {cause_or("That server answers too slowly, lags behind or is not a voter.")} The region tolerates fewer failures
+    than it should.
+    """,
     dashboard=RAFT,
     panels=(
         "Autopilot health",

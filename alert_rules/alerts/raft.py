@@ -3,8 +3,7 @@
 from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.groups import Group
-from alert_rules.owners import SLOWEST_FOLLOWER
-from alert_rules.recording.rules import own
+from alert_rules.recording.rules import RAFT_BUSY, RAFT_LAG, mean, own
 from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number
@@ -103,9 +102,8 @@ FOLLOWERS_SLOW = AlertSpec(
     alert="NomadFollowersSlow",
     group=Group.RAFT,
     why="The mean grows without limit while a follower is dead. The upper bound leaves that case to other alerts.",
-    expr="outrider:contact_milliseconds > $limit < $away * $limit",
+    expr=f"max by (cluster, region) ({mean('nomad_raft_leader_lastContact')}) > $limit < $away * $limit",
     onset=_mean,
-    waits_for_other_groups=False,
     hold_seconds=150.0,
     hold_why="A dead server raises the mean until autopilot removes it (up to 67 s). NomadServerDown needs 150 s to"
     " report it.",
@@ -138,8 +136,7 @@ FOLLOWERS_SLOW = AlertSpec(
     {{ $value | printf "%.0f" }} ms old (alert threshold: $limit). The leader steps down if it cannot reach a majority
     of servers for 500 ms. `nomad operator api /v1/operator/autopilot/health` shows the Raft ID and the last contact of
     each follower.
-    """
-    + SLOWEST_FOLLOWER,
+    """,
     dashboard=RAFT,
     panels=(
         "Leader last contact",
@@ -155,9 +152,8 @@ COMMIT_SLOW = AlertSpec(
     alert="NomadCommitSlow",
     group=Group.RAFT,
     why="Every change in Nomad waits for a Raft commit.",
-    expr="outrider:commit_milliseconds > $limit",
+    expr=f"max by (cluster, region) ({mean('nomad_raft_commitTime')}) > $limit",
     onset=_mean,
-    waits_for_other_groups=False,
     hold_seconds=120.0,
     hold_why="Longer than a snapshot or a burst of job registrations.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -258,12 +254,8 @@ LAGGING = AlertSpec(
     alert="NomadFollowerLagging",
     group=Group.RAFT,
     why="Only servers that answer count. NomadServerDown reports the others.",
-    expr="""
-    outrider:raft_lag_entries > $entries
-    and on (cluster, region, instance) outrider:server_up == 1
-    """,
+    expr=f'{RAFT_LAG} > $entries and on (cluster, region, instance) up{{role="server"}} == 1',
     onset=Onset(scrapes=3, seconds=10.0),
-    waits_for_other_groups=False,
     hold_seconds=150.0,
     hold_why="A restarted server needs time to catch up. NomadServerDown reports a dead server after 150 s.",
     keep_firing_seconds=KEPT_SECONDS,
@@ -298,7 +290,7 @@ SATURATED = AlertSpec(
     alert="NomadRaftSaturated",
     group=Group.RAFT,
     why="A Raft thread that is always busy delays every write.",
-    expr="outrider:raft_busy_ratio > $share",
+    expr=f"{RAFT_BUSY} > $share",
     onset=_mean,
     hold_seconds=120.0,
     hold_why="Longer than a burst of job registrations.",

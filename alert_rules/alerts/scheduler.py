@@ -1,13 +1,12 @@
 """Alerts about scheduling: queues that grow, workers that hang, and evaluations that fail.
 
-Only the leader's gauges have a value; those of other servers are 0. So the recorded series take the maximum.
+Only the leader's gauges have a value; those of other servers are 0. So the rules take the maximum.
 """
 
 from alert_rules import budget
 from alert_rules.budget import Onset
 from alert_rules.groups import Group
-from alert_rules.owners import BLOCKED_JOBS
-from alert_rules.recording.rules import events
+from alert_rules.recording.rules import SCHEDULING, events
 from alert_rules.rule_types import Part
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, NOT_SCHEDULING, AlertSpec, Context, Number
@@ -27,7 +26,7 @@ SCHEDULING_SLOW = AlertSpec(
     alert="NomadSchedulingSlow",
     group=Group.PLANS,
     why="A worker handles one evaluation at a time, so slow scheduling delays every job.",
-    expr="outrider:scheduling_milliseconds > $limit",
+    expr=f"({SCHEDULING}) > $limit",
     onset=_mean,
     hold_seconds=120.0,
     hold_why="Longer than it takes to schedule one very large job.",
@@ -67,7 +66,7 @@ STUCK = AlertSpec(
     why="Workers hold evaluations and finish none. Nomad takes an evaluation from a hung worker after a minute, and"
     " the next worker hangs on it too.",
     expr="""
-    outrider:evaluations_unacked > 0
+    max by (cluster, region) (nomad_nomad_broker_total_unacked) > 0
     unless sum by (cluster, region) (increase(nomad_nomad_eval_ack_count[$patience])) > 0
     """,
     onset=_patience,
@@ -105,7 +104,7 @@ PLAN_QUEUE = AlertSpec(
     alert="NomadPlanQueueBacklog",
     group=Group.PLANS,
     why="The leader applies plans one after the other, so a queue delays every placement.",
-    expr="outrider:plan_queue > $plans",
+    expr="max by (cluster, region) (nomad_nomad_plan_queue_depth) > $plans",
     onset=budget.SCRAPE,
     hold_seconds=190.0,
     hold_why="Lets NomadCommitSlow and NomadSchedulingSlow fire first.",
@@ -141,7 +140,7 @@ BACKLOG = AlertSpec(
     alert="NomadEvaluationBacklog",
     group=Group.SCHEDULER,
     why="Evaluations arrive faster than the workers finish them.",
-    expr="outrider:evaluations_ready > $evaluations",
+    expr="max by (cluster, region) (nomad_nomad_broker_total_ready) > $evaluations",
     onset=budget.SCRAPE,
     hold_seconds=200.0,
     hold_why="Lets the alerts about its causes fire first. Nomad needed 20 s for 2,000 jobs that were registered at once.",
@@ -195,8 +194,7 @@ BLOCKED = AlertSpec(
     description="""
     Run `nomad eval list -namespace '*' -status blocked` to find the jobs. `nomad job status` then shows why Nomad
     cannot place each job. Evaluations that have been blocked for longer than $hold: {{ $value }}.
-    """
-    + BLOCKED_JOBS,
+    """,
     dashboard=JOBS,
     panels=(
         "Blocked placements",
@@ -254,11 +252,16 @@ _FOLLOW_UPS = 'nomad_nomad_broker_wait_time_count{triggered_by="failed-follow-up
 FAILING = AlertSpec(
     alert="NomadEvaluationsFailing",
     group=Group.SCHEDULER,
-    why="Outrider's agent counts failed evaluations. Nomad counts only the evaluation that follows a failed one.",
+    why="Outrider's agent counts failed evaluations. Nomad counts only the evaluation that follows a failed one."
+    " NomadKeyringBroken has reported the failures that a missing root key caused.",
     oldest_nomad="1.8",
-    # Outrider's agent counts failed evaluations. Nomad exports the evaluation that follows a failed one.
-    expr="sum by (cluster, region) (increase(outrider_evaluations_failed_total[$events])) >= $evaluations"
-    " or $follow_up_evaluations >= $evaluations",
+    expr="""
+    (
+      sum by (cluster, region) (increase(outrider_evaluations_failed_total[$events])) >= $evaluations
+      or $follow_up_evaluations >= $evaluations
+    )
+    unless on (cluster, region) present_over_time(outrider_alert{alert="NomadKeyringBroken"}[$events])
+    """,
     parts=(
         Part(
             "follow_up_evaluations",

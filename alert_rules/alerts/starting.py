@@ -4,41 +4,33 @@ from alert_rules import budget
 from alert_rules.alerts.jobs import EVENT_SECONDS, RESTART_SECONDS
 from alert_rules.budget import Onset
 from alert_rules.groups import Group
-from alert_rules.owners import SECRETLESS_JOBS
+from alert_rules.records import CAUSE
 from alert_rules.settings import Severity
-from alert_rules.spec import KEPT_SECONDS, AlertSpec, Number
+from alert_rules.spec import AlertSpec, Number
 from alert_rules.views import CLIENTS, JOBS, SCHEDULER, TELEMETRY, On
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.conditions import ROUND_SECONDS
 from telemetry.exporting.source import LIST_SECONDS
 from telemetry.exporting.synthetic_job import DEADLINE_SECONDS, INTERVAL_SECONDS, Step
+from telemetry.judging import alerts
 
 _READ = Onset(scrapes=1, seconds=ROUND_SECONDS)
 _PLACE = "(cluster {{ $labels.cluster }}, region {{ $labels.region }})"
 _NO_PLACEMENTS = "Nomad does not place new allocations or replace failed allocations. Running tasks keep running."
 
 KEYRING = AlertSpec(
-    alert="NomadKeyringBroken",
+    alert=alerts.KEYRING_BROKEN.name,
     group=Group.STARTING,
-    why="While no exporter reports on the region, the last report stands. So a dead exporter does not resolve the page.",
-    expr="""
-    max by (cluster, region, server) (
-      outrider_keyring_broken
-      or last_over_time(outrider_keyring_broken[1h]) unless on (cluster, region) outrider_keyring_broken
-    ) == 1
-    """,
     onset=_READ,
-    hold_seconds=25.0,
+    hold_seconds=alerts.KEYRING_BROKEN.hold_seconds,
     hold_why="Longer than two reads. A server needs a moment to decrypt its keys after a start or a key rotation.",
-    keep_firing_seconds=KEPT_SECONDS,
-    unit=Unit.BOOLEAN,
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.CRITICAL,
     summary=f"A root key is missing from the keyring of Nomad server {{{{ $labels.server }}}} {_PLACE}.",
-    description="""
+    description=f"""
     Look for `keyring` in the server's log. If the keyring is protected by a KMS or Vault, check that the server has
-    access to that service. Without the key, the server cannot sign workload identities or decrypt variables. If this
+    access to that service. {CAUSE} Without the key, the server cannot sign workload identities or decrypt variables. If this
     server is the leader, new tasks do not start, and clients may be marked down.
     """,
     dashboard=SCHEDULER,
@@ -48,21 +40,18 @@ KEYRING = AlertSpec(
 )
 
 BROKER_PAUSED = AlertSpec(
-    alert="NomadEvalBrokerPaused",
+    alert=alerts.BROKER_PAUSED.name,
     group=Group.STARTING,
-    why="Nomad's gauges of a paused broker are all 0, so the exporter reads the scheduler configuration.",
-    expr="max by (cluster, region) (outrider_eval_broker_paused) == 1",
     onset=_READ,
-    hold_seconds=60.0,
+    hold_seconds=alerts.BROKER_PAUSED.hold_seconds,
     hold_why="Operators pause the broker for a moment to delete evaluations.",
-    keep_firing_seconds=RESTART_SECONDS,
-    unit=Unit.BOOLEAN,
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
     summary=f"Nomad has stopped scheduling because the evaluation broker is paused {_PLACE}.",
     description=f"""
-    Run `nomad operator scheduler set-config -pause-eval-broker=false`, unless the pause is intended. {_NO_PLACEMENTS}
+    Run `nomad operator scheduler set-config -pause-eval-broker=false`, unless the pause is intended. {CAUSE}
+    {_NO_PLACEMENTS}
     """,
     dashboard=SCHEDULER,
     panels=("Evaluation throughput",),
@@ -96,24 +85,19 @@ NO_WORKERS = AlertSpec(
 )
 
 DRIVER = AlertSpec(
-    alert="NomadDriverUnhealthy",
+    alert=alerts.DRIVER_UNHEALTHY.name,
     group=Group.STARTING,
-    why="Nomad has no metric of the drivers' health. The exporter reads it from the list of clients.",
-    expr="max by (cluster, region, client, node_id, driver, reason) (outrider_driver_unhealthy)",
     onset=Onset(scrapes=1, seconds=LIST_SECONDS),
-    hold_seconds=75.0,
+    hold_seconds=alerts.DRIVER_UNHEALTHY.hold_seconds,
     hold_why="Longer than a restart of Docker. The client checks Docker every 30 s, and the exporter reads the clients"
     " every 30 s.",
-    keep_firing_seconds=RESTART_SECONDS,
-    unit=Unit.BOOLEAN,
     oldest_nomad=None,
     works_with_exporter=True,
     severity=Severity.WARNING,
     summary=f"The {{{{ $labels.driver }}}} driver is unhealthy on Nomad client {{{{ $labels.client }}}} {_PLACE}.",
-    description="""
-    Check the driver's daemon on the client. The driver reports: {{ $labels.reason }}. If a task needs this driver,
-    Nomad does not place the task on this client. `nomad node status -verbose {{ $labels.node_id }}` shows the client's
-    drivers and events.
+    description=f"""
+    Check the driver's daemon on the client. {CAUSE} If a task needs this driver, Nomad does not place the task on this
+    client. `nomad node status -verbose {{{{ $labels.node_id }}}}` shows the client's drivers and events.
     """,
     dashboard=CLIENTS,
     panels=("Running allocations by client", On(JOBS, "Blocked placements")),
@@ -121,22 +105,15 @@ DRIVER = AlertSpec(
 )
 
 VAULT = AlertSpec(
-    alert="NomadVaultSecretsUnavailable",
+    alert=alerts.SECRETS_UNAVAILABLE.name,
     group=Group.STARTING,
-    why="The inner aggregation counts each job once, also with two exporters.",
-    expr="""
-    count by (cluster, region) (
-      max by (cluster, region, namespace, exported_job) (outrider_job_without_secrets)
-    ) >= $jobs
-    """,
     onset=Onset(scrapes=1, seconds=EVENT_SECONDS),
-    hold_seconds=60.0,
+    hold_seconds=alerts.SECRETS_UNAVAILABLE.hold_seconds,
     hold_why="Longer than a leader election in Vault.",
-    keep_firing_seconds=RESTART_SECONDS,
     numbers=(
         Number(
             name="jobs",
-            default=3.0,
+            default=alerts.SECRETS_UNAVAILABLE.numbers["jobs"],
             unit=Unit.COUNT,
             least=1.0,
             why="One or two jobs may name a wrong role or path. The alerts about those jobs report that.",
@@ -146,12 +123,10 @@ VAULT = AlertSpec(
     works_with_exporter=True,
     severity=Severity.WARNING,
     summary=f"Several Nomad jobs cannot get their secrets from Vault {_PLACE}.",
-    description="""
-    Run `vault status`, and check that the Nomad clients can reach Vault. {{ $value }} jobs are affected (alert
-    threshold: $jobs). Their tasks cannot start, because they cannot log in to Vault or cannot read a secret. The
-    runbook lists all affected jobs.
-    """
-    + SECRETLESS_JOBS,
+    description=f"""
+    Run `vault status`, and check that the Nomad clients can reach Vault. {CAUSE} The tasks cannot start, because they
+    cannot log in to Vault or cannot read a secret. The runbook lists all affected jobs.
+    """,
     dashboard=JOBS,
     panels=("Jobs",),
     fault="vault-sealed",

@@ -2,23 +2,18 @@
 
 from alert_rules.budget import Onset
 from alert_rules.groups import Group
-from alert_rules.owners import VOLUMES
+from alert_rules.records import CAUSE
 from alert_rules.settings import Severity
 from alert_rules.spec import AlertSpec
 from alert_rules.views import JOBS
 from telemetry.exporting.source import LIST_SECONDS
+from telemetry.judging import alerts
 
 CSI_UNHEALTHY = AlertSpec(
-    alert="NomadCsiUnhealthy",
+    alert=alerts.CSI_UNHEALTHY.name,
     group=Group.CAPACITY,
-    why="No job asks for a plugin that is gone altogether. Only its unschedulable volumes show the loss.",
-    expr="""
-    max by (cluster, region, plugin) (outrider_csi_plugin_missing)
-    or
-    0 * max by (cluster, region, plugin) (outrider_csi_volumes_unschedulable)
-    """,
     onset=Onset(scrapes=1, seconds=LIST_SECONDS),
-    hold_seconds=600.0,
+    hold_seconds=alerts.CSI_UNHEALTHY.hold_seconds,
     hold_why="A plugin is unavailable for a while when it is updated, or when its client is drained or restarted.",
     hold_is_stated=True,
     oldest_nomad=None,
@@ -26,9 +21,8 @@ CSI_UNHEALTHY = AlertSpec(
     severity=Severity.WARNING,
     summary="CSI plugin {{ $labels.plugin }} of Nomad cluster {{ $labels.cluster }} is unhealthy in region {{ $labels.region }}.",
     description=f"""
-    Run `nomad plugin status {{{{ $labels.plugin }}}}`, and read the logs of the allocations that it lists. The plugin
-    has too few healthy controllers or nodes ({{{{ $value }}}} missing). This has lasted longer than $hold. {VOLUMES}
-    Tasks that need the plugin's volumes may not start.
+    Run `nomad plugin status {{{{ $labels.plugin }}}}`, and read the logs of the allocations that it lists. {CAUSE} This
+    has lasted longer than $hold. Tasks that need the plugin's volumes may not start.
     """,
     dashboard=JOBS,
     panels=("Jobs", "Blocked placements"),

@@ -8,6 +8,7 @@ from alert_rules import views
 from alert_rules.alerts import BY_NAME, SPECS, causes_first
 from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH
 from alert_rules.dialect import Dialect
+from alert_rules.rule_types import AlertRule
 from alert_rules.runbooks.pages import panels_text, runbook_pages
 from alert_rules.settings import SHIPPED, ExpectedRegion, RuleSettings
 from alert_rules.spec import AlertSpec, standard
@@ -119,3 +120,13 @@ def watchdog(clusters: tuple[str, ...]) -> AlertSpec:
     regions = tuple(ExpectedRegion(name="global", expected_servers=1, cluster=cluster) for cluster in clusters)
     expr = standard(replace(SHIPPED, cluster=clusters[0], regions=regions))["clusters"]
     return replace(DEAD_MANS_SWITCH, expr=expr)
+
+
+def yielding(rule: AlertRule, causes: tuple[str, ...], memory_seconds: float) -> AlertRule:  # noqa: ARG001
+    """Return *rule* unchanged: Alertmanager alone inhibits."""
+    return rule
+
+
+def with_details(text: str, dialect: Dialect) -> str:  # noqa: ARG001
+    """Return *text* unchanged: its details are templates already."""
+    return text

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 
 from alert_rules.alerts import BY_NAME, SPECS
 from alert_rules.output.promises import promises
-from alert_rules.owners import with_named_details
+from alert_rules.records import WITH_ARGUMENT, WITH_CAUSE
 from alert_rules.rule_set import rule_set
 from alert_rules.rule_types import AlertRule
 from alert_rules.settings import SHIPPED, RuleSettings, Times
@@ -151,8 +151,12 @@ def _section(spec: AlertSpec, rule: AlertRule, times: Times) -> Iterator[str]:
 
 def _words(template: str) -> str:
     """Return a summary or description without what Prometheus fills in."""
-    text = " ".join(with_named_details(template).split())
-    text = re.sub(r"\{\{ with \$labels\.(\w+) \}\}(.*?)\{\{ \. \}\}\{\{ end \}\}", r"\2*\1*", text)
+    text = " ".join(template.split()).replace(WITH_ARGUMENT, "{{ with $labels.name }}")
+    text = re.sub(re.escape(WITH_CAUSE) + r".*?\{\{ end \}\}", "*(cause)*", text)
+    text = re.sub(r"\{\{ with index .*\{\{ end \}\}", "*(remedy and reason)*", text)
+    text = re.sub(
+        r"\{\{ with \$labels\.(\w+) \}\}(.*?)\{\{ \. \}\}(.*?)(?:\{\{ else .*?)?\{\{ end \}\}", r"\2*\1*\3", text
+    )
     text = re.sub(r"\{\{ \$labels\.(?:exported_)?(\w+) \}\}", r"*\1*", text)
     while "{{" in text:
         start, end = text.index("{{"), text.index("}}")

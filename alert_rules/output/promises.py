@@ -18,7 +18,7 @@ from telemetry.nomad.job_bodies import STEADY_SECONDS
 _PAGE_SECONDS = PROMISE_SECONDS_MAX[Severity.CRITICAL]
 _HOURS = MEMORY_SECONDS / 3_600
 _CHECKED_GROUPS = CHECKS_PER_SECOND * (READ_SECONDS + 1)
-_PORTABLE = ", ".join(spec.alert for spec in SPECS if spec.is_portable and spec is not DOWN)
+_PORTABLE = ", ".join(spec.alert for spec in SPECS if spec.keep_firing_seconds == RESTART_SECONDS and spec is not DOWN)
 _EXPIRY_MINUTES = 3
 """Prometheus repeats an alert once a minute, and each time makes it valid for four."""
 

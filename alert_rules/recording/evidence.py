@@ -21,6 +21,9 @@ OF_THE_LEADER = f"and on (cluster, region, instance) {current('outrider:leader')
 SCRAPED = 'count_over_time(up{role="server"}[$window]) > 2'
 """Servers with three recent scrapes, failed or not. By then every other server has the two that show a counter grow."""
 
+LEADERLESS = "outrider:no_leader_by_metrics == 1"
+"""Regions without a leader. An alert that an outage would cause leaves them out, so that its `for` starts after the outage."""
+
 UNCOUNTED_LEADER = """(
   present_over_time(nomad_nomad_autopilot_healthy[$window])
   or present_over_time(nomad_nomad_autopilot_failure_tolerance[$window])
@@ -35,3 +38,8 @@ def lesser(one: str, other: str) -> str:
     """Return PromQL for the lesser of two values of each region; where one is missing, the other."""
     # The label keeps `or` from dropping the second value.
     return f'min by (cluster, region) (label_replace({one}, "count", "first", "", "") or ({other}))'
+
+
+def greater(one: str, other: str) -> str:
+    """Return PromQL for the greater of two values of each region; where one is missing, the other."""
+    return "max" + lesser(one, other).removeprefix("min")

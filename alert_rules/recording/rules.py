@@ -7,7 +7,6 @@ true, and an alert that rests on one is silent when everything is gone.
 from alert_rules.groups import Group
 from alert_rules.recording import series as recorded
 from alert_rules.recording.evidence import OF_THE_LEADER, UNCOUNTED_LEADER, current, nested
-from alert_rules.recording.outages import OUTAGE_RULES
 from alert_rules.recording.slow import OF_A_GROUP, SLOW_RULES
 from alert_rules.recording.voters import VOTER_RULES
 from alert_rules.rule_types import Recorded, RecordingRule
@@ -100,13 +99,12 @@ _SIZES: list[Recorded] = [
     Recorded(
         recorded.SERVER_UP,
         Group.QUORUM,
-        """
-        max by (cluster, region, instance) (
-          up{role="server"} and present_over_time(up{role="server"}[$window])
-        )
+        f"""
+        0 * ({own("outrider_verdict_server_down")} * $gap_seconds > 0)
+        or max by (cluster, region, instance) {current('up{role="server"}')}
         """,
         why="When a scrape job is removed, the last `up` of its targets stays for five minutes. The range leaves"
-        " those out.",
+        " those out. With remote write, the last `up` of a host that died with its scraper is 1, so `serve` overrules it.",
     ),
     Recorded(
         recorded.SERVERS_UP,
@@ -241,64 +239,74 @@ _LEADERSHIP: list[Recorded] = [
     Recorded(recorded.LEASE_LOSSES, Group.ELECTIONS, events("nomad_raft_transition_leader_lease_timeout", "$events")),
 ]
 
+
+def mean(summary: str) -> str:
+    """Return PromQL for the mean of a *summary* on each server that has new observations."""
+    return f"rate({summary}_sum[$mean]) / (rate({summary}_count[$mean]) > 0)"
+
+
+RAFT_BUSY = f"""
+max by (cluster, region, instance) (
+  label_replace({mean("nomad_raft_thread_main_saturation")}, "thread", "main", "", "")
+  or {mean("nomad_raft_thread_fsm_saturation")}
+)
+"""
+RAFT_LAG = """
+clamp_min(
+  max by (cluster, region) (nomad_raft_lastIndex offset $index_age)
+  - on (cluster, region) group_right ()
+  max by (cluster, region, instance) (nomad_raft_appliedIndex),
+  0
+)
+"""
 _RAFT: list[Recorded] = [
     Recorded(
         recorded.COMMIT_MILLISECONDS,
         Group.RAFT,
-        f"""
-        max by (cluster, region) (
-          rate(nomad_raft_commitTime_sum[$mean]) / (rate(nomad_raft_commitTime_count[$mean]) > 0)
-          {OF_THE_LEADER}
-        )
-        """,
+        f"max by (cluster, region) ({mean('nomad_raft_commitTime')} {OF_THE_LEADER})",
         why="Computed from sums and counts, because Nomad's quantiles are NaN after ten idle seconds.",
     ),
     Recorded(
         recorded.CONTACT_MILLISECONDS,
         Group.RAFT,
-        f"""
-        max by (cluster, region) (
-          rate(nomad_raft_leader_lastContact_sum[$mean]) / (rate(nomad_raft_leader_lastContact_count[$mean]) > 0)
-          {OF_THE_LEADER}
-        )
-        """,
+        f"max by (cluster, region) ({mean('nomad_raft_leader_lastContact')} {OF_THE_LEADER})",
     ),
     Recorded(
         recorded.RAFT_BUSY_RATIO,
         Group.RAFT,
-        """
-        max by (cluster, region, instance) (
-            label_replace(
-              rate(nomad_raft_thread_main_saturation_sum[$mean])
-              / (rate(nomad_raft_thread_main_saturation_count[$mean]) > 0),
-              "thread", "main", "", ""
-            )
-          or
-            label_replace(
-              rate(nomad_raft_thread_fsm_saturation_sum[$mean])
-              / (rate(nomad_raft_thread_fsm_saturation_count[$mean]) > 0),
-              "thread", "fsm", "", ""
-            )
-        )
-        """,
+        RAFT_BUSY,
     ),
     Recorded(
         recorded.RAFT_LAG_ENTRIES,
         Group.RAFT,
-        """
-        clamp_min(
-          max by (cluster, region) (nomad_raft_lastIndex offset $index_age)
-          - on (cluster, region) group_right ()
-          max by (cluster, region, instance) (nomad_raft_appliedIndex),
-          0
-        )
-        """,
+        RAFT_LAG,
         why="The offset is needed because Nomad refreshes both gauges every 10 s, and servers are scraped at"
         " different moments.",
     ),
 ]
 
+ALIVE = 'nomad_memberlist_node_instances{node_state="alive"}'
+
+
+def cut_off(lists: str) -> str:
+    """Return PromQL for the regions that list only their own servers as alive, in member lists as old as *lists*."""
+    return f"""
+    max by (cluster, region) (last_over_time({ALIVE}[{lists}])) <= outrider:servers_up
+    and on (cluster, region) max_over_time(outrider:federated_members[1d]) > 0
+    and on (cluster) count by (cluster) (outrider:leader_signals > 0) > 1
+    """
+
+
 _GOSSIP: list[Recorded] = [
+    Recorded(
+        recorded.FEDERATED_MEMBERS,
+        Group.REGIONS,
+        f"""
+        max by (cluster, region) (max_over_time({ALIVE}[$events])) - max_over_time(outrider:servers_up[$events])
+        and on (cluster, region) last_over_time(nomad_serf_member_failed[$events])
+        """,
+    ),
+    Recorded(recorded.REGION_CUT_OFF, Group.REGIONS, cut_off("3m")),
     Recorded(
         recorded.SERVERS_GONE,
         Group.GOSSIP,
@@ -324,7 +332,7 @@ _CLIENTS: list[Recorded] = [
     ),
     Recorded(recorded.ZONE_CLIENTS, Group.CLIENTS, 'count by (cluster, region, datacenter) (up{role="client"})'),
     Recorded(
-        recorded.CLIENT_SILENT, Group.CLIENTS, "group by (cluster, region, instance) (outrider:client_target_down)"
+        recorded.CLIENT_SILENT, Group.HEARTBEATS, "group by (cluster, region, instance) (outrider:client_target_down)"
     ),
     Recorded(
         recorded.CLIENTS_TARGETED,
@@ -365,7 +373,7 @@ _CLIENTS: list[Recorded] = [
     ),
     Recorded(
         recorded.HEARTBEATS_ACTIVE,
-        Group.HEARTBEATS,
+        Group.CLIENTS,
         f"""
         max by (cluster, region) (
           nomad_nomad_heartbeat_active {OF_THE_LEADER}
@@ -390,7 +398,7 @@ _CLIENTS: list[Recorded] = [
     ),
     Recorded(
         recorded.HEARTBEATS_MISSED,
-        Group.HEARTBEATS,
+        Group.CLIENTS,
         "sum by (cluster, region) ("
         + events(
             "nomad_nomad_heartbeat_invalidate_count", "$recent", "cluster, region, instance", step="$fine"
@@ -415,7 +423,7 @@ _CLIENTS: list[Recorded] = [
           0 * outrider:servers_expected
         """,
     ),
-    Recorded(recorded.NODES_DRAINING, Group.CLIENTS, "max by (cluster, region) (outrider_nodes_draining)"),
+    Recorded(recorded.NODES_DRAINING, Group.NODES, "max by (cluster, region) (outrider_nodes_draining)"),
 ]
 
 
@@ -428,6 +436,8 @@ def _run_milliseconds(scheduler: str) -> str:
           "scheduler", "{scheduler}", "", ""
         )"""
 
+
+SCHEDULING = " or".join(_run_milliseconds(scheduler) for scheduler in ("service", "batch", "system", "sysbatch"))
 
 _SCHEDULER: list[Recorded] = [
     Recorded(
@@ -484,12 +494,8 @@ _SCHEDULER: list[Recorded] = [
         " jobs are left out, because each run has a new name. Only the exporter knows which owners turned alerts"
         " off.",
     ),
-    Recorded(
-        recorded.SCHEDULING_MILLISECONDS,
-        Group.PLANS,
-        "\n        or".join(_run_milliseconds(scheduler) for scheduler in ("service", "batch", "system", "sysbatch")),
-    ),
+    Recorded(recorded.SCHEDULING_MILLISECONDS, Group.PLANS, SCHEDULING),
 ]
 
 
-_RULES = [*_SIZES, *_OWN, *_LEADERSHIP, *VOTER_RULES, *_RAFT, *_GOSSIP, *_CLIENTS, *OUTAGE_RULES, *_SCHEDULER]
+_RULES = [*_SIZES, *_OWN, *_LEADERSHIP, *VOTER_RULES, *_RAFT, *_GOSSIP, *_CLIENTS, *_SCHEDULER]

@@ -4,10 +4,12 @@ All but the ones that say otherwise carry `cluster` and `region` alone, and are 
 are expected, whatever is scraped.
 """
 
+import re
 from functools import partial
 
 from telemetry.catalogue import CATALOGUE, TARGET_LABELS
 from telemetry.catalogue.metric import Absent, Kind, Metric, Presence, Role, Unit
+from telemetry.judging import alerts
 
 _SOURCE = "alert_rules/recording/rules.py"
 _REGION = ("cluster", "region")
@@ -109,11 +111,6 @@ LEADER = _recorded(
 )
 LEADER_SIGNALS = _recorded(
     "outrider:leader_signals", "Servers that are the leader or receive its heartbeats; 0 without a leader."
-)
-QUORUM_LOST_BY_METRICS = _recorded(
-    "outrider:quorum_lost_by_metrics",
-    "1 while too few servers answer scrapes and none of them has a leader; otherwise 0.",
-    unit=Unit.BOOLEAN,
 )
 REGION_FORMS = _recorded(
     "outrider:region_forms",
@@ -343,26 +340,84 @@ SCHEDULING_MILLISECONDS = _recorded(
     present=Presence.AFTER_FIRST_EVENT,
 )
 
-# Alerts.
+# Federation.
 
-INCIDENT_NUMBER = _recorded(
-    "outrider:incident",
-    "The number of an alert's current or next incident. 0.5 is added once the incident has fired.",
-    labels=(
-        "alertname",
-        "cluster",
-        "region",
-        "instance",
-        "node_id",
-        "scheduler",
-        "namespace",
-        "exported_job",  # Not its group: a job's groups share one number, and so one notification.
-        "disk",
-    ),
-    present=Presence.AFTER_FIRST_EVENT,
+_sometimes = partial(_recorded, present=Presence.WHEN_CONFIGURED)
+FEDERATED_MEMBERS = _sometimes(
+    "outrider:federated_members",
+    "Members of other regions that a region listed within `windows.events`; absent unless a member failed.",
+)
+REGION_CUT_OFF = _sometimes(
+    "outrider:region_cut_off", "Live gossip members of each region that has lost contact with all other regions."
 )
 
-RECORDED = tuple(value for value in list(globals().values()) if isinstance(value, Metric))
+# The fall-back for the alerts of `outrider serve`.
+
+_flag = partial(_sometimes, unit=Unit.BOOLEAN)
+SERVERS_AND_EXPORTER_GONE = _flag(
+    "outrider:servers_and_exporter_gone",
+    "1 while remote write brings neither a verdict nor the scrapes of a majority of the servers; otherwise 0.",
+)
+NO_FAILURE_TOLERATED = _flag(
+    "outrider:no_failure_tolerated", "1 while one more failed server would cost the quorum; otherwise 0."
+)
+ROLLING_RESTART = _flag(
+    "outrider:rolling_restart", "1 when a server has just stopped and another server has just restarted; otherwise 0."
+)
+SERVERS_ANSWERING = _recorded("outrider:servers_answering", "Servers whose last scrape succeeded.")
+CLIENTS_BEFORE = _recorded("outrider:clients_before", "The most clients with a heartbeat before the current loss.")
+CLIENTS_EXCUSED = _recorded(
+    "outrider:clients_excused", "Clients that were recently drained, or that stopped and are also servers."
+)
+CLIENTS_LOST = _recorded(
+    "outrider:clients_lost",
+    "Clients whose scrapes or heartbeats ended within `windows.recent`, without the excused ones.",
+)
+CLIENTS_MANY = _recorded("outrider:clients_many", "The number of lost clients at which NomadManyClientsDown fires.")
+LOSS_CONFIRMED = _flag(
+    "outrider:client_loss_confirmed",
+    "1 if the leader has missed the heartbeats of many clients, or cannot tell; otherwise 0.",
+)
+LOSS_LASTS = _flag("outrider:client_loss_lasts", "1 until the lost clients are back or replaced; otherwise 0.")
+
+
+def subject_of(alert: alerts.Alert) -> tuple[str, ...]:
+    """Return the labels that say what a notification of *alert* is about."""
+    renamed = {"job": "exported_job", "agent": "instance", "zone": "datacenter"}
+    return (*_REGION, *(renamed.get(name, name) for name in alert.subject))
+
+
+def _for_each(suffix: str, meaning: str, *given: alerts.Alert, unit: Unit = Unit.BOOLEAN) -> dict[alerts.Alert, Metric]:
+    """Return a series for each alert, such as `outrider:no_leader_SUFFIX` for NomadNoLeader."""
+    names = {alert: "_".join(re.findall("[A-Z][a-z]+", alert.name)[1:]).lower() for alert in given}
+    return {
+        alert: _sometimes(f"outrider:{name}_{suffix}", meaning.format(alert.name), unit=unit, labels=subject_of(alert))
+        for alert, name in names.items()
+    }
+
+
+_LEADERLESS = (alerts.QUORUM_LOST, alerts.NO_LEADER)
+BY_METRICS = _for_each(
+    "by_metrics",
+    "1 while Nomad's metrics show the fault of {}; then 0.",
+    *(alert for alert in alerts.BY_NAME.values() if alert.has_fallback),
+)
+FALLBACK = _for_each(
+    "fallback",
+    "1 while the fall-back of {} is open; then 0.",
+    *(*_LEADERLESS, alerts.ZONE_DOWN, alerts.MANY_CLIENTS_DOWN, alerts.CLIENT_DOWN),
+)
+DISPROVED = _for_each(
+    "disproved_seconds",
+    "A time after which Nomad's metrics showed a leader, while no process judges {}. It ends older records.",
+    *_LEADERLESS,
+    unit=Unit.UNIX_SECONDS,
+)
+
+RECORDED = (
+    *(value for value in list(globals().values()) if isinstance(value, Metric)),
+    *(metric for table in (BY_METRICS, FALLBACK, DISPROVED) for metric in table.values()),
+)
 """In the order of this file."""
 
 

@@ -17,6 +17,7 @@ def _of_allocations(metric: str) -> str:
 
 _HELD = recorded.TASK_MEMORY_RATIO.name
 _OF_A_TASK = "max by (cluster, region, namespace, exported_job, task_group, task)"
+THROTTLED_PERIODS = f"{_OF_A_TASK} (delta(nomad_client_allocs_cpu_throttled_periods[2m]))"
 
 _TASKS: list[Recorded] = [
     Recorded(
@@ -52,11 +53,7 @@ _TASKS: list[Recorded] = [
         why="Four hours are eight half hours: now + 8 * (now - before) > 1, solved for now. A task that held as much"
         " a day ago has a daily peak.",
     ),
-    Recorded(
-        recorded.TASK_THROTTLED_PERIODS,
-        Group.USAGE,
-        f"{_OF_A_TASK} (delta(nomad_client_allocs_cpu_throttled_periods[2m])) > 0",
-    ),
+    Recorded(recorded.TASK_THROTTLED_PERIODS, Group.USAGE, f"{THROTTLED_PERIODS} > 0"),
 ]
 
 _POOL = "cluster, region, node_pool"
@@ -73,6 +70,15 @@ def _largest(what: str) -> str:
           / sum by ({_POOL}) (max by ({client}) ({free}))
           > 1"""
 
+
+PRESSURE = f"""
+max by (cluster, region, instance) (
+  100 * (1 - nomad_client_host_memory_available / nomad_client_host_memory_total)
+  or
+  nomad_client_host_disk_inodes_percent and {_FREE} > 0
+)
+"""
+FILLING = f"9 * {_FREE} < 8 * {_FREE} offset 30m"
 
 _HOSTS: list[Recorded] = [
     Recorded(
@@ -91,7 +97,7 @@ _HOSTS: list[Recorded] = [
         f"""
         max by (cluster, region, instance, disk) (
           nomad_client_host_disk_used_percent
-          and 9 * {_FREE} < 8 * {_FREE} offset 30m
+          and {FILLING}
         )
         """,
         why="Four hours are eight half hours: now + 8 * (now - before) < 0. Two samples cost far less than a"
@@ -100,13 +106,7 @@ _HOSTS: list[Recorded] = [
     Recorded(
         recorded.CLIENT_PRESSURE,
         Group.USAGE,
-        f"""
-        max by (cluster, region, instance) (
-          100 * (1 - nomad_client_host_memory_available / nomad_client_host_memory_total)
-          or
-          nomad_client_host_disk_inodes_percent and {_FREE} > 0
-        )
-        """,
+        PRESSURE,
         why="A read-only image, such as a snap, has no free inode and no free space, and is left out.",
     ),
 ]

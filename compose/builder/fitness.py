@@ -1,9 +1,9 @@
-"""Whether the rules can be right on the back end and at the intervals of the settings, and what their form gives up."""
+"""Whether the rules can be right on the back end and at the intervals of the settings."""
 
 from collections.abc import Iterator
 
-from alert_rules.backend import FAST_SECONDS, RESEND_ADVICE, SLOWEST_SECONDS, Form, Kind
-from alert_rules.portable import left_out
+from alert_rules.alerts.monitoring import RULES_FAILING
+from alert_rules.backend import FAST_SECONDS, RESEND_ADVICE, SLOWEST_SECONDS, Kind
 from alert_rules.rule_set import rule_set
 from alert_rules.settings import RuleSettings
 from compose.settings.file import Settings
@@ -38,19 +38,19 @@ def refusal(settings: Settings) -> str:
 
 
 def form_warnings(rules: RuleSettings) -> Iterator[str]:
-    """Yield a sentence for each setting that has no effect in this form, or lets the rules miss outages."""
-    if rules.form is Form.STANDARD and rules.times.evaluation_interval_seconds > FAST_SECONDS:
+    """Yield a sentence for each setting that has no effect on this back end, or lets the rules miss outages."""
+    if not rules.needs_verdicts and rules.times.evaluation_interval_seconds > FAST_SECONDS:
         yield _slow_evaluations(rules)
-    for alert, instead in left_out(rules).items():
-        if alert in rules.choices and rules.choices[alert].enabled:
-            yield (
-                f"`rules.{alert}` has no effect, because that alert is not available in the `{rules.form.value}` form"
-                f" of the rules for {rules.backend.kind.title}. {instead}"
-            )
+    kind, choice = rules.backend.kind, rules.choices.get(RULES_FAILING.alert)
+    if kind is not Kind.PROMETHEUS and choice and choice.enabled:
+        yield (
+            f"`rules.{RULES_FAILING.alert}` has no effect, because that alert reads the metrics of Prometheus. Use the"
+            f" alerts that come with {kind.title}."
+        )
 
 
 def form_notes(rules: RuleSettings) -> Iterator[str]:
-    """Yield the form of the rules and how soon they page, unless both are the usual ones. Name the flag for vmalert."""
+    """Yield how soon the rules page, unless the times are the usual ones. Name the flag for vmalert."""
     if not rules.needs_verdicts:
         return
     times = [
@@ -59,11 +59,7 @@ def form_notes(rules: RuleSettings) -> Iterator[str]:
         if rule.alert in _PAGES
     ]
     promise = f" Time until you are paged: {', '.join(times)}." if times else ""
-    yield (
-        f"Outrider built the `{rules.form.value}` variant of the rules (`backend.form`) for"
-        f" {rules.backend.kind.title}.{promise} For the limits of the `{rules.form.value}` variant, see"
-        " compose/BACKENDS.md."
-    )
+    yield f"Outrider built the rules for {rules.backend.kind.title}.{promise} For the limits, see compose/BACKENDS.md."
     if rules.backend.kind is Kind.VICTORIAMETRICS:
         yield RESEND_ADVICE
 
@@ -73,7 +69,7 @@ def _interval(rules: RuleSettings) -> str:
 
 
 def _slow_evaluations(rules: RuleSettings) -> str:
-    """Return what slow evaluations cost in the standard form, and both remedies."""
+    """Return what slow evaluations cost without `serve`, and both remedies."""
     is_expired = rules.times.evaluation_interval_seconds > SLOWEST_SECONDS
     expired = " Series can expire between two evaluations, so some alerts may never fire." if is_expired else ""
     return (
@@ -91,7 +87,5 @@ def _reason(rules: RuleSettings) -> tuple[str, str]:
         return f"{backend.kind.title} receives the metrics by remote write", ""
     if not backend.is_plain_prometheus:
         return f"{backend.kind.title} does not guarantee the order in which rules are evaluated", ""
-    if backend.form is not None:
-        return f"`backend.form` is {backend.form.value}", " Alternatively, remove `backend.form`."
     faster = f" Alternatively, keep both `scrape_interval` and `evaluation_interval` at {FAST_SECONDS:g}s or less."
     return f"`scrape_interval` is {format_duration(rules.times.scrape_interval_seconds)}", faster

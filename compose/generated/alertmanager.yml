@@ -7,7 +7,6 @@ route:
   - alertname
   - cluster
   - region
-  - incident
   group_wait: 5s
   group_interval: 1m
   repeat_interval: 4h
@@ -27,6 +26,11 @@ route:
     matchers:
     - severity=~"critical|warning"
     continue: true
+    group_by:
+    - alertname
+    - cluster
+    - region
+    - incident
     routes:
     - matchers:
       - together="yes"
@@ -46,11 +50,11 @@ route:
       - incident
       group_interval: 10s
     - matchers:
-      - alertname="NomadQuorumLost"
+      - alertname=~"NomadQuorumLost|NomadZoneDown|NomadManyClientsDown"
       group_wait: 0s
       group_interval: 10s
     - matchers:
-      - alertname="NomadNoLeader"
+      - severity="critical"
       group_interval: 10s
 receivers:
 - name: nobody
@@ -62,7 +66,7 @@ inhibit_rules:
 - source_matchers:
   - alertname="NomadQuorumLost"
   target_matchers:
-  - alertname=~"NomadNoLeader|NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadClientNotReady|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff"
+  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadLeaseLost|NomadLeaderFlapping|NomadFollowersSlow|NomadFollowerLagging|NomadClientNotReady|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree|NomadRegionCutOff"
   equal:
   - cluster
   - region
@@ -76,7 +80,7 @@ inhibit_rules:
 - source_matchers:
   - alertname="NomadZoneDown"
   target_matchers:
-  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadFollowersSlow|NomadFollowerLagging|NomadManyClientsDown|NomadClientDown|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree"
+  - alertname=~"NomadQuorumAtRisk|NomadClusterShrunk|NomadServerDown|NomadServerUnhealthy|NomadFollowersSlow|NomadFollowerLagging|NomadClientDown|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree"
   equal:
   - cluster
   - region
@@ -84,13 +88,6 @@ inhibit_rules:
   - alertname="NomadQuorumAtRisk"
   target_matchers:
   - alertname=~"NomadServerDown|NomadServerUnhealthy|NomadFollowersSlow|NomadFollowerLagging|NomadMemberFlapping|NomadMemberFailed|NomadMembersDisagree"
-  equal:
-  - cluster
-  - region
-- source_matchers:
-  - alertname="NomadMetricsMissing"
-  target_matchers:
-  - alertname=~"NomadServerDown|NomadMetricsFrozen"
   equal:
   - cluster
   - region
@@ -214,6 +211,13 @@ inhibit_rules:
   - cluster
   - region
 - source_matchers:
+  - alertname="NomadMetricsMissing"
+  target_matchers:
+  - alertname="NomadMetricsFrozen"
+  equal:
+  - cluster
+  - region
+- source_matchers:
   - alertname="NomadScrapeSlow"
   target_matchers:
   - alertname="NomadMetricsFrozen"
@@ -227,54 +231,6 @@ inhibit_rules:
   equal:
   - cluster
   - region
-- source_matchers:
-  - alertname=~"(Nomad|Outrider).+"
-  - incident!~""
-  target_matchers:
-  - alertname=~"(Nomad|Outrider).+"
-  - incident=""
-  equal:
-  - alertname
-  - cluster
-  - region
-  - instance
-  - node_id
-  - scheduler
-  - namespace
-  - exported_job
-  - disk
-- source_matchers:
-  - alertname=~"(Nomad|Outrider).+"
-  - incident!~"|2"
-  target_matchers:
-  - alertname=~"(Nomad|Outrider).+"
-  - incident="2"
-  equal:
-  - alertname
-  - cluster
-  - region
-  - instance
-  - node_id
-  - scheduler
-  - namespace
-  - exported_job
-  - disk
-- source_matchers:
-  - alertname=~"(Nomad|Outrider).+"
-  - incident!~"|2|3"
-  target_matchers:
-  - alertname=~"(Nomad|Outrider).+"
-  - incident="3"
-  equal:
-  - alertname
-  - cluster
-  - region
-  - instance
-  - node_id
-  - scheduler
-  - namespace
-  - exported_job
-  - disk
 time_intervals:
-- name: outrider/demo/built-5312230f
+- name: outrider/demo/built-fbac8cd4
   time_intervals: []

@@ -22,7 +22,7 @@ from compose.settings.serve import ServeSettings, read_serve, served
 from compose.settings.telling_apart import refuse_same_labels, selectors_apart
 from compose.settings.topology import read_clusters, read_text
 from compose.settings.yaml_reader import Section, read_sections
-from telemetry.scrape.description import ClusterDescription, Discovery
+from telemetry.scrape.description import ClusterDescription
 from telemetry.shared.address import watcher
 
 
@@ -104,7 +104,7 @@ def parse_settings(text: str, file: str = "outrider.yaml") -> Settings:
         selectors=selectors_apart(top, selectors(top), names.get(INSTANCE, INSTANCE), regions),
         prometheus_servers=len(watchers["prometheus"]),
         alertmanagers=len(watchers["alertmanager"]),
-        has_discovery=lookups.discovery is Discovery.HTTP,
+        has_serve=all(region.has_exporter for region in regions),
         backend=with_form(backend, times, regions),
     )
     manifest, deploy = manifest_of(top), read_deploy(top, len(regions))

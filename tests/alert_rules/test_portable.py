@@ -8,12 +8,12 @@ from pathlib import Path
 
 import promql_parser as pp
 import pytest
+from alert_rules.portable import left_out
 
 from alert_rules import budget
 from alert_rules.alertmanager import alertmanager_config
 from alert_rules.alerts import BY_NAME, SPECS
 from alert_rules.output.rules_page import lengths
-from alert_rules.portable import left_out
 from alert_rules.rule_set import NOMAD_FILE, rule_files, rule_set
 from alert_rules.settings import SHIPPED, Severity
 from compose.settings.file import parse_settings
