@@ -14,7 +14,6 @@ from pathlib import Path
 from typing import Protocol
 
 from alert_rules.dialect import INCIDENT, Dialect
-from alert_rules.recording.series import INCIDENT_NUMBER
 from alert_rules.rule_set import RuleSet, rule_files, rule_set
 from alert_rules.settings import Choice, ExpectedRegion, RuleSettings
 from tests.alert_rules.asking import Question, Sample
@@ -244,15 +243,10 @@ def files_of(settings: RuleSettings) -> dict[str, Document]:
 
 @cache
 def documents_of(settings: RuleSettings) -> tuple[Document, ...]:
-    """Return the rules that *settings* give, in the order of their file, and without the matcher of clusters.
-
-    The numbers of incidents are left out: they change no condition, and have a test of their own.
-    """
+    """Return the rules that *settings* give, in the order of their file, and without the matcher of clusters."""
     dialect, rules = Dialect(selectors=dict(settings.selectors)), rules_of(settings)
-    recording = [rule.document(dialect) for rule in rules.recording if rule.record != INCIDENT_NUMBER]
+    recording = [rule.document(dialect) for rule in rules.recording]
     alerts = [rule.document(settings.links, dialect) for rule in rules.alerts]
-    for alert in alerts:
-        alert["labels"].pop(INCIDENT, None)
     return (*recording, *alerts)
 
 
