@@ -6,7 +6,7 @@ from alert_rules.dialect import CLIENT_ROLE, INCIDENT, SERVER_ROLE
 from alert_rules.owners import SEEING
 from alert_rules.recording.evidence import current
 from alert_rules.rule_types import AlertRule, Part
-from telemetry.exporting.pages import MEMORY_SECONDS
+from telemetry.judging.alerts import MEMORY_SECONDS
 from telemetry.scrape.duration import format_duration
 
 _UNSEEN = """

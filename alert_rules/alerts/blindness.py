@@ -10,9 +10,9 @@ from alert_rules.spec import AlertSpec, Number, VerdictForm
 from alert_rules.views import TELEMETRY
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
-from telemetry.exporting.pages import MEMORY_SECONDS
 from telemetry.exporting.sight import STALE_SECONDS
 from telemetry.exporting.source import LIST_SECONDS
+from telemetry.judging.alerts import MEMORY_SECONDS
 
 RESTART_SECONDS = 60.0
 """An exporter that sees again within this time is no event."""

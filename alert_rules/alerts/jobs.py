@@ -31,7 +31,7 @@ from alert_rules.spec import NOT_SCHEDULING, AlertSpec, Carried, Number
 from alert_rules.views import JOB, JOBS, Also
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.owner import DOWN_AFTER_SECONDS
-from telemetry.exporting.pages import MEMORY_SECONDS
+from telemetry.judging.alerts import MEMORY_SECONDS
 
 EVENT_SECONDS = 1.0
 """From a change on a client to the exporter: clients tell their servers at once, or a fifth of a second later."""

@@ -16,7 +16,7 @@ from alert_rules.verdicts import after, paged, recent, until_led, warned
 from alert_rules.views import CLUSTER, FLEET, RAFT, TELEMETRY, Also, On
 from telemetry.catalogue.external import UP
 from telemetry.catalogue.metric import Unit
-from telemetry.exporting import verdicts
+from telemetry.judging import servers as verdicts
 
 _SMALL = 2
 """Clusters of so few servers lose their quorum with each restart."""
@@ -57,7 +57,7 @@ def _verdict_on_leader(context: Context) -> Onset:
 def _verdict_on_risk(context: Context) -> Onset:
     """Return how long the exporter waits for a server. In a large region autopilot may first remove it."""
     is_large = any(region.expected_servers > _SMALL + 1 for region in context.settings.regions)
-    return after(_GOSSIP_SECONDS + verdicts.RESTART_SECONDS + (verdicts.REMOVAL_SECONDS if is_large else 0.0))
+    return after(_GOSSIP_SECONDS + 40.0 + (75.0 if is_large else 0.0))
 
 
 def _leaderless(context: Context) -> Onset:
@@ -401,7 +401,7 @@ SERVER_DOWN = AlertSpec(
         {warned("outrider_verdict_server_down", "server")}
         unless on (cluster, region) {warned("outrider_verdict_quorum_lost")}
         """,
-        onset=after(_GOSSIP_SECONDS + verdicts.RESTART_SECONDS),
+        onset=after(_GOSSIP_SECONDS + 40.0),
         description="""
         Bring this server back before another one fails. `outrider serve` has been unable to reach the server for longer
         than a normal restart takes. The other servers of region {{ $labels.region }} still have a quorum.

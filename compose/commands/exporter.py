@@ -16,7 +16,9 @@ import click
 
 from compose.api_access import named, with_access
 from compose.commands.shared import Duration
+from compose.serve.plan import peers_of
 from compose.settings.jobs import load_job_defaults
+from compose.settings.thresholds import load_thresholds
 from compose.settings.topology import load_consuls, load_regions
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiSettings, from_options
@@ -24,8 +26,9 @@ from telemetry.apis.tokens import read_token, shown_path
 from telemetry.cli.credentials import taken_credentials, with_credentials
 from telemetry.cli.dashes import DashedCommand
 from telemetry.exporting.exporter import Exporter
+from telemetry.exporting.memory import read_memory
 from telemetry.exporting.settings import CHECKS_PER_SECOND, ConsulSettings, ExporterSettings
-from telemetry.exporting.state_file import read_memory
+from telemetry.judging.alerts import Thresholds
 from telemetry.scrape.description import Region, Target
 
 DEFAULT_LISTEN = "127.0.0.1:4650"
@@ -76,7 +79,13 @@ class _Choice:
         regions, access = load_regions(self.file)
         region = self._region(regions)
         name = access.server_name_of("client", region.name)
-        return replace(settings, expected_servers=region.expected_servers, clients=region.clients, client_tls_name=name)
+        return replace(
+            settings,
+            expected_servers=region.expected_servers,
+            clients=region.clients,
+            client_tls_name=name,
+            peers=peers_of(region, region.cluster),
+        )
 
     def consul(self) -> ConsulSettings | None:
         """Return the Consul that the file names for the chosen region. Raises SettingsError."""
@@ -211,6 +220,7 @@ def exporter_command(
                 scheme="https" if is_https else "http",
                 api=api,
                 job_defaults=() if file is None else load_job_defaults(file),
+                thresholds=Thresholds() if file is None else load_thresholds(file),
                 consul=choice.consul(),
                 state_file=state_file,
                 memory=None if state_file is None else read_memory(state_file),

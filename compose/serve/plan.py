@@ -2,12 +2,14 @@
 
 from dataclasses import dataclass, replace
 from pathlib import Path
+from urllib.parse import urlencode
 
 from compose.api_access import named, with_access
 from compose.serve.state import RegionState
 from compose.settings.file import Settings, load_settings
 from compose.settings.jobs import load_job_defaults
 from compose.settings.serve import HistorySettings
+from compose.settings.thresholds import thresholds_of
 from compose.settings.topology import load_consuls
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiSettings
@@ -89,11 +91,20 @@ def read_plan(options: Options) -> Plan:
                 scrape_seconds=settings.description.scrape_interval_seconds,
                 evaluation_seconds=settings.description.evaluation_interval_seconds,
                 synthetic_job=settings.serve.test_job if settings.serve else None,
+                peers=peers_of(region, key[0]),
+                thresholds=thresholds_of(settings.rules),
+                elastic_pools=settings.serve.elastic_node_pools if settings.serve else (),
             )
         except ValueError as error:
             raise SettingsError(f"{file}: region {region.name}: {error}") from None
         regions[key] = RegionPlan(region, exporter)
     return Plan(settings, regions, api.token, token_file)
+
+
+def peers_of(region: Region, cluster: str) -> tuple[str, ...]:
+    """Return where the processes that watch *region* show their state; nothing if there is only one."""
+    query = urlencode({"cluster": cluster, "region": region.name})
+    return tuple(f"http://{each.address}/state?{query}" for each in region.exporters if len(region.exporters) > 1)
 
 
 def token_from(path: Path) -> str:

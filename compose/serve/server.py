@@ -48,8 +48,8 @@ class _Handler(BoundedHandler):
         path, _, text = self.path.partition("?")
         query = query_of(text)
         match path:
-            case "/metrics":
-                self._metrics(query)
+            case "/metrics" | "/state":
+                self._of_region(path, query)
             case "/targets":
                 self._targets(query)
             case "/history":
@@ -68,7 +68,7 @@ class _Handler(BoundedHandler):
             case _:
                 self.answer(HTTPStatus.NOT_FOUND, _PATHS.encode())
 
-    def _metrics(self, query: Mapping[str, str]) -> None:
+    def _of_region(self, path: str, query: Mapping[str, str]) -> None:
         regions = self._service.regions
         found = [
             watched
@@ -76,9 +76,12 @@ class _Handler(BoundedHandler):
             if query.get("cluster", cluster) == cluster and query.get("region", region) == region
         ]
         if len(found) != 1:
-            paths = "".join(f"  /metrics?{urlencode({'cluster': each[0], 'region': each[1]})}\n" for each in regions)
+            paths = "".join(f"  {path}?{urlencode({'cluster': each[0], 'region': each[1]})}\n" for each in regions)
             status = HTTPStatus.BAD_REQUEST if found else HTTPStatus.NOT_FOUND
             self.answer(status, f"choose a region by requesting one of these paths:\n{paths}".encode())
+            return
+        if path == "/state":
+            self.answer(HTTPStatus.OK, *found[0].exporter.state(query))
             return
         discovery = found[0].discovery
         more = found[0].history.metrics() + (discovery.metrics() if discovery else b"")

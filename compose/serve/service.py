@@ -66,7 +66,7 @@ class Watched:
     """One region: its exporter, and its discovery if Prometheus asks for one."""
 
     def __init__(self, plan: RegionPlan, state: RegionState, clock: Clock, version: str) -> None:
-        self.exporter = RegionExporter(plan.exporter, clock, version)
+        self.exporter = RegionExporter(plan.with_state(state), clock, version)
         self.history = Keeper(Store(state.history_file), clock)
         self._state = state
         self._clock = clock
@@ -82,7 +82,7 @@ class Watched:
         """Follow *plan* from now on. What is known about jobs and agents stays."""
         history = history or HistorySettings()
         self.history.follow(plan.exporter if history.enabled else None, keeps_logs=history.logs)
-        self.exporter.watch(replace(plan.with_state(self._state), observer=self.history.offer))
+        self.exporter.watch(replace(plan.exporter, state_file=self._state.checks_file, observer=self.history.offer))
         before = self._following
         if before is not None:
             before.stop()

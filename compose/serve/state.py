@@ -1,4 +1,4 @@
-"""What `outrider serve` keeps across a restart: for each region, the services that passed their checks, and the agents.
+"""What `outrider serve` keeps across a restart: for each region, the alerts, the verdicts and the agents.
 
 A file that cannot be read or written never stops the process, because that would cost every page about jobs.
 """
@@ -11,8 +11,7 @@ from urllib.parse import quote
 
 import msgspec
 
-from telemetry.exporting.state_file import BYTES_MAX, read_memory
-from telemetry.exporting.workload import Memory
+from telemetry.exporting.memory import BYTES_MAX, Memory, read_memory
 from telemetry.scrape.description import AgentRole, Target
 from telemetry.scrape.discovery import Place
 from telemetry.scrape.members import Known
@@ -50,11 +49,11 @@ class RegionState:
         return self._file("history").with_suffix(".sqlite")
 
     def memory(self) -> Memory:
-        """Return the groups that had served, and the services that had passed their checks."""
+        """Return the stored alerts and verdicts."""
         try:
             return read_memory(self.checks_file)
         except ValueError:
-            log.warning("cannot read the saved job health data, starting without the data file=%s", self.checks_file)
+            log.warning("cannot read the saved alerts, starting without them file=%s", self.checks_file)
             return Memory()
 
     def agents(self) -> dict[Place, Known]:

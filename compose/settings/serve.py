@@ -40,6 +40,8 @@ class ServeSettings:
     name: str = "serve"
     history: HistorySettings = HistorySettings()
     test_job: SyntheticJob | None = None
+    elastic_node_pools: tuple[str, ...] = ()
+    """Node pools whose clients may go without a warning."""
 
     @property
     def targets(self) -> tuple[Target, ...]:
@@ -99,6 +101,7 @@ def read_serve(top: Section) -> ServeSettings | None:
         name=section.optional_text("name") or shipped.name,
         history=_history(section),
         test_job=_test_job(section),
+        elastic_node_pools=section.texts("elastic_node_pools", ()),
     )
     if section.has("token"):
         raise section.error(

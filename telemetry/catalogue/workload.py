@@ -45,7 +45,7 @@ LEFT_OUT = _exporter_gauge(
 NAMESPACE_SEEN = _exporter_gauge(
     "outrider_namespace_seen_seconds",
     Unit.UNIX_SECONDS,
-    "The time of this scrape, while the exporter has a current and complete view of the jobs of the namespace.",
+    "The time of the last judgement, while the exporter has a current and complete view of the jobs of the namespace.",
     "namespace",
 )
 BLIND = _exporter_gauge(
@@ -132,16 +132,14 @@ DOWN = _trouble(
 PAGED = _trouble(
     "outrider_job_paged_seconds",
     Unit.UNIX_SECONDS,
-    "When the page about a group became due; between 0 and 1 if an earlier exporter may have opened it. The highest value"
-    " decides the label `together` of the page. 0 for some minutes after a page has ended, or may have.",
+    "When the page about a group became due. 0 for some minutes after the page has ended.",
     *_GROUP,
     "together",
 )
 OUTAGE_SEEN = _trouble(
     "outrider_job_outage_seen_seconds",
     Unit.UNIX_SECONDS,
-    "The time of this scrape, while a page about the group must stay open: it is down, or it has not served for 30 s since"
-    " the exporter started.",
+    "The time of the last judgement, while the page about the group is open.",
     *_GROUP,
 )
 UNKNOWN = _trouble(

@@ -1,28 +1,46 @@
-"""What was read last, of whom and when: written by the readers' threads, read by a scrape.
+"""What was read last, of whom and when: written by the readers' threads, read by the judges and by scrapes.
 
-Holds no clock: every moment is handed in, in seconds of one monotonic clock.
+Holds no clock: every moment is handed in, in seconds of one monotonic clock. Records have Unix times, called *wall*.
 """
 
-import logging
 import math
 import threading
 from collections.abc import Iterator
 from dataclasses import dataclass, field
+from typing import TypeVar
 
 from telemetry.catalogue import exporter, outrider
+from telemetry.exporting.memory import Memory
 from telemetry.exporting.series import Expiry, Found, ServerView, certificate_series, cluster_series, server_series
 from telemetry.exporting.settings import CLIENTS_ASKED, ExporterSettings
 from telemetry.exporting.sight import Sight
 from telemetry.exporting.source import OF_EACH_SERVER, OF_THE_CLUSTER, Source
-from telemetry.exporting.verdicts import Answer, Evidence, State, Verdicts
+from telemetry.exporting.verdict_series import VerdictSeries
 from telemetry.exporting.workload import Workload
+from telemetry.judging import conditions
+from telemetry.judging.clients import Clients
+from telemetry.judging.ledger import Ledger
+from telemetry.judging.servers import Answer, Evidence, Servers
 from telemetry.metrics.registry import Sampled
-from telemetry.nomad.bodies import Autopilot, Client, NodeCounts
+from telemetry.nomad.bodies import Autopilot, Client, NodeCounts, Troubles
 
-log = logging.getLogger(__name__)
-
-TASKS = ("server", "probe", "autopilot", "lists", "jobs", "checks", "consul", "state", "conditions", "test job")
+TASKS = (
+    "server",
+    "probe",
+    "autopilot",
+    "lists",
+    "jobs",
+    "checks",
+    "consul",
+    "state",
+    "conditions",
+    "test job",
+    "judge",
+    "peers",
+)
 """The kinds of readers; each server has one of the first two."""
+
+_Kind = TypeVar("_Kind", Autopilot, Troubles)
 
 
 @dataclass(slots=True)
@@ -76,11 +94,16 @@ class Board:
         """The jobs, once they have been read. It outlives a reload and every loss of sight."""
         self.sight = Sight()
         self._differences = 0
-        self._verdicts = Verdicts()
+        memory = settings.memory or Memory()
+        self._stored_groups = memory.groups
+        self.ledger = Ledger(memory.records)
+        self._server_judge = Servers(self.ledger, memory.servers)
+        self._client_judge = Clients(self.ledger, self._server_judge, memory.clients)
+        self._verdicts = VerdictSeries(self.ledger, self._server_judge)
         self._clients_answer = Answer.UNCLEAR, now
         self._nodes: tuple[NodeCounts, float] | None = None
-        self.client_addresses: dict[str, str] = {}
-        """The HTTP addresses of a few clients by their ID. They outlive a reload, which may come during an outage."""
+        self.client_addresses = memory.client_addresses
+        """The HTTP addresses of a few clients by their ID. They are stored, because a restart may come during an outage."""
         self.watch(settings, now)
 
     def watch(self, settings: ExporterSettings, now: float) -> None:
@@ -88,6 +111,10 @@ class Board:
         names = [server.name for server in settings.servers]
         with self._lock:
             self._settings = settings
+            self.ledger.thresholds, self._client_judge.elastic_pools = settings.thresholds, settings.elastic_pools
+            self._client_judge.hosts = {
+                each.name: each.address.rpartition(":")[0].strip("[]") for each in settings.clients
+            }
             self._servers = {name: self._servers.get(name) or _Server(now) for name in names}
             self._reads = {
                 (name, source): self._reads.get((name, source)) or _Reads() for name in names for source in Source
@@ -113,6 +140,8 @@ class Board:
             known = self._servers.get(server)
             if known is not None:
                 known.polled, known.reachable, known.view, known.viewed_at = True, reachable, view, now
+                if view.own is not None:
+                    self._server_judge.viewed(server, view.own)
 
     def probed(self, server: str, answer: Answer, now: float) -> None:
         """Take down what *server* answered when it was asked for the leader."""
@@ -120,7 +149,6 @@ class Board:
             known = self._servers.get(server)
             if known is not None:
                 known.answer, known.answered_at = answer, now
-                self._judge(now)
 
     def clients_probed(self, answer: Answer, now: float) -> None:
         """Take down what the clients answered when they were asked for the leader."""
@@ -140,6 +168,16 @@ class Board:
         with self._lock:
             return () if self._nodes is None else self._nodes[0].ready[: CLIENTS_ASKED + len(self._servers)]
 
+    def suspects(self) -> dict[str, list[str]]:
+        """Return the IDs of the ready clients of each zone in which no server answers, while the region has a leader."""
+        with self._lock:
+            return {} if self._server_judge.tolerated is None else self._client_judge.suspects()
+
+    def zones_probed(self, reached: dict[str, bool]) -> None:
+        """Take down in which of those zones a client answers."""
+        with self._lock:
+            self._client_judge.reached = reached
+
     def certified(self, server: str, expiry: Expiry | None) -> None:
         """Take down when the certificate of *server* expires, None when it showed none."""
         with self._lock:
@@ -152,10 +190,10 @@ class Board:
         with self._lock:
             if server in self._servers:
                 self._cluster[source] = _Reading(server, found, now)
-                # A server without a leader may have just started, with an old or empty list.
-                if isinstance(found, NodeCounts) and self._servers[server].view.has_leader:
+                # A follower may have just started, with an old or empty list.
+                view, index = self._servers[server].view, self._nodes[0].index if self._nodes else 0
+                if isinstance(found, NodeCounts) and view.has_leader and (view.leads or found.index >= index):
                     self._nodes = found, now
-                    self._verdicts.judge_clients(found, now, self._settings.hold_seconds)
 
     def forget(self, source: Source) -> None:
         """Let go of what *source* gave: it is known to be so no longer."""
@@ -198,14 +236,35 @@ class Board:
             ]
         return [name for *_, name in sorted(standing)]
 
-    def sample(self, now: float) -> list[Sampled]:
-        """Return the present value of every series but the process's."""
+    def judge(self, now: float, wall: float) -> None:
+        """Judge every alert that is not about a job."""
         with self._lock:
-            self._judge(now)
-            if self._nodes is not None and now - self._nodes[1] > self._settings.list_kept_seconds:
-                self._verdicts.judge_clients(None, now, self._settings.hold_seconds)
-            verdicts = self._verdicts.samples(now, self._settings.hold_seconds)
-            return [*self._cluster_samples(now), *verdicts, *self._own_samples(now)]
+            settings, ledger = self._settings, self.ledger
+            nodes = self._nodes[0] if self._nodes and now - self._nodes[1] <= settings.list_kept_seconds else None
+            shown = [each for samples, until in self._shown.values() if now <= until for each in samples]
+            plugins, volumes = (self._current(each, Troubles, now) for each in (Source.PLUGINS, Source.VOLUMES))
+            self._server_judge.judge(self._evidence(now), wall)
+            self._client_judge.judge(nodes, wall)
+            ledger.judge(conditions.of_servers(shown, self._servers, ledger), wall)
+            ledger.judge(conditions.of_clients(nodes, shown), wall)
+            ledger.judge(conditions.of_storage(plugins, volumes, ledger), wall)
+            self._verdicts.update(nodes, wall, settings.hold_seconds)
+
+    def memory(self) -> Memory:
+        """Return what the next process needs to go on."""
+        groups = self._stored_groups if self.workload is None else self.workload.stored()
+        with self._lock:
+            servers, clients = dict(self._server_judge.known), dict(self._client_judge.known)
+            return Memory(self.ledger.records(), groups, servers, clients, self.client_addresses)
+
+    def sample(self, now: float) -> list[Sampled]:
+        """Return the present value of every series but those of the process, the jobs and the records."""
+        with self._lock:
+            return [*self._cluster_samples(now), *self._verdicts.samples, *self._own_samples(now)]
+
+    def records(self, wall: float) -> list[Sampled]:
+        """Return the series of the records."""
+        return self.ledger.samples(wall, self._settings.hold_seconds)
 
     def check_invariants(self) -> None:
         """Assert what must always hold; for tests."""
@@ -223,43 +282,35 @@ class Board:
             for name, server in self._servers.items()
         }
 
-    def _judge(self, now: float) -> None:
-        pilot, (clients, asked_at) = self._cluster.get(Source.AUTOPILOT), self._clients_answer
-        found = pilot.found if pilot is not None and self._is_fresh(pilot.at, now) else None
-        views = (server.view for server in self._servers.values() if self._is_fresh(server.viewed_at, now))
-        evidence = Evidence(
+    def _views(self, now: float) -> dict[str, ServerView]:
+        return {name: each.view for name, each in self._servers.items() if self._is_fresh(each.viewed_at, now)}
+
+    def _readings(self, now: float) -> dict[Source, _Reading]:
+        views, lists = self._settings.view_kept_seconds, self._settings.list_kept_seconds
+        return {
+            source: seen
+            for source, seen in self._cluster.items()
+            if now - seen.at <= (views if source is Source.AUTOPILOT else lists)
+        }
+
+    def _current(self, source: Source, kind: type[_Kind], now: float) -> _Kind | None:
+        seen = self._readings(now).get(source)
+        return seen.found if seen is not None and isinstance(seen.found, kind) else None
+
+    def _evidence(self, now: float) -> Evidence:
+        clients, asked_at = self._clients_answer
+        leaders = {name: view.own for name, view in self._views(now).items() if view.own and view.leads}
+        return Evidence(
             servers=self._answers(now),
             clients=clients if now - asked_at <= self._settings.clients_kept_seconds else Answer.UNCLEAR,
             expected=self._settings.expected_servers,
-            voters=next((view.own.voters for view in views if view.own is not None and view.leads), 0),
-            autopilot=found if isinstance(found, Autopilot) else None,
+            voters=max((own.voters for own in leaders.values()), default=0),
+            leaders=tuple(leaders),
+            autopilot=self._current(Source.AUTOPILOT, Autopilot, now),
         )
-        by_text = {
-            "the quorum is lost": self._verdicts.quorum_lost,
-            "there is no leader": self._verdicts.no_leader,
-            "cannot tell whether there is a leader: no server or client gives a usable answer": self._verdicts.unknown,
-        }
-        before = {text for text, verdict in by_text.items() if verdict.state is State.YES}
-        self._verdicts.judge_servers(evidence, now)
-        for text, verdict in by_text.items():
-            if verdict.state is State.YES and text not in before:
-                log.warning("%s servers=%r", text, {name: each.value for name, each in evidence.servers.items()})
 
     def _cluster_samples(self, now: float) -> Iterator[Sampled]:
-        settings = self._settings
-        fresh = {
-            source: seen
-            for source, seen in self._cluster.items()
-            if now - seen.at
-            <= (settings.view_kept_seconds if source is Source.AUTOPILOT else settings.list_kept_seconds)
-        }
-        views = {
-            name: server.view
-            for name, server in self._servers.items()
-            if now - server.viewed_at <= settings.view_kept_seconds
-        }
-        pilot = fresh[Source.AUTOPILOT].found if Source.AUTOPILOT in fresh else None
-        known = pilot if isinstance(pilot, Autopilot) else None
+        fresh, views, known = self._readings(now), self._views(now), self._current(Source.AUTOPILOT, Autopilot, now)
         for name, view in views.items():
             yield from server_series(name, view, known)
         for source, seen in fresh.items():

@@ -8,7 +8,7 @@ from collections import deque
 
 from telemetry.apis.nomad_api import ApiFailure, ApiUnreachable, NomadApi
 from telemetry.exporting.consul import ConsulChecks
-from telemetry.exporting.pages import GroupKey
+from telemetry.exporting.groups import GroupKey
 from telemetry.exporting.readers import Reading
 from telemetry.exporting.service_checks import READ_SECONDS, Passes
 from telemetry.exporting.settings import ConsulSettings, ExporterSettings

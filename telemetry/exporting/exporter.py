@@ -7,7 +7,8 @@ exception: their last verdicts stay, beside a series that says that the exporter
 """
 
 import threading
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import replace
 from http import HTTPStatus
 from typing import Any, cast
 
@@ -18,6 +19,8 @@ from prometheus_client.metrics_core import CounterMetricFamily, GaugeMetricFamil
 from telemetry import catalogue
 from telemetry.catalogue import Kind, exporter
 from telemetry.exporting.board import Board
+from telemetry.exporting.jobs import text_of
+from telemetry.exporting.peers import state_for_peer, with_peers
 from telemetry.exporting.poller import Poller
 from telemetry.exporting.settings import ExporterSettings
 from telemetry.exporting.sight import Blindness
@@ -25,6 +28,7 @@ from telemetry.exporting.state_file import StateWriter
 from telemetry.exporting.workload import Workload
 from telemetry.metrics.process import Process
 from telemetry.metrics.registry import Sampled
+from telemetry.scrape.endpoint import query_of
 from telemetry.shared.bounded_http import BoundedHandler, BoundedServer
 from telemetry.shared.clock import Clock, SystemClock
 
@@ -42,7 +46,7 @@ class RegionExporter:
 
     def __init__(self, settings: ExporterSettings, clock: Clock, version: str = "") -> None:
         self._clock = clock
-        self._board = Board(settings, clock.monotonic())
+        self._board = Board(replace(settings, memory=with_peers(settings)), clock.monotonic())
         self._poller = Poller(self._board, clock)
         self._registry = CollectorRegistry()
         self._registry.register(_Collector(self._board, clock, version))
@@ -72,10 +76,15 @@ class RegionExporter:
         encode, content_type = choose_encoder(accept)
         body = encode(self._registry)
         # As text: there are up to 30,000 series of jobs, and prometheus_client needs 10 µs for each.
-        jobs = (self._board.workload or Workload()).text(self._clock.wall(), self._board.sight).encode()
+        jobs = (self._board.workload or Workload()).scraped(self._clock.wall(), self._board.sight)
+        records = text_of(self._board.records(self._clock.wall()))
         # OpenMetrics has a last line of its own. Before it, gauges look the same in both formats.
         end = _END if body.endswith(_END) else b""
-        return body.removesuffix(end) + jobs + more + end, content_type
+        return body.removesuffix(end) + (jobs + records).encode() + more + end, content_type
+
+    def state(self, query: Mapping[str, str]) -> tuple[bytes, str]:
+        """Return the answer to another process's request for `/state`, and its type."""
+        return state_for_peer(self._board, query, self._clock.wall()), "application/json"
 
     def problems(self) -> list[str]:
         """Return what it should see and cannot, with the remedy. A cluster without a leader is no fault of the exporter."""
@@ -179,6 +188,8 @@ class _Handler(BoundedHandler):
         match self.path.partition("?")[0]:
             case "/metrics":
                 self.answer(HTTPStatus.OK, *region.metrics(self.headers.get("Accept", "")))
+            case "/state":
+                self.answer(HTTPStatus.OK, *region.state(query_of(self.path.partition("?")[2])))
             case "/healthz" | "/livez" if not region.is_alive:
                 self.answer(HTTPStatus.SERVICE_UNAVAILABLE, b"a reader has ended\n")
             case "/healthz" if problems := region.problems():

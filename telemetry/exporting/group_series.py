@@ -4,11 +4,10 @@ from collections import Counter
 from collections.abc import Iterator
 
 from telemetry.catalogue import workload as series
-from telemetry.exporting.groups import Group
+from telemetry.exporting.groups import Group, GroupKey
 from telemetry.exporting.members import WAITS_FOR_SECRET
 from telemetry.exporting.outages import State
 from telemetry.exporting.owner import Owner
-from telemetry.exporting.pages import GroupKey
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.job_bodies import NANOSECONDS, NO_SECRET
 

@@ -5,10 +5,12 @@ Times are Unix seconds. Most come from the clocks of Nomad's agents, which must 
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
-from dataclasses import KW_ONLY, dataclass, field
+from dataclasses import KW_ONLY, dataclass, field, replace
+
+import msgspec
 
 from telemetry.exporting.members import RECOVERED_SECONDS, Member, Standing
-from telemetry.exporting.outages import REPLACED_SECONDS, History, State, Verdict, advance, last_recovery
+from telemetry.exporting.outages import REPLACED_SECONDS, History, State, Verdict, advance
 from telemetry.exporting.owner import DOWN_AFTER_SECONDS
 from telemetry.exporting.service_checks import Checks, Passes
 from telemetry.exporting.spans import OPEN, Span, union, without
@@ -34,6 +36,9 @@ OOM_SECONDS = 3_600.0
 REMEMBERED_MAX = 200
 """Allocations that Nomad has collected and that a group in trouble still remembers."""
 
+GroupKey = tuple[str, str, str]
+"""Namespace, job and group."""
+
 
 @dataclass(slots=True)
 class Streak:
@@ -51,33 +56,16 @@ class Change:
     deadline: float
 
 
-@dataclass(slots=True)
-class Past:
-    """What is known about the time before the exporter saw a group.
+class StoredGroup(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What is stored about a group. Nomad collects the allocations that served, and keeps no history of checks."""
 
-    *floor* is the Raft index at which the group was last created, stopped or scaled to zero; allocations that ended
-    before do not count. *was_stable* says that a version after *floor* was
-    deployed with success. *is_inherited* holds until the exporter has seen the group serve for 30 s, and *is_in_doubt*
-    says that it has seen something else, so a page may be open. *failed_at* is when an inherited check last failed, and
-    *read_at* when the checks were first read. *served_index* is the Raft index of a version that has served, and
-    *served_before* that index as an earlier exporter knew it.
-    """
-
-    floor: int = 0
-    was_stable: bool = False
-    has_versions: bool = False
-    began_at: float = OPEN
-    is_inherited: bool = False
-    is_in_doubt: bool = False
-    failed_at: float = 0.0
-    read_at: float = 0.0
-    served_index: int = 0
-    served_before: int = 0
-
-    @property
-    def may_have_page(self) -> bool:
-        """Whether an earlier exporter may have left a page open. It has not if the job was stopped after it last served."""
-        return self.is_inherited and not 0 < self.served_before < self.floor
+    key: GroupKey
+    index: int
+    """The Raft index of the job's version at the time of the verdict."""
+    verdict: Verdict
+    passed: tuple[str, ...] = ()
+    failing: tuple[tuple[str, str, float], ...] = ()
+    """An allocation, a service that fails there, and from when."""
 
 
 @dataclass(slots=True)
@@ -101,13 +89,15 @@ class Group:
     """Of all versions that were seen: allocations of an earlier one may still run."""
     members: dict[str, Member] = field(default_factory=dict)
     checks: Checks = field(default_factory=Checks)
-    past: Past = field(default_factory=Past)
+    floor: int = 0
+    """The Raft index at which the group was last created, stopped or scaled to zero. Earlier allocations do not count."""
+    was_stable: bool | None = None
+    """Whether Nomad deployed a version after *floor* with success; None if versions were missed and are not read yet."""
+    unplaced_at: float = OPEN
     verdict: Verdict = field(default_factory=lambda: Verdict(State.STARTING))
     streaks: dict[str, Streak] = field(default_factory=dict)
     ooms: list[float] = field(default_factory=list)
     is_stopped_by_revert: bool = False
-    _forgiven_at: float = 0.0
-    """Failures before this were the cause of a page, and are no news once that has ended."""
     _rechecked_at: float = 0.0
     """Allocations that were healthy by then say nothing about the checks that the group has now."""
     _index: int = 0
@@ -149,10 +139,8 @@ class Group:
         """Whether there is nothing to say but the counts, until something changes."""
         if self.streaks or self.ooms or self.deployment or self.at_maximum_since is not None:
             return False
-        is_settled = self.verdict.state is State.SERVING and not self.past.is_in_doubt
-        is_settled = is_settled and (not self.past.is_inherited or bool(self.checks.unread))
         return (
-            (is_settled or self.is_system or not self.wanted)
+            (self.verdict.state is State.SERVING or self.is_system or not self.wanted)
             and not (self.queued and self.unplaced)
             and self.running >= self.asked
             and not any(each.is_wanted and (each.dead_sidecars or not each.serves) for each in self.members.values())
@@ -174,7 +162,7 @@ class Group:
 
     def counted(self) -> list[Member]:
         """Return the allocations of the group's present life."""
-        return [each for each in self.members.values() if each.is_wanted or each.created_index >= self.past.floor]
+        return [each for each in self.members.values() if each.is_wanted or each.created_index >= self.floor]
 
     def specify(self, spec: TaskGroup, index: int) -> None:
         """Take in the group as the job has it at Raft *index*."""
@@ -189,14 +177,20 @@ class Group:
 
     def begin(self, index: int) -> None:
         """Take in that nobody wanted the group at Raft *index*: it has not served, and an open page ends."""
-        if index > self.past.floor:
-            self.past, self.verdict = Past(floor=index, has_versions=True), Verdict(State.STARTING)
+        if index > self.floor:
+            self.floor, self.was_stable, self.unplaced_at, self.verdict = index, False, OPEN, Verdict(State.STARTING)
             self.checks = Checks(self.checks.services)
 
-    def inherit(self, providers: set[str]) -> None:
-        """Take in that the group is older than the exporter's view of it. The checks of *providers* will be read."""
-        self.past.is_inherited = True
-        self.checks.unread = {service.provider for service in self.checks.services} & providers
+    def stored(self, key: GroupKey) -> StoredGroup:
+        """Return what the next process needs to go on."""
+        spans = sorted((*place, since) for place, since in self.checks.failing_since(self.members).items())
+        return StoredGroup(key, self._judged_index, self.verdict, tuple(sorted(self.checks.passed)), tuple(spans))
+
+    def restore(self, stored: StoredGroup) -> None:
+        """Go on where an earlier process was, unless the job has been created again."""
+        if stored.index >= self.floor:
+            self.verdict, self._judged_index, self.checks.passed = stored.verdict, stored.index, set(stored.passed)
+            self.checks.failing_before = {each[:2]: each[2] for each in stored.failing}
 
     def versions(self, versions: Sequence[Job]) -> None:
         """Take in the versions that Nomad keeps of the job, the oldest first."""
@@ -213,11 +207,9 @@ class Group:
             else:
                 is_copied = is_copied and job.Stable
                 was_stable = was_stable or (job.Stable and not is_copied)
-        if floor > self.past.floor:
-            self.past.floor, self.past.began_at = floor, OPEN
-            if floor > self._judged_index:
-                self.verdict = Verdict(State.STARTING)
-        self.past.was_stable, self.past.has_versions = was_stable, True
+        if floor > self._judged_index:
+            self.begin(floor)
+        self.floor, self.was_stable = max(self.floor, floor), was_stable
 
     def allocation(self, allocation: Allocation, now: float) -> None:
         """Take in a state of an allocation, unless a newer one is known."""
@@ -238,12 +230,12 @@ class Group:
         failure = (evaluation.FailedTGAllocs or {}).get(name)
         self.unplaced = "" if failure is None else failure.reason or "no client fits"
         if failure is not None and not self.members and evaluation.CreateTime:
-            self.past.began_at = min(self.past.began_at, evaluation.CreateTime / NANOSECONDS)
+            self.unplaced_at = min(self.unplaced_at, evaluation.CreateTime / NANOSECONDS)
 
     def needs_versions(self, now: float) -> bool:
         """Say whether only the earlier versions of the job can tell if the group has served."""
         steady = (each.serves and now - each.standing.started_at >= RECOVERED_SECONDS for each in self.members.values())
-        return bool(self.wanted) and not self.past.has_versions and sum(steady) < self.asked
+        return bool(self.wanted) and self.was_stable is None and sum(steady) < self.asked
 
     def checked(self, provider: str, results: Mapping[str, Passes | None], now: float) -> bool:
         """Take in whether each service passes on some allocations, None where that is unknown; return whether it is news."""
@@ -253,18 +245,13 @@ class Group:
         for name, passes in results.items():
             if name in self.members and self.members[name].serves:
                 is_news |= checks.take((name, provider), self.members[name], passes, now)
-        if provider in checks.unread and (provider != "nomad" or checks.next_read(self.members, 0.0) is None):
-            was_healthy = self.past.was_stable or any(each.was_healthy for each in self.counted())
-            self.past.read_at = now
-            checks.settle(provider, self.members, was_healthy=was_healthy and self.spec.is_judged_by_checks)
-            return True
         if self.spec.is_judged_by_checks and any(each and False in each.values() for each in results.values()):
             healthy = [
                 name
                 for name, each in self.members.items()
-                if self._rechecked_at < each.healthy_at < OPEN and each.created_index >= self.past.floor
+                if self._rechecked_at < each.healthy_at < OPEN and each.created_index >= self.floor
             ]
-            is_news |= checks.vouch(provider, healthy, self.members, now)
+            is_news |= checks.vouch(healthy, self.members, now)
         return is_news
 
     def look(self, now: float) -> None:
@@ -276,7 +263,8 @@ class Group:
                 member.replaced_at(self.members[member.replacement].standing.created_at)
         if self.wanted and not self.is_system:
             self._judge(members, now)
-        self.streaks = _streaks(members, self._forgiven_at, now) if self.wanted else {}
+        self._judged_index = self._index
+        self.streaks = _streaks(members, self.verdict.recovered_at, now) if self.wanted else {}
         self.ooms = [
             at
             for each in self.members.values()
@@ -285,11 +273,6 @@ class Group:
         ]
         if any(each.is_collected for each in self.members.values()):
             self._forget_collected()
-
-    def is_unproven(self, now: float) -> bool:
-        """Say whether it looks healthy, but its checks may have failed within the last 30 s: Nomad keeps no history."""
-        is_early = bool(self.checks.unread) or now - self.past.read_at < RECOVERED_SECONDS
-        return self.past.is_inherited and is_early and self.running > 0
 
     def change(self, now: float) -> Change | None:
         """Return what is under way and within its deadline."""
@@ -328,41 +311,27 @@ class Group:
         return [each for each in self.members.values() if each.is_wanted and each.standing.status == "pending"]
 
     def _judge(self, members: list[Member], now: float) -> None:
-        past = self.past
         served = union(span for each in members for span in each.spans)
         if dark := self.checks.dark(self.members):
             served = without(served, union(span for spans in dark.values() for span in spans))
-        # Service of which Nomad has no times left, only its word that the group was healthy.
-        has_served = any(each.has_forgotten and each.healthy_at < each.failed_at for each in members)
-        is_vouched_for = past.was_stable or (past.has_versions and past.served_before >= max(past.floor, 1))
-        has_served = has_served or (is_vouched_for and not any(each.was_healthy for each in members))
+        if self.verdict.state.is_paged or any(spans[-1].end == OPEN for spans in dark.values()):
+            now = min(now, self.checks.known_until(self.members))  # Old results neither open a page nor end one.
+        was_healthy = any(each.has_forgotten and each.healthy_at < each.failed_at for each in members)
         signs = (each.failed_at if each.has_forgotten else each.standing.created_at for each in members)
-        past.began_at = min(past.began_at, now, *signs)
         history = History(
+            now=now,
             served=served,
             members=members,
-            has_served=has_served,
-            began_at=past.began_at,
+            was_healthy=was_healthy or (bool(self.was_stable) and not any(each.was_healthy for each in members)),
+            began_at=min(now, min(signs, default=self.unplaced_at)),
             down_after_seconds=self.down_after_seconds,
             broken_at=self.checks.broken_at,
-            wanted_since=_wanted_since(members, now),
+            wanted_since=max(_wanted_since(members, now), self.checks.proven_from),
             recovered_since=-OPEN if self.checks.services else _recovered_since(members),
             update_deadline_seconds=_deadline(self.spec.Update),
             migrate_deadline_seconds=_deadline(self.spec.Migrate),
         )
-        if self.verdict.state.is_paged or any(spans[-1].end == OPEN for spans in dark.values()):
-            now = min(now, self.checks.known_until(self.members))  # Old results neither open a page nor end one.
-        self.verdict, self._judged_index = advance(self.verdict, history, now), self._index
-        if self.verdict.state is not State.STARTING and past.served_index < max(past.floor, 1):
-            past.served_index = self._index
-        self._forgiven_at = max(self._forgiven_at, last_recovery(history, now))
-        if past.is_inherited:
-            if self.checks.inherited & self.checks.failing(self.members).keys():
-                past.failed_at = now
-            is_steady = now - max(self.verdict.since, past.failed_at, history.wanted_since) >= RECOVERED_SECONDS
-            is_well = self.verdict.state is State.SERVING and is_steady
-            past.is_in_doubt = not is_well or (past.is_in_doubt and bool(self.checks.unread))
-            past.is_inherited = not is_well or bool(self.checks.unread) or self.is_unproven(now)
+        self.verdict = advance(replace(self.verdict, since=self.verdict.since or history.began_at), history)
 
     def _forget_collected(self) -> None:
         """Forget collected allocations, unless they tell how a present trouble began."""
@@ -405,7 +374,7 @@ def _last_sidecar_failure(member: Member) -> float:
 
 
 def _recovered_since(members: Sequence[Member]) -> float:
-    """Return when the last 30 s began for which one allocation served before Nomad stopped and replaced it.
+    """Return the start of the last allocation that served for 30 s before Nomad stopped and replaced it.
 
     What its client reports for the time after that proves nothing: the client may have been dead.
     """
@@ -415,7 +384,7 @@ def _recovered_since(members: Sequence[Member]) -> float:
         for span in each.spans[-1:]
         if each.replacement and each.was_stopped_at(span.end)
     )
-    return max((end - RECOVERED_SECONDS for start, end in ends if end - start >= RECOVERED_SECONDS), default=-OPEN)
+    return max((start for start, end in ends if end - start >= RECOVERED_SECONDS), default=-OPEN)
 
 
 def _deadline(strategy: Strategy | None) -> float:

@@ -63,7 +63,9 @@ class JobsReader:
         self._settings = settings
         self._reading = reading
         self._sight = reading.board.sight
-        self._workload = reading.board.workload or Workload(memory=settings.memory)
+        self._workload = reading.board.workload or Workload(
+            stored=reading.board.memory().groups, ledger=reading.board.ledger
+        )
         self._workload.configure(settings.job_defaults, has_consul=settings.consul is not None)
         self._connection: _Connection | None = None
         self._server = ""

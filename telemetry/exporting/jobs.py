@@ -1,6 +1,6 @@
 """What is known of one job, and its series. Pure."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from functools import lru_cache
 
@@ -73,11 +73,10 @@ class Known:
             group = self.groups[spec.Name] = before.get(spec.Name) or Group(self.kind, spec.Count)
             if spec.Name not in before:
                 group.begin(job.JobModifyIndex if is_followed else job.CreateIndex)
-                group.past.was_stable = job.Stable and not is_followed
             group.specify(spec, job.JobModifyIndex)
             group.is_stopped_by_revert = job.is_stopped_by_revert
             if not is_followed:
-                group.past.has_versions = not job.Version
+                group.was_stable = None if job.Version else job.Stable
             since = group.at_maximum_since or job.SubmitTime / NANOSECONDS
             group.at_maximum_since = since if spec.is_at_maximum else None
 
@@ -148,6 +147,16 @@ class Known:
                 return
 
 
+def text_of(samples: Iterable[Sampled]) -> str:
+    """Return *samples* in Prometheus' text format."""
+    rows: dict[str, list[str]] = {}
+    for metric, value, labels in samples:
+        if metric.name not in rows:
+            rows[metric.name] = [exposition.header(metric, metric.name)]
+        rows[metric.name].append(line_of(metric, value, labels))
+    return "".join([line for lines in rows.values() for line in lines])
+
+
 def line_of(metric: Metric, value: float, labels: tuple[str, ...]) -> str:
     """Return a series in Prometheus' text format, without its empty labels."""
     return _prefix(metric.name, metric.labels, labels) + exposition.format_value(value)
@@ -155,7 +164,7 @@ def line_of(metric: Metric, value: float, labels: tuple[str, ...]) -> str:
 
 @lru_cache(maxsize=2**15)
 def _prefix(name: str, names: tuple[str, ...], labels: tuple[str, ...]) -> str:
-    """After its start the exporter repeats two series for each group, which would be most of a scrape's work."""
+    """In a large outage, escaping the same labels again would be most of a scrape's work."""
     return exposition.prefix(name, [pair for pair in zip(names, labels, strict=True) if pair[1]])
 
 

@@ -1,17 +1,11 @@
-"""Whether a service group serves: one state machine, fed by when its allocations served. Pure.
+"""Whether a service group serves: one table of states and events, `TRANSITIONS`. Pure.
 
-    STARTING ──served 10 s──▶ SERVING ──stopped on purpose, replacement placed──▶ REPLACING
-                              ▲ │   └──its client disconnects──▶ UNKNOWN              │ fails, or its deadline
-              serves for 30 s │ └──nothing serves──▶ INTERRUPTED ◀────────────────────┘
-              (from any state)│                          │ 30 s, and nothing serves
-                              └──── RECOVERING ◀──────▶ DOWN
-
-DOWN and RECOVERING are the page. Nothing but 30 s of service ends it: no deployment, drain or disconnection does.
-All other states follow from Nomad's times alone, and so does the start of the page.
+The verdict is stored. Events are read from the times that Nomad has for the group's allocations, so a verdict catches up
+after blindness or a restart.
 """
 
-from collections.abc import Collection
-from dataclasses import dataclass
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, replace
 from enum import Enum
 
 from telemetry.exporting.members import RECOVERED_SECONDS, Member
@@ -39,96 +33,157 @@ class State(Enum):
         return self in {State.DOWN, State.RECOVERING}
 
 
+class Event(Enum):
+    """What can be true of a group."""
+
+    HAS_SERVED = "It has served for 10 s, or Nomad has called it healthy."
+    STOPPED = "Its last service has ended."
+    STEADY = "It has been serving for 30 s."
+    DUE = "Nothing served at a moment when the outage had lasted `down_after`, and no client was disconnected."
+    IN_GRACE = "Nomad stopped it on purpose and placed a replacement, which has neither failed nor passed its deadline."
+    DISCONNECTED = "Nothing serves, and an allocation is on a disconnected client."
+    RECOVERED = "Allocations that Nomad wants have served for 30 s, and no sidecar keeps failing."
+    RUNS = "An allocation serves."
+    OTHERWISE = "Always true."
+
+
+_BEFORE_THE_PAGE = {
+    Event.STEADY: State.SERVING,
+    Event.DUE: State.DOWN,
+    Event.IN_GRACE: State.REPLACING,
+    Event.DISCONNECTED: State.UNKNOWN,
+    Event.OTHERWISE: State.INTERRUPTED,
+}
+_PAGED = {
+    Event.RECOVERED: State.SERVING,
+    Event.RUNS: State.RECOVERING,
+    Event.OTHERWISE: State.DOWN,
+}
+TRANSITIONS: Mapping[State, Mapping[Event, State]] = {
+    State.STARTING: {Event.HAS_SERVED: State.SERVING},
+    State.SERVING: {Event.STOPPED: State.INTERRUPTED},
+    State.INTERRUPTED: _BEFORE_THE_PAGE,
+    State.REPLACING: _BEFORE_THE_PAGE,
+    State.UNKNOWN: _BEFORE_THE_PAGE,
+    State.DOWN: _PAGED,
+    State.RECOVERING: _PAGED,
+}
+"""In each state, the first event that is true gives the next state. DOWN opens the page, and RECOVERING keeps it open.
+
+A group that a person stops, purges or scales to zero is a new group afterwards, and begins in STARTING.
+"""
+
+
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """A state, when the group last served steadily or else began, and when its page is or was due."""
+    """A state and its times, in Unix seconds."""
 
     state: State
     since: float = 0.0
-    due_at: float = OPEN
+    """When its outage began. In STARTING, when the group began."""
+    due_at: float = 0.0
+    """When the page about the outage is or was due."""
+    served_from: float = 0.0
+    """When its last service began; 0 if Nomad has no times of it."""
+    recovered_at: float = 0.0
+    """When the service began that ended its last page. Earlier failures are no news."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class History:
-    """What is known of a group at one moment.
+    """What is known of a group at the moment *now*."""
 
-    *served* is when it served. *has_served* says that Nomad vouches for earlier service, of which no times are left;
-    *began_at* is then the oldest sign of its trouble. *broken_at* is when checks that had passed on an allocation failed.
-    """
-
+    now: float
     served: list[Span]
     members: Collection[Member]
-    has_served: bool
+    was_healthy: bool
+    """Whether Nomad vouches for a service of which it has no times left."""
     began_at: float
+    """The oldest sign of the allocations that Nomad still has."""
     down_after_seconds: float
     broken_at: Collection[float] = ()
+    """When checks failed that had passed on the same allocation."""
     wanted_since: float = 0.0
     """From when allocations serve that Nomad has not stopped. Only they end a page: a client that comes back reports
     stopped ones as ending now, although they may have died with it."""
     recovered_since: float = -OPEN
-    """The start of the last 30 s of service by an allocation that Nomad then replaced on purpose."""
+    """The start of the last allocation that served for 30 s, and that Nomad then replaced on purpose."""
     update_deadline_seconds: float = REPLACED_SECONDS
     migrate_deadline_seconds: float = REPLACED_SECONDS
 
+    @property
+    def running_since(self) -> float:
+        """When the present run began; `OPEN` while nothing serves."""
+        return next((start for start, end in self.served if start <= self.now < end), OPEN)
 
-def advance(last: Verdict, history: History, now: float) -> Verdict:
-    """Return the verdict that follows *last*."""
-    served = [span for span in history.served if span.start <= now]
-    running_since = served.pop().start if served and served[-1].end > now else None
-    proven_since = history.wanted_since if last.state.is_paged else -OPEN
-    if running_since is not None and now - max(running_since, proven_since) >= RECOVERED_SECONDS:
-        return Verdict(State.SERVING, running_since)
-    verdict = _unsteady(history, served, running_since, now)
-    if last.state.is_paged and not (verdict.state is State.REPLACING and history.recovered_since > last.since):
-        return Verdict(State.DOWN if running_since is None else State.RECOVERING, last.since, last.due_at)
+
+def advance(verdict: Verdict, history: History) -> Verdict:
+    """Return the verdict that follows. After blindness that can take several transitions."""
+    for _ in State:
+        events, before = dict(_events(verdict, history)), verdict.state
+        for event, state in TRANSITIONS[before].items():
+            if event in events:
+                verdict = replace(events[event], state=state)
+                break
+        if verdict.state is before:
+            break
     return verdict
 
 
-def _unsteady(history: History, served: list[Span], running_since: float | None, now: float) -> Verdict:
-    """Return the verdict on a group without a page that has not served for the last 30 s."""
-    since = last_service(served, history.members)
-    if since is None and not history.has_served:
-        if running_since is not None and now - running_since >= STEADY_SECONDS:
-            return Verdict(State.SERVING, running_since)
-        return Verdict(State.STARTING, history.began_at)
-    if since is None and running_since is not None and not served:
-        return Verdict(State.SERVING, running_since)
-    since, grace_until = _last_grace(history, served, since)
-    since = history.began_at if since is None else since
-    due_at = max(since, grace_until) + history.down_after_seconds
-    unknown_since = min((each.since for each in history.members if each.is_unknown), default=OPEN)
-    if due_at <= min(now if running_since is None else running_since, unknown_since):
-        return Verdict(State.DOWN if running_since is None else State.RECOVERING, since, due_at)
-    if grace_until > now:
-        return Verdict(State.REPLACING, since, due_at)
-    return Verdict(
-        State.UNKNOWN if unknown_since != OPEN and running_since is None else State.INTERRUPTED, since, due_at
-    )
+def _events(last: Verdict, history: History) -> Iterator[tuple[Event, Verdict]]:
+    """Yield each event that is true, with the times that the verdict has after it."""
+    now, running_since = history.now, history.running_since
+    if last.state is State.STARTING:
+        if (start := _first_service(history)) is not None or history.was_healthy:
+            yield Event.HAS_SERVED, replace(last, served_from=start or 0.0)
+    elif last.state.is_paged:
+        if now - max(running_since, history.wanted_since) >= RECOVERED_SECONDS:
+            yield Event.RECOVERED, replace(last, served_from=running_since, recovered_at=running_since)
+        elif (start := history.recovered_since) > last.since:
+            yield Event.RECOVERED, replace(last, served_from=start, recovered_at=start)
+        if running_since != OPEN:
+            yield Event.RUNS, last
+        yield Event.OTHERWISE, last
+    elif (outage := _outage(last, history)) is None:
+        yield Event.STEADY, replace(last, served_from=running_since)
+    else:
+        unknown_since = min((each.since for each in history.members if each.is_unknown), default=OPEN)
+        yield Event.STOPPED, outage
+        if outage.due_at <= min(now, running_since, unknown_since):
+            yield Event.DUE, outage
+        if now < outage.due_at - history.down_after_seconds:
+            yield Event.IN_GRACE, outage
+        if unknown_since != OPEN and running_since == OPEN:
+            yield Event.DISCONNECTED, outage
+        yield Event.OTHERWISE, outage
 
 
-def last_service(served: list[Span], members: Collection[Member]) -> float | None:
-    """Return the end of the last span that was service, and no short run within an outage.
+def _first_service(history: History) -> float | None:
+    """Return when the group first served. Nomad may call a shorter run healthy, as the job's `min_healthy_time` allows."""
+    for start, end in history.served:
+        is_healthy = any(start <= each.healthy_at <= min(end, history.now) for each in history.members)
+        if is_healthy or min(end, history.now) - start >= STEADY_SECONDS:
+            return start
+    return None
 
-    The first service may be shorter than 10 s if Nomad called it healthy, as the job's `min_healthy_time` allows.
+
+def _outage(last: Verdict, history: History) -> Verdict | None:
+    """Return *last* with the times of the present outage; None if there is none.
+
+    They are read again until the page opens, because a client can report the end of a task late.
     """
-    end = None
-    for span in served:
-        is_first = end is None and any(span.start <= each.healthy_at <= span.end for each in members)
-        if is_first or span.end - span.start >= (STEADY_SECONDS if end is None else RECOVERED_SECONDS):
-            end = span.end
-    return end
-
-
-def last_recovery(history: History, now: float) -> float:
-    """Return when the service began that ended the last outage long enough for a page; 0 if there is none."""
-    recovered_at, end = 0.0, history.began_at if history.has_served else None
-    for span in history.served:
-        if min(span.end, now) - span.start >= (STEADY_SECONDS if end is None else RECOVERED_SECONDS):
-            recovered_at = (
-                span.start if end is not None and span.start - end >= history.down_after_seconds else recovered_at
-            )
-            end = span.end
-    return recovered_at
+    ended = [span for span in history.served if last.served_from <= span.end <= history.now]
+    is_unbroken = last.state is State.SERVING and history.running_since != OPEN and not ended
+    if is_unbroken or history.now - history.running_since >= RECOVERED_SECONDS:
+        return None
+    # A short run within an outage is no service.
+    ends = [end for start, end in ended if start <= last.served_from or end - start >= RECOVERED_SECONDS]
+    if not ends and last.state in {State.INTERRUPTED, State.UNKNOWN}:
+        return last
+    since, grace_until = _last_grace(history, ended, max(ends, default=None))
+    if since is None:
+        since = last.since if last.state is State.REPLACING else max(history.began_at, last.served_from)
+    return replace(last, since=since, due_at=max(since, grace_until) + history.down_after_seconds)
 
 
 def _last_grace(history: History, served: list[Span], since: float | None) -> tuple[float | None, float]:

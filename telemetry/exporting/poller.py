@@ -1,4 +1,4 @@
-"""The threads of an exporter: two for each server, and one each for clients, autopilot, lists, jobs and checks.
+"""The threads of an exporter: two for each server, and one for each other reader and judge.
 
 So a server that hangs costs nobody else's freshness, and a slow list costs no word about the leader.
 """
@@ -12,9 +12,12 @@ from telemetry.exporting.check_readers import ConsulChecksReader, NomadChecksRea
 from telemetry.exporting.conditions import ConditionsReader
 from telemetry.exporting.job_reader import JobsReader
 from telemetry.exporting.journal import Journal
-from telemetry.exporting.probes import ClientsProbe, ServerProbe
+from telemetry.exporting.judges import ClusterJudge, JobsJudge
+from telemetry.exporting.peers import PeerReader
+from telemetry.exporting.probes import ClientsProbe, ServerProbe, ZonesProbe
 from telemetry.exporting.readers import AutopilotReader, ListsReader, Reading, ServerReader
 from telemetry.exporting.settings import ExporterSettings
+from telemetry.exporting.source import LISTS, Source
 from telemetry.exporting.state_file import StateWriter
 from telemetry.exporting.synthetic_job import TOPICS, SyntheticJobRunner
 from telemetry.shared.clock import Clock
@@ -57,10 +60,15 @@ class Poller:
             *((f"probe {server.name}", ServerProbe(server, settings, reading)) for server in settings.servers),
             ("probe of clients", ClientsProbe(settings, reading)),
             ("autopilot", AutopilotReader(settings, reading)),
-            ("lists", ListsReader(settings, reading)),
+            ("probe of zones", ZonesProbe(settings, reading)),
+            ("nodes", ListsReader(settings, reading, [Source.NODES])),
+            ("lists", ListsReader(settings, reading, [each for each in LISTS if each is not Source.NODES])),
             ("jobs", JobsReader(settings, reading)),
             ("checks", NomadChecksReader(settings, reading)),
             ("conditions", ConditionsReader(settings, reading)),
+            ("judge of the cluster", ClusterJudge(reading)),
+            ("judge of the jobs", JobsJudge(reading)),
+            *(("peer", PeerReader(url, reading)) for url in settings.peers),
         ]
         self._board.sight.is_consul_lost = False
         if settings.consul is not None:

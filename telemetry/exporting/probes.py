@@ -1,20 +1,27 @@
-"""The readers behind the verdicts. They ask only for the leader, which needs no token and costs a server almost nothing."""
+"""The readers behind the verdicts. Asking for the leader needs no token, and costs a server almost nothing."""
 
+from collections.abc import Collection
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
+from functools import partial
 from http import HTTPStatus
 from urllib.parse import quote
 
-from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiMalformed, ApiUnreachable, NomadApi
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiMalformed, ApiUnreachable, NomadApi, Params
 from telemetry.exporting.readers import Reading
 from telemetry.exporting.settings import CLIENTS_ASKED, ExporterSettings
 from telemetry.exporting.source import Source
-from telemetry.exporting.verdicts import Answer
+from telemetry.judging.servers import Answer
 from telemetry.nomad import bodies
 from telemetry.nomad.bodies import BodyError
 from telemetry.scrape.description import Target
 from telemetry.shared.address import is_host_port
 
 PROBE_SECONDS = 1.0
+
+_DENIALS = {HTTPStatus.BAD_REQUEST, HTTPStatus.UNAUTHORIZED, HTTPStatus.FORBIDDEN}
+"""Nomad answers 400 to plain HTTP on a TLS port."""
+_HEALTH = "/v1/agent/health"
 
 
 class ServerProbe:
@@ -37,9 +44,9 @@ class ServerProbe:
         try:
             answer = _ask_for_leader(self._api)
         except ApiUnreachable as error:
-            answer = Answer.REFUSED if error.is_refused else Answer.UNCLEAR if error.is_about_tls else Answer.SILENT
-        except (ApiFailure, BodyError):
-            answer = Answer.UNCLEAR
+            answer = Answer.REFUSED if error.is_refused else Answer.DENIED if error.is_about_tls else Answer.SILENT
+        except (ApiFailure, BodyError) as error:
+            answer = Answer.DENIED if isinstance(error, ApiError) and error.status in _DENIALS else Answer.UNCLEAR
         now = self._reading.clock.monotonic()
         if not self._reading.is_over:
             self._reading.board.probed(self._name, answer, now)
@@ -50,7 +57,7 @@ class ClientsProbe:
     """Asks a few clients' agents for the leader while servers are missing and no other server reports one.
 
     Clients that report a leader show that the exporter is cut off from the servers. Clients that answer and have no leader
-    show an outage. The clients get no token, because only Nomad's list vouches for their addresses.
+    show an outage.
     """
 
     task = "probe"
@@ -77,22 +84,14 @@ class ClientsProbe:
     def _best_answer(self) -> Answer:
         known = (*self._reading.board.client_addresses.values(), *(each.address for each in self._settings.clients))
         servers = {server.address for server in self._settings.servers}
-        best = Answer.SILENT
-        for address in [each for each in dict.fromkeys(known) if each and each not in servers][:CLIENTS_ASKED]:
-            answer = self._ask(Target(name=address, address=address))
-            if answer is Answer.LEADER:
-                return answer
-            if answer is Answer.NO_LEADER:
-                best = answer
-        return best
+        addresses = [each for each in dict.fromkeys(known) if each and each not in servers][:CLIENTS_ASKED]
+        with ThreadPoolExecutor(CLIENTS_ASKED) as pool:
+            answers = set(pool.map(self._ask, addresses))
+        return next((each for each in (Answer.LEADER, Answer.NO_LEADER) if each in answers), Answer.SILENT)
 
-    def _ask(self, client: Target) -> Answer:
-        settings = self._settings.api_of(client, self._settings.timeout_seconds)
-        name = self._settings.client_tls_name or settings.tls_server_name
-        with NomadApi(replace(settings, token="", http_auth="", tls_server_name=name)) as api:
-            try:
-                api.get("/v1/agent/health", accept={HTTPStatus.INTERNAL_SERVER_ERROR})
-            except ApiFailure:
+    def _ask(self, address: str) -> Answer:
+        with _client_api(self._settings, address) as api:
+            if not _answers(api, _HEALTH, accept={HTTPStatus.INTERNAL_SERVER_ERROR}):
                 return Answer.SILENT
             try:
                 return _ask_for_leader(api)
@@ -107,8 +106,7 @@ class ClientsProbe:
         """Read the HTTP address of each chosen client once; Nomad's list has no port."""
         board = self._reading.board
         known, chosen = board.client_addresses, board.ready_clients()
-        servers = {server.name: server for server in self._settings.servers}
-        server = next((servers[name] for name in board.candidates() if name in servers), None)
+        server = _answering_server(self._settings, self._reading)
         if not chosen or server is None or known.keys() == set(chosen):
             return
         with NomadApi(self._settings.api_of(server, self._settings.timeout_seconds)) as api:
@@ -118,6 +116,70 @@ class ClientsProbe:
                 }
             except ApiUnreachable:
                 return  # `ServerReader` logs it, and the next step tries again.
+
+
+class ZonesProbe:
+    """Asks for a few clients of each zone in which no server answers.
+
+    It asks each client through a server and directly. So neither a firewall in front of this process, nor a client
+    that still waits for its dead server, makes a zone look dead.
+    """
+
+    task = "probe"
+
+    def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
+        self._settings = settings
+        self._reading = reading
+
+    def close(self) -> None:
+        """Nothing stays open."""
+
+    def step(self) -> float:
+        """Ask once."""
+        reached = {}
+        if server := _answering_server(self._settings, self._reading):
+            for zone, clients in self._reading.board.suspects().items():
+                with ThreadPoolExecutor(CLIENTS_ASKED) as pool:
+                    answers = list(pool.map(partial(self._is_reached, server), clients[:CLIENTS_ASKED]))
+                if any(answers) or None not in answers:
+                    reached[zone] = any(answers)
+        if not self._reading.is_over:
+            self._reading.board.zones_probed(reached)
+        return PROBE_SECONDS
+
+    def _is_reached(self, server: Target, node_id: str) -> bool | None:
+        """None if *server* does not answer."""
+        with NomadApi(self._settings.api_of(server, self._settings.timeout_seconds)) as api:
+            try:
+                address = _address(api, node_id)
+            except ApiUnreachable:
+                return None
+            if _answers(api, "/v1/client/stats", {"node_id": node_id}):
+                return True
+        if not address:
+            return None
+        with _client_api(self._settings, address) as api:
+            return _answers(api, _HEALTH, accept={HTTPStatus.INTERNAL_SERVER_ERROR})
+
+
+def _answering_server(settings: ExporterSettings, reading: Reading) -> Target | None:
+    servers = {server.name: server for server in settings.servers}
+    return next((servers[name] for name in reading.board.candidates() if name in servers), None)
+
+
+def _client_api(settings: ExporterSettings, address: str) -> NomadApi:
+    """A client gets no token, because only Nomad's list vouches for its address."""
+    api = settings.api_of(Target(name=address, address=address), settings.timeout_seconds)
+    name = settings.client_tls_name or api.tls_server_name
+    return NomadApi(replace(api, token="", http_auth="", tls_server_name=name))
+
+
+def _answers(api: NomadApi, path: str, params: Params | None = None, accept: Collection[int] = ()) -> bool:
+    try:
+        api.get(path, params, accept=accept)
+    except ApiFailure:
+        return False
+    return True
 
 
 def _ask_for_leader(api: NomadApi) -> Answer:

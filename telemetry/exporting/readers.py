@@ -7,7 +7,8 @@ other read would hang for 5 s. Source: measured on Nomad 2.0.5.
 
 import json
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
+from dataclasses import replace
 from typing import Any, TypeVar
 
 from telemetry.apis.certificate import CertificateError, authority_of, shown_by
@@ -208,7 +209,9 @@ class AutopilotReader:
 
 
 class ListsReader:
-    """Reads nodes, jobs, deployments, evaluations, CSI plugins and volumes, each at most once in `list_seconds`.
+    """Reads nodes, jobs, deployments, evaluations, CSI plugins and volumes, each once in `list_seconds`.
+
+    A page waits for the nodes, so they are read every second, or every five seconds for 1,000 clients.
 
     A list is read whole only when its index has changed, which one item of it tells. Those of CSI are always read: the
     index of the volumes stays when their plugin fails.
@@ -216,11 +219,11 @@ class ListsReader:
 
     task = "lists"
 
-    def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
+    def __init__(self, settings: ExporterSettings, reading: Reading, sources: Iterable[Source] = LISTS) -> None:
         self._settings = settings
         self._reading = reading
         self._cluster = _ClusterReader(settings, reading, LIST_TIMEOUT_SECONDS)
-        self._due = dict.fromkeys(LISTS, 0.0)
+        self._due = dict.fromkeys(sources, 0.0)
         self._known: dict[Source, tuple[str, int, Found]] = {}
 
     def close(self) -> None:
@@ -232,12 +235,14 @@ class ListsReader:
         clock = self._reading.clock
         if not self._reading.board.candidates():
             return LEADERLESS_POLL_SECONDS
-        for source in LISTS:
+        for source in self._due:
             now = clock.monotonic()
             if self._due[source] > now:
                 continue
             done = self._cluster.read(source, lambda name, api, source=source: self._ask(source, name, api))  # type: ignore[misc]
             self._due[source] = now + (self._settings.list_seconds if done else self._settings.poll_seconds)
+            if source in self._known and isinstance(nodes := self._known[source][2], bodies.NodeCounts):
+                self._due[source] = min(self._due[source], now + max(1.0, len(nodes.clients) / PAGE_ITEMS))
         return max(0.0, min(self._due.values()) - clock.monotonic())
 
     def _ask(self, source: Source, name: str, api: NomadApi) -> Found:
@@ -254,6 +259,7 @@ class ListsReader:
             return known[2]
         decode = json.loads if source is Source.NODES else bodies.decode_statuses
         found = _understand(source, api.pages(source.path, {**params, "stale": ""}, per_page=PAGE_ITEMS, decode=decode))
+        found = replace(found, index=index) if isinstance(found, bodies.NodeCounts) else found
         self._known[source] = (name, index, found)
         return found
 

@@ -40,35 +40,29 @@ class _Results:
 
 @dataclass(slots=True)
 class Checks:
-    """The services of a group that have checks.
-
-    *passed* has those that are known to have passed. *inherited* has those that failed when the exporter first saw them:
-    Nomad keeps only the last result, so nothing tells for how long.
-    """
+    """The services of a group that have checks."""
 
     services: tuple[Service, ...] = ()
     passed: set[str] = field(default_factory=set)
-    passed_before: set[str] = field(default_factory=set)
-    """Those that an earlier exporter saw pass."""
+    """The services that are known to have passed. The others cannot make an outage."""
     failing_before: dict[tuple[str, str], float] = field(default_factory=dict)
-    """By allocation and service: from when an earlier exporter saw it fail. It counts if the first read fails too."""
-    inherited: set[str] = field(default_factory=set)
-    unread: set[str] = field(default_factory=set)
-    """Providers whose results have not been read once, for a group that ran before the exporter saw it."""
+    """By allocation and service: the stored start of a failure. It counts if the first read fails too."""
+    first_read_at: float = OPEN
+    """When this process got its first result. Nomad keeps only the last one, so nothing is proven before that."""
     broken_at: tuple[float, ...] = ()
     """When a service last failed on an allocation on which it had passed."""
     _results: dict[tuple[str, str], _Results] = field(default_factory=dict)
     """By allocation and provider."""
 
     @property
-    def ever_passed(self) -> set[str]:
-        """The services that a later exporter has to know to have passed."""
-        return self.passed | self.passed_before if self.unread else self.passed
+    def proven_from(self) -> float:
+        """From when the results can show that the group serves."""
+        return self.first_read_at if self.services and self.passed else 0.0
 
     def failing_since(self, members: Mapping[str, Member]) -> dict[tuple[str, str], float]:
-        """Return `failing_before` for a later exporter, for the services that fail on every allocation."""
+        """Return what is stored as `failing_before`, for the services that fail on every allocation."""
         found = {key: since for key, since in self.failing_before.items() if key[0] in members}
-        for service in self.failing(members).keys() & self.ever_passed:
+        for service in self.failing(members).keys() & self.passed:
             for (name, _), results in self._results.items():
                 if (spans := results.failing.get(service)) and spans[-1].end == OPEN:
                     found[name, service] = spans[-1].start
@@ -79,7 +73,6 @@ class Checks:
         if {each.Name for each in self.services} - {each.Name for each in services}:
             self._results.clear()
         self.services = services
-        self.unread &= {each.provider for each in services}
 
     def uses(self, provider: str) -> bool:
         """Say whether *provider*, "nomad" or "consul", runs checks of the group."""
@@ -92,7 +85,8 @@ class Checks:
     def keep_providers(self, providers: set[str]) -> None:
         """Forget the results of providers that are no longer read."""
         self._results = {key: results for key, results in self._results.items() if key[1] in providers}
-        self.unread &= providers
+        if not any(map(self.uses, providers)):
+            self.first_read_at = 0.0
 
     def take(self, key: tuple[str, str], member: Member, passes: Passes | None, now: float) -> bool:
         """Take in whether each service passes, None if that could not be read; return whether that is news.
@@ -107,6 +101,7 @@ class Checks:
         if not passes or (pending - results.passes.keys() and not is_young):
             results.unreadable_since = min(results.unreadable_since, now)
             return True
+        self.first_read_at = min(self.first_read_at, now)
         was_unreadable, results.unreadable_since = results.unreadable_since != OPEN, OPEN
         passes = {name: results.passes.get(name, False) if each is None else each for name, each in passes.items()}
         if passes == results.passes:
@@ -129,26 +124,14 @@ class Checks:
         results.passes = {name: bool(each) for name, each in passes.items()}
         return True
 
-    def settle(self, provider: str, members: Mapping[str, Member], *, was_healthy: bool) -> None:
-        """Take in that the first results of *provider* are read, for a group that is older than the exporter's view.
-
-        *was_healthy* says that Nomad once found an allocation healthy by its checks, which proves that they passed.
-        """
-        if provider in self.unread and any(key[1] == provider and each.passes for key, each in self._results.items()):
-            self.unread.discard(provider)
-            self.inherited |= self.failing(members).keys() - self.passed
-            self.passed |= {service for service in self.inherited if was_healthy and self._decides_health(service)}
-            self.passed |= self.inherited & self.passed_before
-
-    def vouch(self, provider: str, healthy: Collection[str], members: Mapping[str, Member], now: float) -> bool:
+    def vouch(self, healthy: Collection[str], members: Mapping[str, Member], now: float) -> bool:
         """Take in that Nomad found the allocations *healthy* by their checks; return whether that is news.
 
         That proves that a failing service has passed, although no read saw it. Its outage counts from *now*.
         """
-        unseen = self.failing(members).keys() - self.passed if healthy and provider not in self.unread else set()
+        unseen = self.failing(members).keys() - self.passed if healthy else set()
         proven = set(filter(self._decides_health, unseen))
         self.passed |= proven
-        self.inherited -= proven
         for results in (each for name in healthy for each in self._of(name)):
             for service in proven:
                 results.failing[service] = without(results.failing.get(service, ()), [Span(-OPEN, now)])
@@ -233,7 +216,6 @@ class Checks:
                 yield results
 
     def _has_passed(self, service: str, now: float) -> None:
-        self.inherited.discard(service)
         if service not in self.passed:
             # The time before its first pass was a start, not an outage.
             self.passed.add(service)

@@ -5,9 +5,10 @@ from pathlib import Path
 
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.exporting.job_lists import Observer
+from telemetry.exporting.memory import Memory
 from telemetry.exporting.owner import Default
 from telemetry.exporting.source import LIST_SECONDS
-from telemetry.exporting.workload import Memory
+from telemetry.judging.alerts import Thresholds
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import Target
 
@@ -69,7 +70,11 @@ class ExporterSettings:
     """Without one, the checks of services in Consul are not watched."""
     state_file: Path | None = None
     memory: Memory | None = None
-    """What *state_file* held."""
+    """What *state_file* held at the start."""
+    peers: tuple[str, ...] = ()
+    """The URL of `/state` of each process that watches the region, if there are several. This process may be among them."""
+    thresholds: Thresholds = field(default_factory=Thresholds)
+    elastic_pools: tuple[str, ...] = ()
     expected_servers: int = 0
     """0 for as many as are listed, or as Raft has voters."""
     clients: tuple[Target, ...] = ()

@@ -1,6 +1,6 @@
 """Whether the exporter's view of the jobs is current, and if not, why and since when. Pure."""
 
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from enum import Enum
 
 STALE_SECONDS = 10.0
@@ -40,16 +40,14 @@ _CUT_OFF = frozenset({Blindness.NO_LEADER, Blindness.UNREACHABLE})
 
 @dataclass(slots=True)
 class Sight:
-    """Written by the reader of jobs, read by scrapes. Times are Unix seconds.
+    """Written by the reader of jobs, read by the judge and by scrapes. Times are Unix seconds.
 
-    *seen_at* has the last time at which the view of each namespace was current. *is_partial* says that the token allows
-    only some namespaces, and *denied* has those that were watched and are no longer allowed.
+    *is_partial* says that the token allows only some namespaces, and *denied* has those that it has lost.
     """
 
     lost: Blindness | None = Blindness.STARTING
     confirmed_at: float = 0.0
     settled_at: float = 0.0
-    seen_at: dict[str, float] = field(default_factory=dict)
     watched: frozenset[str] = frozenset()
     denied: frozenset[str] = frozenset()
     is_partial: bool = False
@@ -62,9 +60,6 @@ class Sight:
         """Take in that the jobs of the *watched* namespaces are known as they are *now*."""
         if (self._was_cut_off or self.blindness(now) in _CUT_OFF) and now >= self.settled_at:
             self.settled_at = now + min(SETTLE_SECONDS, now - self.confirmed_at)
-        if now >= self.settled_at:
-            kept = {name: at for name, at in self.seen_at.items() if name in self.denied}
-            self.seen_at = kept | dict.fromkeys(watched, now)
         self.confirmed_at, self.watched, self.lost = now, watched, None
         self._was_cut_off = False
 
@@ -82,7 +77,3 @@ class Sight:
         if not self.is_confirmed(now):
             return self.lost or Blindness.UNREACHABLE
         return Blindness.NO_LEADER if now < self.settled_at else None
-
-    def sees(self, namespace: str, now: float) -> bool:
-        """Say whether the view of *namespace* is current."""
-        return namespace in self.watched and self.blindness(now) is None

@@ -1,41 +1,18 @@
-"""What an exporter keeps across a restart: which groups have served, and which checks have passed or are failing.
-
-Nomad collects the allocations that served, and keeps only the last result of a check. Unless a deployment vouches for
-them, nothing there tells an outage from something that has never worked.
-"""
+"""Writes an exporter's memory to its state file."""
 
 import logging
 from pathlib import Path
-from typing import Literal
 
-import msgspec
-
+from telemetry.exporting.memory import Memory, encoded
 from telemetry.exporting.readers import Reading
-from telemetry.exporting.workload import Memory
 from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 
 log = logging.getLogger(__name__)
 
-SAVE_SECONDS = 5.0
-BYTES_MAX = 16 * 1024 * 1024
-
-
-class _File(Memory, frozen=True, kw_only=True):
-    version: Literal[1]
-
-
-def read_memory(path: Path) -> Memory:
-    """Return what the file holds; nothing if there is no file. Raises ValueError for one that is not an exporter's."""
-    try:
-        with path.open("rb") as file:
-            found = msgspec.json.decode(file.read(BYTES_MAX) or b'{"version": 1}', type=_File)
-            return Memory(found.passed, found.served, found.failing)
-    except FileNotFoundError:
-        return Memory()
-    except (OSError, ValueError, RecursionError) as error:
-        raise ValueError(
-            f"{path} cannot be read as an exporter's state: {error}; remove the file or name another one"
-        ) from None
+SAVE_SECONDS = 1.0
+SAVE_SECONDS_MAX = 10.0
+GROUPS_PER_SECOND = 500
+"""A large region is saved less often, because each save looks at every group."""
 
 
 class StateWriter:
@@ -54,12 +31,12 @@ class StateWriter:
 
     def step(self) -> float:
         """Write it if that is needed."""
-        workload = self._reading.board.workload
-        if workload is None or (memory := workload.memory()) == self._written:
-            return SAVE_SECONDS
-        content = msgspec.json.encode(_File(memory.passed, memory.served, memory.failing, version=1))
+        memory = self._reading.board.memory()
+        pause = min(max(SAVE_SECONDS, len(memory.groups) / GROUPS_PER_SECOND), SAVE_SECONDS_MAX)
+        if memory == self._written:
+            return pause
         try:
-            write_files([File(self._path, content, Way.REPLACE, mode=0o600)])
+            write_files([File(self._path, encoded(memory), Way.REPLACE, mode=0o600)])
         except NotWritten as error:
             if not self._has_failed:
                 log.warning("cannot write the state file error=%r", str(error))
@@ -67,4 +44,4 @@ class StateWriter:
             self._reading.board.task_failed(self.task)
         else:
             self._written, self._has_failed = memory, False
-        return SAVE_SECONDS
+        return pause

@@ -1,23 +1,27 @@
-"""Everything that is known of a region's jobs: built from lists, kept by events, asked by scrapes. Pure but for its lock.
+"""Everything that is known of a region's jobs: built from lists, kept by events, judged every second. Pure but for its lock.
 
 A job is judged only while the view of its namespace is current. Otherwise its time stands still, and its last verdict stays.
 """
 
+import math
 import threading
 from collections import Counter
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-
-import msgspec
+from functools import partial
 
 from telemetry.catalogue import workload as series
 from telemetry.exporting.deployments import ROLLED_BACK_SECONDS, Progress, as_intended, versions_as_intended
-from telemetry.exporting.groups import Group
-from telemetry.exporting.jobs import COUNTS, PROBLEM_LETTERS_MAX, JobKey, Known, line_of
+from telemetry.exporting.groups import Group, GroupKey, StoredGroup
+from telemetry.exporting.jobs import COUNTS, PROBLEM_LETTERS_MAX, JobKey, Known, text_of
+from telemetry.exporting.outages import State
 from telemetry.exporting.owner import Default, Owner
-from telemetry.exporting.pages import GroupKey, Owned, Pages
+from telemetry.exporting.pages import judge_jobs, page_samples
 from telemetry.exporting.runs import Runs, lineage
 from telemetry.exporting.service_checks import UNREADABLE, Passes
 from telemetry.exporting.sight import Blindness, Sight
+from telemetry.judging import alerts
+from telemetry.judging.ledger import Ledger
+from telemetry.judging.records import Subject
 from telemetry.metrics import exposition
 from telemetry.metrics.registry import Sampled
 from telemetry.nomad.job_bodies import Allocation, Deployment, Evaluation, Event, Job, JobStub
@@ -27,19 +31,9 @@ __all__ = ["COUNTS", "GROUPS_MAX", "PROBLEM_LETTERS_MAX", "ROLLED_BACK_SECONDS",
 GROUPS_MAX = 10_000
 """Task groups that are followed: 30,000 series while all is well."""
 UNWATCHED_MAX = 100
+WARM_UP_SECONDS = 45.0
+"""How long a process without state ends no page. By then it has read the checks, and has opened its own page."""
 _SERVICES = frozenset({"service", "system"})
-
-
-class Memory(msgspec.Struct, frozen=True):
-    """What one exporter passes on to the next. Each entry begins with namespace, job and group.
-
-    *passed* ends with a service whose checks have passed, *served* with the Raft index of a version that has served.
-    *failing* ends with an allocation, a service that fails there, and from when.
-    """
-
-    passed: frozenset[tuple[str, str, str, str]] = frozenset()
-    served: frozenset[tuple[str, str, str, int]] = frozenset()
-    failing: frozenset[tuple[str, str, str, str, str, float]] = frozenset()
 
 
 def _version(stub: JobStub) -> tuple[str, str, int]:
@@ -49,16 +43,18 @@ def _version(stub: JobStub) -> tuple[str, str, int]:
 class Workload:
     """The jobs of a region. Lists and events may say the same many times, and older things than are known."""
 
-    def __init__(self, defaults: tuple[Default, ...] = (), memory: Memory | None = None) -> None:
-        memory = memory or Memory()
+    def __init__(
+        self, defaults: tuple[Default, ...] = (), stored: Iterable[StoredGroup] = (), ledger: Ledger | None = None
+    ) -> None:
+        self.ledger = ledger or Ledger()
         self._defaults = defaults
-        self._passed_before: dict[GroupKey, set[str]] = {}
-        for namespace, job, group, service in memory.passed:
-            self._passed_before.setdefault((namespace, job, group), set()).add(service)
-        self._failing_before: dict[GroupKey, dict[tuple[str, str], float]] = {}
-        for each in memory.failing:
-            self._failing_before.setdefault(each[:3], {})[each[3:5]] = each[5]
-        self._served_before = {each[:3]: each[3] for each in memory.served}
+        self._stored = {each.key: each for each in stored}
+        """The stored groups of namespaces that have not been read yet."""
+        self._warm_up_seconds = 0.0 if any(each.verdict.since for each in self._stored.values()) else WARM_UP_SECONDS
+        self._first_judged_at = math.inf
+        self._troubles: dict[JobKey, list[Sampled]] = {}
+        self._pages: list[Sampled] = []
+        """The series of the last judgement."""
         self._providers = {"nomad"}
         self._lock = threading.Lock()
         self._jobs: dict[JobKey, Known] = {}
@@ -67,9 +63,7 @@ class Workload:
         self._stopped: set[tuple[str, str, int]] = set()
         """The stopped jobs of the last list, with the Raft index of their version."""
         self._size = 0
-        self._loaded: set[str] = set()
         self._checked: dict[GroupKey, Group] = {}
-        self._pages = Pages()
         self._in_consul: Mapping[str, Mapping[str, bool]] = {}
         self._touched: set[JobKey] = set()
         """Jobs that changed after Consul's last results."""
@@ -160,8 +154,7 @@ class Workload:
         with self._lock:
             self._collect(is_listed, listed, allocation_ids, {each.ID for each in ordered}, now)
             news.update(each.ID for each in ordered if self._deployed(each, now))
-            self._loaded.update(namespaces or (stub.Namespace for stub in listed))
-            self._pages.started_at = self._pages.started_at or now
+            self._stored = {key: each for key, each in self._stored.items() if not is_listed(key[0])}
         return news
 
     def without_versions(self, now: float) -> list[JobKey]:
@@ -246,47 +239,69 @@ class Workload:
                 if not is_same and group.checked("consul", {name: results.get(name) for name in group.members}, now):
                     self._restless.add(key[:2])
 
-    def memory(self) -> Memory:
-        """Return what the next exporter cannot find out from Nomad."""
+    def stored(self) -> list[StoredGroup]:
+        """Return what the next process needs to go on."""
         with self._lock:
-            ever_passed = self._passed_before | {key: group.checks.ever_passed for key, group in self._checked.items()}
-            passed = ((*key, name) for key, names in ever_passed.items() for name in names)
-            served = (
-                (*key, name, index)
-                for key, known in self._jobs.items()
-                for name, group in known.groups.items()
-                if (index := group.past.served_index)
-            )
-            # A job that was stopped while no exporter ran may have an open page, which its next start has to end.
-            absent = ((*key, index) for key, index in self._served_before.items())
-            failing_since = self._failing_before | {
-                key: group.checks.failing_since(group.members)
-                for key, group in self._checked.items()
-                if key[:2] in self._restless or group.checks.failing_before
-            }
-            failing = ((*key, *place, since) for key, each in failing_since.items() for place, since in each.items())
-            return Memory(frozenset(passed), frozenset((*served, *absent)), frozenset(failing))
+            groups = (each.stored((*key, name)) for key, job in self._jobs.items() for name, each in job.groups.items())
+            return [*self._stored.values(), *groups]
 
-    # What scrapes ask.
+    def judge(self, now: float, sight: Sight | None = None) -> float:
+        """Judge the jobs that can be seen; return when the next page is due. Without *sight*, the view counts as current."""
+        if sight is not None and sight.blindness(now) is not None:
+            return math.inf
+        with self._lock:
+            self._first_judged_at = min(self._first_judged_at, now)
+            seen = {key: self._jobs[key] for key in self._restless if sight is None or key[0] in sight.watched}
+            for key, known in seen.items():
+                known.look(now)
+                if known.is_calm:
+                    self._restless.discard(key)
+                else:
+                    self._troubles[key] = list(known.troubles(key, now))
+            self._troubles = {key: samples for key, samples in self._troubles.items() if key in self._restless}
+            troubled = {key: (known, self._troubles[key]) for key, known in seen.items() if key in self._restless}
+            is_warm = now - self._first_judged_at >= self._warm_up_seconds
+            judge_jobs(troubled, partial(self._is_unseen, sight, now), self.ledger, now, is_complete=is_warm)
+            namespaces = sight.watched - {key[0] for key in self._left_out} if sight and is_warm else ()
+            self._pages = list(
+                page_samples({key: self._jobs[key] for key in self._restless}, namespaces, self.ledger, now)
+            )
+            verdicts = (group.verdict for known in seen.values() for group in known.groups.values())
+            due = (each.due_at for each in verdicts if each.state is State.INTERRUPTED and each.due_at > now)
+            return min(due, default=math.inf)
+
+    def _is_unseen(self, sight: Sight | None, now: float, alert: alerts.Alert, subject: Subject) -> bool:
+        """Say whether there is no evidence about a record, although other jobs can be seen."""
+        namespace, job = subject[:2]
+        if sight is not None and namespace not in sight.watched:
+            is_hidden = sight.is_partial and now - self._first_judged_at < alerts.MEMORY_SECONDS
+            return is_hidden or namespace in sight.denied
+        group = self._checked.get((namespace, job, subject[-1])) if alert is alerts.SERVICE_FAILING else None
+        is_unread = group is not None and group.running > 0 and group.checks.first_read_at > now
+        return is_unread or (namespace, job) in self._left_out
+
+    # The series.
 
     def text(self, now: float, sight: Sight | None = None) -> str:
-        """Return every series in Prometheus' text format. Without *sight*, the view counts as current."""
+        """Judge, and return every series in Prometheus' text format."""
+        self.judge(now, sight)
+        return self.scraped(now, sight)
+
+    def scraped(self, now: float, sight: Sight | None) -> str:
+        """Return every series of the last judgement in Prometheus' text format."""
         with self._lock:
-            troubles = self._troubles(now, sight)
+            troubles = list(self._samples(now, sight))
             counts = [known.count_lines(key) for key, known in self._jobs.items()]
         rows = {metric.name: [exposition.header(metric, metric.name)] for metric in COUNTS if counts}
         for lines, column in zip(rows.values(), zip(*counts, strict=True), strict=False):
             lines.extend(column)
-        for metric, value, labels in troubles:
-            if metric.name not in rows:
-                rows[metric.name] = [exposition.header(metric, metric.name)]
-            rows[metric.name].append(line_of(metric, value, labels))
-        return "".join([line for lines in rows.values() for line in lines])
+        return "".join([line for lines in rows.values() for line in lines]) + text_of(troubles)
 
     def samples(self, now: float, sight: Sight | None = None) -> list[Sampled]:
-        """Return every series: the counts of all groups, and what is under way or in trouble."""
+        """Judge, and return every series: the counts of all groups, and what is under way or in trouble."""
+        self.judge(now, sight)
         with self._lock:
-            troubles = self._troubles(now, sight)
+            troubles = self._samples(now, sight)
             return [*(sample for key, known in self._jobs.items() for sample in known.counts(key)), *troubles]
 
     def blindness(self, now: float, sight: Sight) -> list[Blindness]:
@@ -294,40 +309,18 @@ class Workload:
         with self._lock:
             return self._blindness(now, sight, list(self._unwatched(now)))
 
-    def _troubles(self, now: float, sight: Sight | None) -> list[Sampled]:
-        found: list[Sampled] = []
-        groups: dict[GroupKey, Owned] = {}
-        for key in list(self._restless):
-            known = self._jobs[key]
-            is_seen = sight is None or sight.sees(key[0], now)
-            if is_seen:
-                known.look(now)
-            if is_seen and known.is_calm:
-                self._restless.discard(key)
-            elif sight is None or is_seen or key[0] in sight.seen_at:
-                found += known.troubles(key, now if sight is None or is_seen else sight.seen_at[key[0]])
-                groups.update(
-                    ((*key, name), (group, known.owner)) for name, group in known.groups.items() if known.owner.alerts
-                )
-        found += self._pages.samples(groups, self._owned, now)
-        found += (Sampled(series.NAME, 1.0, (*key, known.name)) for key, known in self._jobs.items() if known.name)
-        if sight is None or sight.confirmed_at:
-            found.append(Sampled(series.LEFT_OUT, float(len(self._left_out))))
-        return found if sight is None else [*found, *self._sight_samples(now, sight)]
-
-    def _owned(self, key: GroupKey) -> Owned | None:
-        known = self._jobs.get(key[:2])
-        if known is None or key[2] not in known.groups or not known.owner.alerts:
-            return None
-        return known.groups[key[2]], known.owner
+    def _samples(self, now: float, sight: Sight | None) -> Iterator[Sampled]:
+        for samples in self._troubles.values():
+            yield from samples
+        is_blind = sight is not None and sight.blindness(now) is not None
+        yield from (each for each in self._pages if not (is_blind and each.metric is series.NAMESPACE_SEEN))
+        yield from (Sampled(series.NAME, 1.0, (*key, known.name)) for key, known in self._jobs.items() if known.name)
+        if sight is None or self._first_judged_at != math.inf:
+            yield Sampled(series.LEFT_OUT, float(len(self._left_out)))
+        if sight is not None:
+            yield from self._sight_samples(now, sight)
 
     def _sight_samples(self, now: float, sight: Sight) -> Iterator[Sampled]:
-        # Until its checks have passed for a while, a group that looks healthy may have an open page.
-        unsure = {key[0] for key, group in self._checked.items() if group.is_unproven(now)}
-        unsure.update(namespace for namespace, _ in self._left_out)
-        for namespace in sight.watched - unsure:
-            if sight.sees(namespace, now):
-                yield Sampled(series.NAMESPACE_SEEN, now, (namespace,))
         unwatched = list(self._unwatched(now))
         for reason in self._blindness(now, sight, unwatched):
             yield Sampled(series.BLIND, 1.0, (reason.value,))
@@ -395,23 +388,15 @@ class Workload:
                 return
             known = Known(job.JobModifyIndex, Owner(), job.Type, runs=None if job.Type in _SERVICES else Runs())
         self._forget(key)
-        known_groups = set(known.groups)
         known.register(job, now, is_followed=is_followed)
         known.choose(key, self._defaults)
         self._jobs[key] = known
         self._size += known.size
         for name, group in known.groups.items():
-            passed_before = self._passed_before.pop((*key, name), set())
-            failing_before = self._failing_before.pop((*key, name), {})
-            served_before = self._served_before.pop((*key, name), 0)
-            if is_new and not is_followed and job.Namespace not in self._loaded:
-                group.inherit(self._providers)
-                group.checks.passed_before, group.checks.failing_before = passed_before, failing_before
-                group.past.served_before = group.past.served_index = served_before
-            # Also a group that comes back, alone or with its job: its last page may have ended while no exporter ran.
-            if name not in known_groups and not group.is_system:
-                self._pages.inherit((*key, name), known.owner)
+            if stored := self._stored.pop((*key, name), None):
+                group.restore(stored)
             if group.checks.services:
+                group.checks.keep_providers(self._providers)
                 self._checked[*key, name] = group
         self._touch(key)
 
@@ -499,7 +484,7 @@ class Workload:
             self._touch(key)
 
     def _touch(self, key: JobKey) -> None:
-        """Have the next scrape look at a job that has changed."""
+        """Have the next judgement look at a job that has changed."""
         self._jobs[key].lines = None
         self._touched.add(key)
         self._restless.add(key)

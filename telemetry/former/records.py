@@ -40,7 +40,7 @@ def make_group(
         self.members[""] = Member(lost, client_status="lost", since=up_at)
     if ran or is_told_down:
         state = State.DOWN if is_told_down else State.SERVING if self.running else State.INTERRUPTED
-        self.verdict, self.past.was_stable, self.past.began_at = Verdict(state, up_at), True, up_at
+        self.verdict = Verdict(state, up_at, up_at + self.down_after_seconds, served_from=up_at)
     if drained_until:
         warnings.warn("Group ignores drained_until; pass the migrating allocation to Group.allocation", stacklevel=3)
 
@@ -60,7 +60,7 @@ def make_run(
 
 def _up_at(self: Group) -> float:
     """Return when the group stopped serving, or when it began if it serves now."""
-    return self.verdict.since if self.verdict.state is not State.STARTING else 0.0
+    return {State.STARTING: 0.0, State.SERVING: self.verdict.served_from}.get(self.verdict.state, self.verdict.since)
 
 
 def _drained_until(self: Group) -> float:

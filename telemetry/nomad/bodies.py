@@ -71,6 +71,7 @@ class OwnView:
     members: Mapping[str, int]
     expect: int
     version: str
+    datacenter: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,6 +96,18 @@ class Client(NamedTuple):
     node_id: str
 
 
+class ListedClient(NamedTuple):
+    """A client in Nomad's list. *takes_work* says that it is ready and eligible."""
+
+    name: str
+    node_id: str
+    host: str
+    zone: str
+    pool: str
+    status: str
+    takes_work: bool
+
+
 @dataclass(frozen=True, slots=True)
 class NodeCounts:
     """Clients by (status, eligibility), every combination included, and how many are drained.
@@ -112,6 +125,9 @@ class NodeCounts:
     """The draining clients, the oldest drain first."""
     unhealthy_drivers: tuple[tuple[str, str, str, str], ...] = ()
     """Name and ID of a client, its driver, and the driver's message."""
+    clients: tuple[ListedClient, ...] = ()
+    index: int = 0
+    """The Raft index of the list."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -146,6 +162,7 @@ def own_view(body: Any) -> OwnView:
         members={"alive": max(0, serf.members - serf.failed - serf.left), "failed": serf.failed, "left": serf.left},
         expect=int(expect) if (expect := found.member.Tags.get("expect", "")).isdecimal() else 0,
         version=found.member.Tags.get("build", "")[:VERSION_LETTERS_MAX],
+        datacenter=found.member.Tags.get("dc", "")[:NAME_LETTERS_MAX],
     )
 
 
@@ -188,6 +205,7 @@ def node_counts(items: Iterable[Any]) -> NodeCounts:
         ready=ready,
         drains=_drains(nodes),
         unhealthy_drivers=_unhealthy_drivers(nodes),
+        clients=tuple(node.listed for node in nodes),
     )
 
 
@@ -206,7 +224,7 @@ def _unhealthy_drivers(nodes: "list[_Node]") -> tuple[tuple[str, str, str, str],
     found = (
         (*node.client, name[:NAME_LETTERS_MAX], driver.HealthDescription[:NAME_LETTERS_MAX])
         for node in nodes
-        if (node.Status, node.SchedulingEligibility) == ("ready", "eligible")
+        if node.listed.takes_work
         for name, driver in (node.Drivers or {}).items()
         if driver is not None and driver.Detected and not driver.Healthy
     )
@@ -365,6 +383,15 @@ class _Node(msgspec.Struct, frozen=True):
     CreateIndex: int = 0
     Drivers: dict[str, _Driver | None] | None = None
     LastDrain: _Drain | None = None
+    Address: str = ""
+    Datacenter: str = ""
+    NodePool: str = "default"
+
+    @property
+    def listed(self) -> ListedClient:
+        takes_work = (self.Status, self.SchedulingEligibility) == ("ready", "eligible")
+        zone = self.Datacenter[:NAME_LETTERS_MAX]
+        return ListedClient(*self.client, self.Address, zone, self.NodePool, self.Status, takes_work)
 
     @property
     def client(self) -> Client:

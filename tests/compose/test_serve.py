@@ -9,6 +9,7 @@ import signal
 import subprocess
 import threading
 from contextlib import ExitStack
+from dataclasses import replace
 from pathlib import Path
 
 import pytest
@@ -27,6 +28,11 @@ from compose.serve.state import default_folder
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiSettings
+from telemetry.exporting.board import Board
+from telemetry.exporting.journal import Journal
+from telemetry.exporting.peers import PeerReader, with_peers
+from telemetry.exporting.readers import Reading
+from telemetry.judging.records import Record
 from telemetry.scrape.configuration import scrape_configs
 from telemetry.shared.clock import SystemClock
 from tests.harness.waiting import wait_until
@@ -214,6 +220,38 @@ def test_a_restart_with_a_revoked_token_drops_no_target(running):
     wait_until(lambda: "c/east: clients are not listed" in running.get("/healthz").text, 60, "it names the region")
     assert ["c1", "c2"] == running.clients("east")
     assert 200 == running.get("/livez").status_code
+
+
+def test_a_second_process_gets_the_records_of_its_region_at_its_start_and_later(running, caplog):
+    """An address that is no `serve` is logged once, and stops nothing."""
+    ledger = running.server.service.regions["c", "east"].exporter._board.ledger
+    first, second = (Record("NomadZoneDown", (zone,), 1.0, 3, ended_at=4e9) for zone in "ab")
+    wrong, url = running.get("/livez").url, running.get("/state?cluster=c&region=east").url
+    settings = replace(running.server.service.plan.regions["c", "east"].exporter, peers=(wrong, url))
+
+    ledger.learn([first], 0.0)
+    board = Board(replace(settings, memory=with_peers(settings)), 0.0)
+    assert [first] == board.ledger.records()
+
+    ledger.learn([second], 0.0)
+    for reader in [PeerReader(each, Reading(board, Journal(), SystemClock())) for each in settings.peers] * 2:
+        reader.step()
+    assert [first, second] == board.ledger.records()
+    assert 1 == caplog.text.count("cannot compare alerts")
+
+
+def test_the_settings_of_its_alerts_reach_serve(tmp_path):
+    """A default, and a setting of an alert that Prometheus decides, are left out."""
+    rules = "{NomadManyClientsDown: {clients: 5, share: 0.2}, NomadJobDown: {for: 10s}, NomadCommitSlow: {for: 9m}}"
+    file = tmp_path / "outrider.yaml"
+    file.write_text(f"{ONE}rules: {rules}\nserve: {{address: ['a:1', 'b:1'], elastic_node_pools: spot}}")
+
+    [plan] = read_plan(Options(file=file, api=ApiSettings())).regions.values()
+
+    assert {("NomadManyClientsDown", "clients"): 5, ("NomadJobDown", "for"): 10} == plan.exporter.thresholds.chosen
+    assert plan.exporter.thresholds == Board(plan.exporter, 0.0).ledger.thresholds
+    assert ("spot",) == plan.exporter.elastic_pools
+    assert tuple(f"http://{host}:1/state?cluster=c&region=global" for host in "ab") == plan.exporter.peers
 
 
 def test_state_that_can_be_neither_read_nor_written_stops_nothing(running):

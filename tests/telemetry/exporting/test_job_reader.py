@@ -59,6 +59,7 @@ def world(nomad):
 def reader(world, monkeypatch):
     """What reads its jobs."""
     monkeypatch.setattr("telemetry.exporting.job_reader.WAIT_SECONDS", 0.02)
+    monkeypatch.setattr("telemetry.exporting.workload.WARM_UP_SECONDS", 0.0)
     made = JobsReader(world.settings, world.reading)
     yield made
     made.close()
@@ -106,7 +107,7 @@ def test_a_server_that_replays_its_log_is_not_believed(nomad, world, reader):
     """Its lists show a past in which a job ran that is down, or did not exist."""
     nomad.behind = 10
     reader.step()
-    assert ({}, False) == (running(world), world.board.sight.sees("default", world.clock.wall()))
+    assert ({}, False) == (running(world), world.board.sight.blindness(world.clock.wall()) is None)
 
     nomad.behind = 0
     later(world, reader, 1.0)
@@ -123,7 +124,7 @@ def test_clients_get_time_to_report_also_if_a_returning_server_first_denies_the_
     seen = []
     for now in (200.0, 208.0, 216.0):
         sight.confirm(watched, now)
-        seen.append(sight.sees("default", now))
+        seen.append(sight.blindness(now) is None)
 
     assert [False, False, True] == seen
 
@@ -305,22 +306,18 @@ def with_checks(nomad, count):
 
 
 def test_checks_are_read_at_the_stated_rate_and_once_for_a_healthy_group(nomad, world, reader):
-    """The namespace counts as seen only when every group has passed for 30 s."""
+    """One passing allocation proves a service."""
     with_checks(nomad, 40)
     reader.step()
-    checks, reads, seen = NomadChecksReader(world.settings, world.reading), [], []
+    checks, reads = NomadChecksReader(world.settings, world.reading), []
 
     for _ in range(3):
         checks.step()
         reads.append(sum(path.endswith("/checks") for path in nomad.paths()))
-        seen.append(bool(said(world, workload.NAMESPACE_SEEN)))
         later(world, reader, 1.0)
     checks.close()
-    for _ in range(6):
-        later(world, reader, 5.0)
-    seen.append(bool(said(world, workload.NAMESPACE_SEEN)))
 
-    assert ([15, 30, 40], [False, False, False, True]) == (reads, seen)
+    assert [15, 30, 40] == reads
     # Forty groups take under 3 s, and a round takes 5 s at least.
     assert {(): 5.0} == said(world, workload.CHECKS_ROUND_SECONDS)
 

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from telemetry.catalogue import verdicts
-from telemetry.exporting.probes import ClientsProbe, ServerProbe
+from telemetry.exporting.probes import ClientsProbe, ServerProbe, ZonesProbe
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 
 LEADER, HEALTH = "/v1/status/leader", "/v1/agent/health"
@@ -33,6 +33,7 @@ def probe(world, seconds):
         world.clock.advance(1.0)
         for each in probes:
             each.step()
+        world.values()
     for each in probes:
         each.close()
     return world.of(verdicts.QUORUM_LOST).get(()), world.of(verdicts.UNKNOWN)[()]
@@ -40,12 +41,13 @@ def probe(world, seconds):
 
 def test_servers_that_refuse_connections_have_lost_the_quorum(world, caplog):
     """No other agent has to confirm it, and the log says it once."""
+    caplog.set_level("INFO")
     before = probe(world, 1)
     for server in world.servers:
         server.close()
 
     assert ((0, 0), (1, 0)) == (before, probe(world, 4))
-    assert 1 == caplog.text.count("the quorum is lost")
+    assert 1 == caplog.text.count("opened alert=NomadQuorumLost")
 
 
 @pytest.mark.slow
@@ -88,3 +90,28 @@ def test_the_list_of_a_server_without_a_leader_ends_no_verdict_about_a_client(wo
     assert down == world.read_all().of(verdicts.CLIENT_DOWN)
     world.clock.advance(3.0)
     assert {} == world.of(verdicts.CLIENT_DOWN) == world.of(verdicts.CLIENTS)
+
+
+@pytest.mark.parametrize("status", [400, 401, 403])
+def test_servers_that_refuse_the_login_have_not_lost_the_quorum(world, status):
+    """The verdict is 0, so the rule on failed scrapes stays quiet too."""
+    probe(world, 1)
+    for server in world.servers:
+        server.answers[LEADER] = (status, b"no")
+
+    assert 0 == probe(world, 12)[0]
+
+
+@pytest.mark.parametrize(("by_server", "directly", "reached"), [(200, 0, True), (404, 200, True), (404, 0, False)])
+def test_a_zone_is_dead_only_if_neither_way_reaches_a_client(world, client, monkeypatch, by_server, directly, reached):
+    """The client gets no token."""
+    found = {}
+    world.servers[0].answers["/v1/node/n1"] = (200, json.dumps({"HTTPAddr": client.target.address}).encode())
+    world.servers[0].answers["/v1/client/stats"], client.answers[HEALTH] = (by_server, b"{}"), (directly, b"{}")
+    monkeypatch.setattr(world.board, "suspects", lambda: {"b": ["n1"]})
+    monkeypatch.setattr(world.board, "zones_probed", found.update)
+
+    ZonesProbe(world.settings, world.read_all().reading).step()
+
+    assert {"b": reached} == found
+    assert client.asked_with(None) == set(client.paths())

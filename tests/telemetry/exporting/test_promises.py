@@ -1,4 +1,4 @@
-"""The five promises about jobs, held against the exporter's state machine under seeded operations and faults.
+"""The promises about jobs, held against the exporter's state machine under seeded operations and faults.
 
 A failure names its seed. More seeds: OUTRIDER_PROMISE_SEEDS=5000 pytest tests/telemetry/exporting/test_promises.py
 """
@@ -10,9 +10,12 @@ from random import Random
 import pytest
 
 from telemetry.catalogue import workload as series
+from telemetry.catalogue.verdicts import ALERT, ALERT_JUDGED
 from telemetry.exporting.deployments import versions_as_intended
+from telemetry.exporting.memory import Memory, decoded, encoded
 from telemetry.exporting.sight import Blindness, Sight
 from telemetry.exporting.workload import Workload
+from telemetry.judging.ledger import Ledger
 from tests.telemetry.exporting.simulated_group import DEADLINE, NEVER, START, SimulatedGroup
 
 SEEDS = int(os.environ.get("OUTRIDER_PROMISE_SEEDS", "60"))
@@ -45,15 +48,21 @@ NAMESPACES = frozenset({"default"})
 class Watcher:
     """An exporter that may be dead or blind, and the rule NomadJobDown on its scrapes."""
 
-    def __init__(self, nomad, has_file=False):
+    def __init__(self, nomad, has_file=True):
         self.nomad, self.has_file = nomad, has_file
         self.paged = self.outage_seen = self.namespace_seen = None
+        self.records, self.judged = {}, 0
         self.dead_until = self.blind_until = 0
         self.start()
 
     def start(self, memory=None):
-        self.workload, self.sight, self.compare_at = Workload(memory=memory), Sight(), 0
+        memory = memory or Memory()
+        self.workload = Workload(stored=memory.groups, ledger=Ledger(memory.records))
+        self.sight, self.compare_at = Sight(), 0
         self.started = self.nomad.now
+
+    def memory(self):
+        return decoded(encoded(Memory(self.workload.ledger.records(), self.workload.stored())))
 
     @property
     def sees(self):
@@ -64,7 +73,7 @@ class Watcher:
         nomad, now = self.nomad, START + self.nomad.now
         events, nomad.events = nomad.events, []
         if nomad.now < self.dead_until:
-            self.start(self.workload.memory() if self.has_file else None)
+            self.start(self.memory() if self.has_file else None)
             return {}
         if nomad.now < self.blind_until:
             self.sight.lose(Blindness.DENIED)
@@ -77,6 +86,11 @@ class Watcher:
                 self.workload.checked(KEY, due[0], {"web": nomad.check_passes}, now)
             self.sight.confirm(NAMESPACES, now)
         samples = sorted(self.workload.samples(now, self.sight), key=lambda sample: sample.value)
+        for metric, value, labels in self.workload.ledger.samples(now, 75):
+            if labels[0] == "NomadJobDown" and metric is ALERT:
+                self.records[labels] = value
+            elif labels[0] == "NomadJobDown" and metric is ALERT_JUDGED:
+                self.judged = value
         return {sample.metric: sample for sample in samples}
 
     def compare(self):
@@ -88,7 +102,17 @@ class Watcher:
             self.workload.versions(key, nomad.versions)
         self.compare_at = nomad.now + 30
 
+    @property
+    def pages(self):
+        """The labels of each record that the rule takes for open."""
+        return {labels for labels, found_at in self.records.items() if found_at >= self.judged}
+
     def fires(self, said):
+        """Return whether the rule fires. The rule of release 0.2 must agree."""
+        assert bool(self.pages) == self.fired_in_release(said), f"second {self.nomad.now}"
+        return bool(self.pages)
+
+    def fired_in_release(self, said):
         if series.PAGED in said:
             self.paged = said[series.PAGED].value > 0
         if series.OUTAGE_SEEN in said:
@@ -170,6 +194,7 @@ def disturb(random, nomad, watcher, truth, kinds=KINDS):
             is_calm = nomad.lifetime == NEVER and now - truth.lost >= 36
             truth.was_healthy = truth.streak >= 36 and not nomad.is_unknown and is_calm
             nomad.replace(is_drain=kind == "drain")
+            truth.streak *= nomad.serves  # The replacement may run within the second.
         case "lose" if one:
             nomad.lose(one)
             truth.lost, truth.was_healthy = now, False
@@ -193,7 +218,7 @@ def live_through(seed):
     """Return how often each thing was judged in the life of *seed*; fails at the first broken promise."""
     random = Random(seed)
     nomad = SimulatedGroup(random)
-    watcher, truth = Watcher(nomad, has_file=seed % 2 == 0), Truth(nomad)
+    watcher, truth = Watcher(nomad), Truth(nomad)
     log, judged, opened = [], Counter(), None
     for _ in range(SECONDS):
         if random.random() < 1 / 35:
@@ -205,7 +230,7 @@ def live_through(seed):
         assert fires or not truth.must_page, f"missed page: {place}"
         assert watcher.sees or not said or series.BLIND in said, f"blind in silence: {place}"
         if fires and opened is None:
-            opened = now
+            opened, page = now, watcher.pages
             judged["pages"] += 1
             # A lost allocation is dated back by 15 s, which shortens both the wait and the run before it.
             is_outage = now - truth.certain >= 28 if now - truth.lost > 90 else now - truth.long >= 15
@@ -220,6 +245,7 @@ def live_through(seed):
             has_returned = nomad.serves and now - truth.unknown < 30  # its tasks ran on without a client
             assert has_returned or max(truth.steady, truth.unwanted) >= opened, f"false resolved: {place}"
             opened = None
+        assert not fires or page == watcher.pages, f"the page changed its labels: {place}"
         assert not (fires and truth.streak > 70 and now - truth.blind > 70), f"page does not end: {place}"
         is_past_its_page = (
             truth.graced == now and not nomad.others and not nomad.has_check and truth.replaced - truth.blind > 0
@@ -251,23 +277,27 @@ def verdict(said):
 
 
 @pytest.mark.slow
-def test_a_restarted_exporter_reaches_the_same_verdict_and_age():
-    """While Nomad still has the events and allocations. It keeps no history of checks, and not when a client was lost."""
+def test_an_exporter_that_keeps_restarting_has_the_same_verdicts_and_records():
+    """With its state, compared with one that never restarts, until Nomad drops the first task event."""
     compared = Counter()
     for seed in range(SEEDS):
         random = Random(seed)
         nomad = SimulatedGroup(random)
         nomad.has_check = False
-        watcher, truth = Watcher(nomad), Truth(nomad)
+        nomad.want(nomad.count)
+        steady, restarted, truth = Watcher(nomad), Watcher(nomad), Truth(nomad)
         while nomad.now < 600 and all(
             len(task.events) < 10 for each in nomad.allocations for task in each.tasks.values()
         ):
             if random.random() < 1 / 35:
-                disturb(random, nomad, watcher, truth, ("crash", "break", "heal", "deploy", "drain", "stop", "zero"))
+                disturb(random, nomad, steady, truth, ("crash", "break", "heal", "deploy", "drain", "stop", "zero"))
             nomad.tick()
-            said = watcher.tick()
+            events = list(nomad.events)
+            said, nomad.events = steady.tick(), events
             if nomad.now % 20 == 0:
-                assert verdict(said) == verdict(Watcher(nomad).tick()), f"seed {seed}, second {nomad.now}"
-                compared[(verdict(said) or ("serving",))[0]] += 1
+                restarted.start(restarted.memory())
+            assert verdict(said) == verdict(restarted.tick()), f"seed {seed}, second {nomad.now}"
+            assert {each[:-2] for each in steady.pages} == {each[:-2] for each in restarted.pages}, f"seed {seed}"
+            compared[(verdict(said) or ("serving",))[0]] += 1
 
     assert compared.keys() >= {"starting", "serving", "replacing", "interrupted", "down", "recovering"}

@@ -165,7 +165,7 @@ def test_the_leader_is_preferred_and_another_server_takes_over(make):
 
 
 def test_lists_are_read_at_most_every_thirty_seconds(make):
-    """A second step before that asks nothing."""
+    """A step before that asks only whether the nodes have changed."""
     world = make(FakeNomad("s1", leads=True))
     world.poll()
     pause = world.lists.step()
@@ -174,8 +174,8 @@ def test_lists_are_read_at_most_every_thirty_seconds(make):
 
     world.lists.step()
 
-    assert 30.0 == pause
-    assert asked == len(world.servers[0].seen)
+    assert 1.0 == pause
+    assert ["/v1/nodes"] == world.servers[0].paths()[asked:]
 
 
 def test_a_list_that_did_not_change_is_not_read_again(make):

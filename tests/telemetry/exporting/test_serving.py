@@ -49,6 +49,17 @@ def test_a_sidecar_does_not_hide_a_dead_main_task():
     assert ("running", 0) == (stage.nomad.live()[0].status, stage.said[series.RUNNING].value)
 
 
+def test_a_scrape_changes_nothing():
+    """Not even when a page is overdue."""
+    stage = Stage()
+    stage.crash()
+    stage.after(5)
+    workload, before = stage.watcher.workload, stage.watcher.memory()
+
+    assert workload.scraped(START + 65, None) == workload.scraped(START + 500, None)
+    assert before == stage.watcher.memory()
+
+
 def stopped_by_a_revert():
     """Nomad stores the stopped version again, with its old time and its flag `Stable`."""
     stage = Stage()
@@ -79,7 +90,7 @@ def test_a_revert_that_stops_the_job_is_an_outage_until_a_person_stops_it():
 
     state, cause = stage.state_after(65)
     assert ("down", True) == (state, cause.endswith("Nomad reverted it to a stopped version."))
-    watcher.start()
+    watcher.start(watcher.memory())
     assert "down" == stage.state_after(2)[0]
     nomad.want(1, is_stopped=True)
     nomad.versions[-1] = replace(nomad.versions[-1], SubmitTime=10)
@@ -247,8 +258,9 @@ def test_a_restarted_exporter_does_not_report_the_failures_of_a_past_page():
     stage.after(60)
     stage.nomad.replace(is_drain=False)
     stage.after(40)
+    stage.watcher.start(stage.watcher.memory())
 
-    assert series.FAILURES not in Watcher(stage.nomad).tick()
+    assert series.FAILURES not in stage.after(1)
 
 
 def test_an_allocation_on_a_disconnected_client_is_unknown():
@@ -403,7 +415,7 @@ def test_the_late_end_of_an_allocation_on_a_dead_client_does_not_end_a_page(is_r
     nomad._kill(old, "complete")
     nomad._changed(old)
     if is_restarted:
-        stage.watcher.start()
+        stage.watcher.start(stage.watcher.memory())
 
     assert [True, False] == [stage.watcher.fires(stage.after(seconds)) for seconds in (19, 4)]
 

@@ -6,7 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from telemetry.catalogue import workload as series
-from telemetry.exporting.state_file import StateWriter, read_memory
+from telemetry.exporting.memory import read_memory
+from telemetry.exporting.state_file import StateWriter
 from telemetry.exporting.workload import Workload
 from tests.telemetry.exporting.fake_nomad import FakeNomad
 from tests.telemetry.exporting.simulated_group import NEVER
@@ -62,20 +63,18 @@ def test_a_group_of_which_nomad_keeps_nothing_pages_only_with_the_file(world, tm
     assert is_paged == watcher.fires(stage.after(35))
 
 
-@pytest.mark.parametrize(
-    ("has_file", "is_stopped", "fires"), [(True, True, False), (False, True, True), (True, False, True)]
-)
-def test_a_stop_and_start_that_no_exporter_saw_ends_the_page_with_the_file(has_file, is_stopped, fires):
-    """The job does not serve afterwards either. Without the file it may have served and failed again."""
+@pytest.mark.parametrize(("is_stopped", "fires"), [(True, False), (False, True)])
+def test_a_stop_and_start_that_no_exporter_saw_ends_the_page(is_stopped, fires):
+    """The job does not serve afterwards either."""
     stage = Stage(has_check=True)
     nomad, watcher = stage.nomad, stage.watcher
     stage.crash()
     assert watcher.fires(stage.after(35))
-    memory, nomad.start_seconds = watcher.workload.memory(), NEVER
+    memory, nomad.start_seconds = watcher.memory(), NEVER
     if is_stopped:
         nomad.want(1, is_stopped=True)
         nomad.want(1)
-    watcher.start(memory if has_file else None)
+    watcher.start(memory)
 
     assert fires == watcher.fires(stage.after(5))
 
@@ -105,17 +104,15 @@ def test_an_exporter_passes_on_what_it_knows_of_jobs_that_it_has_not_seen():
     stage = Stage(has_check=True)
     stage.nomad.check_passes = False
     stage.after(10)
-    memory = stage.watcher.workload.memory()
+    memory = stage.watcher.memory()
 
-    assert memory.passed
-    assert memory.failing
-    assert memory.served
-    assert memory == Workload(memory=memory).memory()
+    assert [(1, 1)] == [(len(each.passed), len(each.failing)) for each in memory.groups]
+    assert memory.groups == Workload(stored=memory.groups).stored()
 
 
 @pytest.mark.parametrize(
     "content",
-    [b"cluster: production", b'{"version": 2, "passed": []}', b"\xff", b'{"a":' + b"[" * 100_000],
+    [b"cluster: production", b'{"version": 3, "passed": []}', b"\xff", b'{"a":' + b"[" * 100_000],
     ids=range(4),
 )
 def test_another_file_is_refused_so_that_it_is_not_overwritten(tmp_path, content):
@@ -138,4 +135,44 @@ def test_a_file_that_cannot_be_written_is_logged_once_and_tried_again(world, tmp
     writer.step()
 
     assert 1 == caplog.text.count("cannot write the state file")
-    assert {("default", "web", "g", "web")} == read_memory(tmp_path / "folder/state.json").passed
+    assert [("web",)] == [each.passed for each in read_memory(tmp_path / "folder/state.json").groups]
+
+
+@pytest.mark.parametrize("fault", ["crash", "check", "collected"])
+def test_without_its_state_a_page_goes_on_if_nomad_has_called_the_group_healthy(fault):
+    """There is no second in which the rule sees its end."""
+    stage = Stage(has_check=True)
+    nomad, watcher = stage.nomad, stage.watcher
+    if fault == "crash":
+        stage.crash()
+    elif fault == "check":
+        nomad.check_passes = False
+    else:
+        nomad.has_room = False
+        nomad.replace(is_drain=True)
+        nomad.collect()
+    assert watcher.fires(stage.after(40))
+
+    watcher.start()
+
+    assert all(watcher.fires(stage.after(1)) for _ in range(90))
+
+
+def test_an_open_page_keeps_its_labels_across_a_restart_and_a_change_of_meta():
+    """The next outage gets the new team and the next number."""
+    stage = Stage(restart_delay=60)
+    nomad, watcher = stage.nomad, stage.watcher
+    stage.crash()
+    stage.after(35)
+    [page] = watcher.pages
+    nomad.want(1)
+    nomad.versions[-1] = replace(nomad.versions[-1], Meta={"outrider_team": "shop"})
+
+    watcher.start(watcher.memory())
+    stage.after(5)
+    assert {page} == watcher.pages
+
+    stage.after(60)
+    stage.crash()
+    stage.after(35)
+    assert [("2", "", "shop")] == [each[-7:-4] for each in watcher.pages]

@@ -54,6 +54,7 @@ class World:
     def values(self):
         """Return the value of every series now."""
         self.board.check_invariants()
+        self.board.judge(self.clock.monotonic(), self.clock.wall())
         samples = self.board.sample(self.clock.monotonic())
         return {(sample.metric, sample.labels): sample.value for sample in samples}
 

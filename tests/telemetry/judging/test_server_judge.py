@@ -1,4 +1,4 @@
-"""The verdicts about servers and clients: single histories, and random ones against what really happened."""
+"""The verdicts about servers: single histories, and random ones against what really happened."""
 
 import random
 from dataclasses import dataclass
@@ -6,46 +6,8 @@ from dataclasses import dataclass
 import pytest
 
 from telemetry.catalogue import verdicts
-from telemetry.exporting.verdicts import CLIENTS_MAX, Answer, Evidence, Verdicts
-from telemetry.nomad import bodies
-from telemetry.nomad.bodies import Autopilot
-
-HOLD = 75
-ANSWERS = {"L": Answer.LEADER, "n": Answer.NO_LEADER, "r": Answer.REFUSED, "-": Answer.SILENT, "?": Answer.UNCLEAR}
-PAGES = (verdicts.QUORUM_LOST, verdicts.NO_LEADER, verdicts.UNKNOWN)
-
-
-class Region:
-    """Verdicts that get one answer of each server every second."""
-
-    def __init__(self, expected=0):
-        self.verdicts, self.now, self.expected = Verdicts(), 0, expected
-
-    def see(self, servers, seconds=1, *, clients="?", healthy=None, voters=0):
-        """*servers* has a letter of `ANSWERS` for each server; *healthy* is autopilot's count of voters."""
-        answers = {f"s{number}": ANSWERS[letter] for number, letter in enumerate(servers, 1)}
-        spare = max(0, (healthy or 0) - (voters or len(servers)) // 2 - 1)
-        pilot = Autopilot("s1", healthy=True, failure_tolerance=spare, voters_healthy=healthy) if healthy else None
-        evidence = Evidence(
-            servers=answers, clients=ANSWERS[clients], expected=self.expected, voters=voters, autopilot=pilot
-        )
-        for _ in range(seconds):
-            self.now += 1
-            self.verdicts.judge_servers(evidence, self.now)
-        return self
-
-    def listed(self, *nodes):
-        self.verdicts.judge_clients(bodies.node_counts(nodes), self.now, HOLD)
-        return self
-
-    def of(self, metric):
-        return {each.labels: each.value for each in self.verdicts.samples(self.now, HOLD) if each.metric is metric}
-
-    def value(self, metric):
-        return self.of(metric).get(())
-
-    def pages(self):
-        return tuple(self.value(metric) for metric in PAGES)
+from telemetry.judging import alerts
+from tests.telemetry.judging.region import HOLD, Region
 
 
 def test_one_series_lists_the_servers_that_do_not_answer():
@@ -54,17 +16,6 @@ def test_one_series_lists_the_servers_that_do_not_answer():
 
     assert {("s2, s3",): 2} == region.see("nr-").of(verdicts.SERVERS_SILENT)
     assert {("",): 0} == region.see("LLL").of(verdicts.SERVERS_SILENT)
-
-
-def node(name, status, *, created=1, eligibility="eligible"):
-    return {
-        "ID": f"{name}-{created}",
-        "Name": name,
-        "Status": status,
-        "SchedulingEligibility": eligibility,
-        "Drain": False,
-        "CreateIndex": created,
-    }
 
 
 @pytest.mark.parametrize(
@@ -102,7 +53,7 @@ def test_addresses_that_never_answered_prove_nothing():
     """They may be wrong. A restarted exporter also says no 0, which would resolve the page of its predecessor."""
     assert (None, None, 1) == Region().see("rrr", 300).pages()
     assert (None, None, 0) == Region().see("nrr", 120).pages()
-    assert (1, None, 0) == Region().see("nrr", 121).pages()
+    assert (1, 0, 0) == Region().see("nrr", 121).pages()
 
 
 def test_servers_that_are_not_listed_may_have_the_quorum():
@@ -124,19 +75,19 @@ def test_a_pause_of_the_exporter_is_no_evidence():
     region = Region().see("LLL").see("nnr", 3)
     region.now += 60
 
-    assert (0, 0, 0) == region.see("nnr", 3).pages()
+    assert 1 not in region.see("nnr", 3).pages()
 
 
 @pytest.mark.parametrize(
     ("servers", "healthy", "down", "tolerated"),
-    [("LLr", 3, 1, 0), ("LL-", 2, 1, 0), ("LL-", None, 1, 0), ("LL-", 3, None, 1), ("LLn", 2, 0, 0)],
+    [("LLr", 3, 1, 0), ("LL-", 2, 1, 0), ("LL-", None, 1, 0), ("LL-", 3, 0, 1), ("LLn", 2, 0, 0)],
 )
 def test_a_silent_server_is_down_unless_autopilot_counts_it(servers, healthy, down, tolerated):
     """The leader reaches a server that the exporter does not reach. A refusal goes before autopilot, which is late."""
-    region = Region().see("LLL").see(servers, 41, healthy=healthy)
+    region = Region().see("LLL").see(servers, 131, healthy=healthy)
 
     assert down == region.of(verdicts.SERVER_DOWN).get(("s3",))
-    assert (tolerated, 1 - tolerated) == (
+    assert (tolerated, None if tolerated else 1) == (
         region.value(verdicts.FAILURES_TOLERATED),
         region.value(verdicts.QUORUM_AT_RISK),
     )
@@ -144,8 +95,8 @@ def test_a_silent_server_is_down_unless_autopilot_counts_it(servers, healthy, do
 
 def test_a_server_is_not_reported_again_under_a_lost_quorum():
     """One that was down before stays down. One that died with the quorum gets the time of a restart after the page."""
-    region = Region().see("LLL").see("LLr", 60).see("nrr", 300).see("LrL", 30)
-    under = Region().see("LLL").see("LLr", 60).see("nrr", 300).of(verdicts.SERVER_DOWN)
+    region = Region().see("LLL").see("LLr", 140).see("nrr", 300).see("LrL", 120)
+    under = Region().see("LLL").see("LLr", 140).see("nrr", 300).of(verdicts.SERVER_DOWN)
 
     assert {("s1",): 0, ("s2",): 0, ("s3",): 1} == under
     assert 0 == region.of(verdicts.SERVER_DOWN)["s2",]
@@ -173,34 +124,57 @@ def test_five_servers_wait_for_autopilot_to_remove_two():
     assert 0 == region.value(verdicts.QUORUM_AT_RISK)
 
 
-def test_clients_that_are_down_are_named_unless_drained_or_replaced():
-    """Nomad lists a client that an autoscaler ended, or a machine that was installed again, for a day."""
-    region = Region().listed(
-        node("well", "ready"),
-        node("dead", "down"),
-        node("away", "disconnected"),
-        node("drained", "down", eligibility="ineligible"),
-        node("reinstalled", "down", created=2),
-        node("reinstalled", "ready"),
-    )
+def test_a_server_that_left_is_not_down_and_one_that_autopilot_removed_is():
+    """Also after a restart."""
+    left, removed = Region(5).see("LLLLL"), Region(5).see("LLLLL").see("LLLLr", 45, healthy=5)
+    for region in (left, removed):
+        region.see("LLLLr", 5, healthy=4, voters=4).restart().see("LLLLr", 140, healthy=4, voters=4)
 
-    assert {("dead", "dead-1"): 1, ("away", "away-1"): 1} == region.of(verdicts.CLIENT_DOWN)
-    assert (4, 2) == (region.value(verdicts.CLIENTS), region.value(verdicts.CLIENTS_DOWN))
+    assert ({}, {"s5"}) == (left.open(alerts.SERVER_DOWN), removed.open(alerts.SERVER_DOWN).keys())
 
 
-def test_the_end_of_a_client_that_was_down_is_exported_before_its_series_goes():
-    """The rules remember the last value while no exporter knows, so that value has to be 0."""
-    region = Region().listed(node("c", "down"))
-    seen = [list(region.see("LLL", 70).listed(node("c", "ready")).of(verdicts.CLIENT_DOWN).values()) for _ in range(4)]
+def test_a_follower_that_applies_nothing_puts_the_quorum_at_risk():
+    """Autopilot calls it healthy. A follower that is only a little behind does not count."""
+    region = Region().see("LLL")
+    for index in range(10, 22):
+        region.view("s1", index, leads=True).view("s2", index - 1).view("s3", 5).see("LLL", 5, healthy=3)
 
-    assert [[1], [0], [0], []] == seen
+    assert {"": "Server s3 applies no new log entries. Failures tolerated: 0."} == region.open(alerts.AT_RISK)
 
 
-def test_the_named_clients_are_bounded_and_the_count_is_not():
-    """No cluster makes series without bound."""
-    region = Region().listed(*(node(f"c{number}", "down") for number in range(CLIENTS_MAX + 5)))
+def test_a_region_of_five_with_three_voters_has_shrunk():
+    """With four, its majority is the same."""
+    region = Region(5).see("LLLLL")
 
-    assert (CLIENTS_MAX, CLIENTS_MAX + 5) == (len(region.of(verdicts.CLIENT_DOWN)), region.value(verdicts.CLIENTS_DOWN))
+    assert not region.see("LLLLr", 60, healthy=4, voters=4).open(alerts.SHRUNK)
+    assert region.see("LLLrr", 46, healthy=3, voters=3).open(alerts.SHRUNK)[""].startswith("Raft has 3 of 5 voters.")
+
+
+def test_a_server_that_answers_and_is_not_healthy_is_reported():
+    """After the alerts that name a cause."""
+    region = Region(5).see("LLLLL").see("LLLLn", 215, healthy=4)
+
+    assert {} == region.open(alerts.SERVER_UNHEALTHY)
+    assert "s5 has no leader" in region.see("LLLLn", healthy=4).open(alerts.SERVER_UNHEALTHY)[""]
+
+
+def test_two_leaders_page_until_both_are_seen_to_agree():
+    """One of them that falls silent may still lead."""
+    region = Region().see("LLL", 21, leaders=("s1", "s3"))
+
+    assert {"": "Servers that act as leader: s1, s3."} == region.see("LL-", 5, leaders=("s1",)).open(alerts.TWO_LEADERS)
+    assert {} == region.see("LLL", leaders=("s1",)).open(alerts.TWO_LEADERS)
+
+
+def test_a_refused_certificate_neither_opens_nor_ends_the_page():
+    """The servers are alive, and nothing shows whether they have a leader."""
+    assert (0, None) == Region().see("LLL").see("xxx", 300).pages()[:2]
+    assert (1, None) == Region().see("LLL").see("nrr", 5).see("xxx", 300).pages()[:2]
+
+
+def test_an_outage_that_gets_worse_is_one_page():
+    """The person is awake already."""
+    assert (0, 1, 0) == Region().see("LLL").see("nnn", 20).see("nrr", 100).pages()
 
 
 @dataclass
@@ -241,7 +215,7 @@ def test_verdicts_follow_a_random_history(seed):
     paged = False
     for now, second in enumerate(seconds):
         recent = seconds[max(0, now - 9) : now + 1]
-        begins = second.page == 1 and (now == 0 or seconds[now - 1].page != 1)
+        begins = second.page == 1 and not paged and (now == 0 or seconds[now - 1].page != 1)
         if begins:
             assert not any(each.has_leader for each in recent[-3:]), f"false page at {now}"
             assert all(each.page == 1 for each in seconds[now : now + 61]), f"a scrape misses the page of {now}"

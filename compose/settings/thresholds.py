@@ -1,0 +1,31 @@
+"""The part of `rules` in outrider.yaml that `outrider serve` applies."""
+
+from collections.abc import Mapping
+from pathlib import Path
+
+from alert_rules.settings import Choice, RuleSettings
+from compose.settings.rules import rule_choices
+from compose.settings.topology import read_text
+from compose.settings.yaml_reader import read_sections
+from telemetry.judging.alerts import BY_NAME, Thresholds
+
+
+def thresholds_of(settings: RuleSettings) -> Thresholds:
+    """Return what *settings* choose for the alerts that `serve` decides."""
+    return _thresholds(settings.choices)
+
+
+def load_thresholds(path: Path) -> Thresholds:
+    """Return the same from the file at *path*, which need not be complete. Raises SettingsError."""
+    return _thresholds(rule_choices(read_sections(read_text(path), str(path))))
+
+
+def _thresholds(choices: Mapping[str, Choice]) -> Thresholds:
+    chosen = {}
+    for name, alert in BY_NAME.items():
+        choice = choices.get(name, Choice())
+        values = {**choice.numbers, "for": choice.hold_seconds, "enabled": float(choice.enabled)}
+        for setting, default in {**alert.numbers, "for": alert.hold_seconds, "enabled": 1.0}.items():
+            if (value := values.get(setting)) is not None and value != default:
+                chosen[name, setting] = value
+    return Thresholds(chosen)

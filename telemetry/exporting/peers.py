@@ -1,0 +1,88 @@
+"""Processes that watch the same region compare their records, so that one outage is one alert.
+
+Two processes that see the same outages give them the same labels. They differ when one was away: it has missed an
+incident, or a change of a job's `meta`. A process needs no other one to open or end a record.
+"""
+
+import logging
+from collections.abc import Mapping
+from contextlib import suppress
+
+import requests
+from urllib3.exceptions import HTTPError
+
+from telemetry.exporting.board import Board
+from telemetry.exporting.memory import BYTES_MAX, Memory, decoded, encoded
+from telemetry.exporting.readers import Reading
+from telemetry.exporting.settings import ExporterSettings
+
+log = logging.getLogger(__name__)
+
+ROUND_SECONDS = 1.0
+RECORDS_PER_SECOND = 1_000
+TIMEOUT_SECONDS = 1.0
+"""Short, because a process asks its own address too before it serves."""
+
+
+def state_for_peer(board: Board, query: Mapping[str, str], now: float) -> bytes:
+    """Return the body of `/state`: the whole memory, or with `only=records` the current records."""
+    return encoded(Memory(board.ledger.current(now)) if query.get("only") == "records" else board.memory())
+
+
+def with_peers(settings: ExporterSettings) -> Memory:
+    """Return the memory with which a process starts. A running process knows more than the state file."""
+    memory = settings.memory or Memory()
+    for url in settings.peers:
+        with suppress(ValueError):  # `PeerReader` reports it
+            theirs = _read(url)
+            groups = {each.key: each for each in (*memory.groups, *theirs.groups)}
+            subjects = {(each.alert, each.subject) for each in theirs.records}
+            memory = Memory(
+                [*(each for each in memory.records if (each.alert, each.subject) not in subjects), *theirs.records],
+                list(groups.values()),
+                memory.servers | theirs.servers,
+                memory.clients | theirs.clients,
+                theirs.client_addresses or memory.client_addresses,
+            )
+    return memory
+
+
+class PeerReader:
+    """Gives the ledger the records of one process. Its own records change nothing."""
+
+    task = "peers"
+
+    def __init__(self, url: str, reading: Reading) -> None:
+        self._url = url
+        self._reading = reading
+        self._has_failed = False
+
+    def close(self) -> None:
+        """Nothing stays open."""
+
+    def step(self) -> float:
+        """Read them once."""
+        try:
+            records = _read(self._url, only="records").records
+        except ValueError as error:
+            if not self._has_failed:
+                log.warning(
+                    "cannot compare alerts with %s, so one outage may page twice error=%r", self._url, str(error)
+                )
+            self._has_failed = True
+            return ROUND_SECONDS
+        self._has_failed = False
+        self._reading.board.ledger.learn(records, self._reading.clock.wall())
+        return max(ROUND_SECONDS, len(records) / RECORDS_PER_SECOND)
+
+
+def _read(url: str, **query: str) -> Memory:
+    """Raises ValueError."""
+    with requests.Session() as session:
+        session.trust_env = False  # Prometheus reaches this address without a proxy.
+        try:
+            with session.get(url, params=query, timeout=TIMEOUT_SECONDS, stream=True, allow_redirects=False) as answer:
+                answer.raise_for_status()
+                return decoded(answer.raw.read(BYTES_MAX))
+        except (OSError, HTTPError) as error:
+            raise ValueError(str(error)) from None

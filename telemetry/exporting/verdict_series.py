@@ -1,0 +1,65 @@
+"""The series `outrider_verdict_*`, which show the records about servers as 1 and 0. The rules of release 0.2 page on them."""
+
+import math
+from collections.abc import Iterator
+
+from telemetry.catalogue import verdicts as series
+from telemetry.judging import alerts
+from telemetry.judging.clients import CLIENTS_MAX
+from telemetry.judging.ledger import Ledger
+from telemetry.judging.records import Subject, listed
+from telemetry.judging.servers import Servers
+from telemetry.metrics.registry import Sampled
+from telemetry.nomad.bodies import NodeCounts
+
+UNKNOWN_SECONDS = 15.0
+"""Without any answer. Longer than it takes to ask the clients."""
+
+_OF_RECORDS = {
+    alerts.QUORUM_LOST: series.QUORUM_LOST,
+    alerts.NO_LEADER: series.NO_LEADER,
+    alerts.AT_RISK: series.QUORUM_AT_RISK,
+    alerts.SERVER_DOWN: series.SERVER_DOWN,
+}
+
+
+class VerdictSeries:
+    """*samples* are those of the last judgement."""
+
+    def __init__(self, ledger: Ledger, servers: Servers) -> None:
+        self.samples: list[Sampled] = []
+        self._ledger = ledger
+        self._servers = servers
+        self._unknown_since = math.inf
+        self._down_at: dict[tuple[str, str], float] = {}
+
+    def update(self, nodes: NodeCounts | None, now: float, hold_seconds: float) -> None:
+        """Take in a judgement. A 1 stays for *hold_seconds* from its start, so that a slow scraper sees it."""
+        tally, tolerated = self._servers.tally, self._servers.tolerated
+        self._unknown_since = min(self._unknown_since, now) if tally.is_leaderless is None else math.inf
+        self.samples = [
+            *self._records(now, hold_seconds),
+            Sampled(series.UNKNOWN, float(now - self._unknown_since >= UNKNOWN_SECONDS)),
+            Sampled(series.SERVERS_SILENT, float(len(tally.gone)), (listed(tally.gone),)),
+            *([] if tolerated is None else [Sampled(series.FAILURES_TOLERATED, float(tolerated))]),
+            *([] if nodes is None else self._clients(nodes, now, hold_seconds)),
+        ]
+
+    def _records(self, now: float, hold_seconds: float) -> Iterator[Sampled]:
+        for alert, metric in _OF_RECORDS.items():
+            opened, is_judged = self._ledger.open(alert), self._ledger.is_judged(alert)
+            records = (*opened.values(), *self._ledger.ended(alert, now - hold_seconds))
+            held = {each.subject for each in records if now - each.opened_at < hold_seconds}
+            subjects: list[Subject] = [(name,) for name in self._servers.tally.answers] if alert.subject else [()]
+            for subject in subjects:
+                if is_judged or subject in held:
+                    yield Sampled(metric, float(subject in opened or subject in held), subject)
+
+    def _clients(self, nodes: NodeCounts, now: float, hold_seconds: float) -> Iterator[Sampled]:
+        """A client that is back has a 0 before its series goes, because those rules remember the last value."""
+        self._down_at = {client: at for client, at in self._down_at.items() if now - at <= 2 * hold_seconds}
+        self._down_at |= dict.fromkeys(nodes.down, now)
+        yield Sampled(series.CLIENTS, float(nodes.in_service))
+        yield Sampled(series.CLIENTS_DOWN, float(len(nodes.down)))
+        for client in list(self._down_at)[:CLIENTS_MAX]:
+            yield Sampled(series.CLIENT_DOWN, float(client in nodes.down), client)

@@ -1,0 +1,164 @@
+"""Judges clients and zones by Nomad's list of nodes. A client that Nomad lists as ready is not down."""
+
+from bisect import bisect_left
+from collections.abc import Collection, Mapping
+
+import msgspec
+from msgspec.structs import replace
+
+from telemetry.judging import alerts
+from telemetry.judging.ledger import GAP_SECONDS, Ledger
+from telemetry.judging.records import Finding, Subject, listed
+from telemetry.judging.servers import Servers
+from telemetry.nomad.bodies import ListedClient, NodeCounts
+
+HEARTBEAT_SECONDS = 20.0
+"""The least time from a client's last heartbeat until Nomad marks it down."""
+TOGETHER_SECONDS = 15.0
+"""Added to the wait of a single client: Nomad marks clients that died together up to 20 s apart."""
+OUTAGE_SECONDS = 600.0
+"""Losses that are at most this far apart are one outage. After an election, Nomad needs five minutes to notice a loss."""
+AHEAD_SECONDS = 300.0
+"""How long before a loss an autoscaler may start the replacement."""
+YOUNGER_SECONDS = 10.0
+"""How much later than a lost client its replacement must have joined. Clients that start together replace nobody."""
+CLIENTS_MAX = 1_000
+"""Clients that get their own warning, so that no cluster can make series without bound."""
+
+
+class KnownClient(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What is stored about a client, because Nomad's list has no times."""
+
+    joined_at: float
+    lost_at: float | None = None
+    """0 for a client that was down when it was first seen."""
+    replaced_by: str = ""
+
+
+class Clients:
+    """The judge of a region's clients. *known* is by node ID."""
+
+    def __init__(self, ledger: Ledger, servers: Servers, known: Mapping[str, KnownClient] | None = None) -> None:
+        self.known = dict(known or {})
+        self.elastic_pools: Collection[str] = ()
+        self.hosts: Mapping[str, str] = {}
+        """The host of each client that outrider.yaml lists, by the name of its target."""
+        self.reached: Mapping[str, bool] = {}
+        """For each dark zone, whether one of its ready clients answers this process or a server."""
+        self._ledger = ledger
+        self._servers = servers
+        self._nodes: NodeCounts | None = None
+        self._ready: dict[str, list[str]] = {}
+        self._missing: list[ListedClient] = []
+
+    def suspects(self) -> dict[str, list[str]]:
+        """Return the ready clients of each dark zone. If the zone had the leader, Nomad lists them so for five minutes."""
+        return {zone: self._ready.get(zone, []) for zone in self._servers.dark_zones()}
+
+    def judge(self, nodes: NodeCounts | None, now: float) -> None:
+        """Take in Nomad's list; None if there is no current one."""
+        if nodes is None:
+            self._ledger.judge(dict.fromkeys((alerts.ZONE_DOWN, alerts.MANY_CLIENTS_DOWN, alerts.CLIENT_DOWN)), now)
+            return
+        if nodes is not self._nodes:
+            self._take(nodes, now)
+        zones = self._zones(now)
+        self._ledger.judge({alerts.ZONE_DOWN: zones}, now)
+        # A zone's page covers its clients, and an agent that is also a server is reported as a server.
+        covered = self._ledger.notified(alerts.ZONE_DOWN)
+        if self._ledger.thresholds.is_enabled(alerts.ZONE_DOWN):
+            covered |= {each.subject for each in zones if each.may_open}
+        known, gone = self._servers.known, self._servers.tally.gone
+        servers = {known[name].member.rpartition(".")[0] for name in gone & known.keys()}
+        alone = [each for each in self._missing if (each.zone,) not in covered and each.name not in servers]
+        self._ledger.judge({alerts.MANY_CLIENTS_DOWN: self._many(alone, nodes.in_service - len(nodes.down), now)}, now)
+        self._ledger.judge({alerts.CLIENT_DOWN: self._single(alone, now)}, now)
+
+    def _take(self, nodes: NodeCounts, now: float) -> None:
+        down, before = {node_id for _, node_id in nodes.down}, self.known
+        self._nodes, self.known, self._ready = nodes, {}, {}
+        for client in nodes.clients:
+            known = before.get(client.node_id) or KnownClient(now, lost_at=0.0)
+            if client.node_id not in down:
+                known = KnownClient(known.joined_at)
+            elif known.lost_at is None:
+                known = replace(known, lost_at=now)
+            self.known[client.node_id] = known
+            if client.takes_work:
+                self._ready.setdefault(client.zone, []).append(client.node_id)
+        lost = sorted((each for each in nodes.clients if each.node_id in down), key=self._lost_at, reverse=True)
+        self._find_replacements(lost, nodes.clients)
+        self._missing = [each for each in lost if not self.known[each.node_id].replaced_by]
+
+    def _find_replacements(self, lost: list[ListedClient], clients: Collection[ListedClient]) -> None:
+        """A new client replaces one lost client of its node pool. *lost* has the latest loss first."""
+        pools: dict[str, list[tuple[float, str]]] = {}
+        for each in sorted(clients, key=lambda each: self.known[each.node_id].joined_at):
+            if each.takes_work:
+                pools.setdefault(each.pool, []).append((self.known[each.node_id].joined_at, each.node_id))
+        used_at = {self.known[each.node_id].replaced_by: self._lost_at(each) for each in reversed(lost)}
+        for client in lost:
+            known, lost_at, pool = self.known[client.node_id], self._lost_at(client), pools.get(client.pool, [])
+            first = bisect_left(pool, (max(known.joined_at + YOUNGER_SECONDS, lost_at - AHEAD_SECONDS), ""))
+            # A client that was lost long before does not use up a replacement.
+            free = (new for _, new in pool[first:] if new not in used_at or used_at[new] < lost_at - OUTAGE_SECONDS)
+            if not known.replaced_by and (found := next(free, "")):
+                self.known[client.node_id], used_at[found] = replace(known, replaced_by=found), lost_at
+
+    def _zones(self, now: float) -> list[Finding]:
+        found = []
+        for zone, servers in self._servers.dark_zones().items():
+            ready = self._ready.get(zone, [])
+            is_reached = self.reached.get(zone) if ready else False
+            lost = sum(each.zone == zone and now - self._lost_at(each) <= OUTAGE_SECONDS for each in self._missing)
+            is_proven = is_reached is False and bool(ready or lost) and self._servers.tolerated is not None
+            if not is_reached:
+                cause = f"Servers that do not answer: {listed(servers)}. Unreachable clients: {len(ready) + lost}."
+                found.append(Finding((zone,), cause, may_open=is_proven))
+        return found
+
+    def _many(self, alone: list[ListedClient], alive: int, now: float) -> list[Finding]:
+        alert, thresholds = alerts.MANY_CLIENTS_DOWN, self._ledger.thresholds
+        record = self._ledger.open(alert).get(())
+        # The page of a zone that is partly back hands its clients over.
+        earlier = [record] if record else []
+        earlier += self._ledger.ended(alerts.ZONE_DOWN, (record.opened_at if record else now) - OUTAGE_SECONDS)
+        start, lost = min((each.opened_at for each in earlier), default=now), []
+        for client in self._missing if record else alone:
+            if self._lost_at(client) and self._lost_at(client) >= start - OUTAGE_SECONDS:
+                start = min(start, self._lost_at(client))
+                lost.append(client)
+        total = alive + len(lost)
+        if len(lost) < thresholds.number(alert, "clients") or len(lost) / total < thresholds.number(alert, "share"):
+            return []
+        cause = f"Nomad lost {len(lost)} of {total} clients: {listed(each.name for each in lost)}."
+        return [Finding((), cause, age_seconds=self._age(lost[0], now))]
+
+    def _single(self, alone: list[ListedClient], now: float) -> list[Finding]:
+        warned = self._ledger.open(alerts.CLIENT_DOWN)
+        clients = [each for each in self._missing if self._subject(each) in warned]
+        if not self._ledger.notified(alerts.MANY_CLIENTS_DOWN):
+            clients += [each for each in alone if self._subject(each) not in warned]
+        return [
+            Finding(
+                self._subject(each),
+                f"Nomad lists the client as {each.status}.",
+                each.node_id,
+                age_seconds=self._age(each, now),
+                wait_seconds=TOGETHER_SECONDS,
+            )
+            for each in clients
+            if each.pool not in self.elastic_pools
+        ][:CLIENTS_MAX]
+
+    def _subject(self, client: ListedClient) -> Subject:
+        """Return the name under which Prometheus scrapes *client*, because silences and the fall-back use that name."""
+        names = [] if client.name in self.hosts else [name for name, host in self.hosts.items() if host == client.host]
+        return (names[0] if len(names) == 1 else client.name,)
+
+    def _age(self, client: ListedClient, now: float) -> float:
+        """A client that is still missing when a page ends gets the whole wait again, because it may be starting."""
+        return HEARTBEAT_SECONDS if now - self._lost_at(client) <= GAP_SECONDS else 0.0
+
+    def _lost_at(self, client: ListedClient) -> float:
+        return self.known[client.node_id].lost_at or 0.0

@@ -1,0 +1,54 @@
+"""Judges what keeps tasks from starting: the keyring, the broker, drivers, drains and storage plugins."""
+
+from collections.abc import Collection, Iterable
+
+from telemetry.catalogue import conditions
+from telemetry.judging import alerts
+from telemetry.judging.ledger import Ledger
+from telemetry.judging.records import Finding, Findings
+from telemetry.metrics.registry import Sampled
+from telemetry.nomad.bodies import TROUBLES_MAX, NodeCounts, Troubles
+
+
+def of_servers(read: Collection[Sampled], servers: Collection[str], ledger: Ledger) -> Findings:
+    """Return the findings in the series that were *read* lately. The keyring of a silent server stays as it was."""
+    keyrings = {labels: value for metric, value, labels in read if metric is conditions.KEYRING_BROKEN}
+    broken = [Finding(server, 'The server reports "no such key".') for server, value in keyrings.items() if value]
+    unread = {(name,) for name in servers} - keyrings.keys()
+    broken += [each for each in ledger.kept(alerts.KEYRING_BROKEN) if each.subject in unread]
+    brokers = [value for metric, value, _ in read if metric is conditions.BROKER_PAUSED]
+    paused = [Finding((), "The scheduler configuration has `PauseEvalBroker` set.")] if any(brokers) else []
+    return {alerts.KEYRING_BROKEN: broken if keyrings else None, alerts.BROKER_PAUSED: paused if brokers else None}
+
+
+def of_clients(nodes: NodeCounts | None, read: Iterable[Sampled]) -> Findings:
+    """Return the findings about drivers and drains."""
+    if nodes is None:
+        return dict.fromkeys((alerts.DRIVER_UNHEALTHY, alerts.DRAIN_STUCK))
+    left = {
+        labels[1]: f"Allocations left on the client: {labels[2] or 'none'}."
+        for metric, _, labels in read
+        if metric is conditions.DRAIN_ALLOCATIONS
+    }
+    return {
+        alerts.DRIVER_UNHEALTHY: [
+            Finding(each[:3], f"The driver reports: {each[3].rstrip('.')}.") for each in nodes.unhealthy_drivers
+        ],
+        alerts.DRAIN_STUCK: [
+            Finding((name,), left.get(node_id, "The client is still draining."), node_id)
+            for name, node_id in nodes.drains[:TROUBLES_MAX]
+        ],
+    }
+
+
+def of_storage(plugins: Troubles | None, volumes: Troubles | None, ledger: Ledger) -> Findings:
+    """Return the findings about CSI plugins. Of a plugin that is gone altogether, only its volumes show the loss."""
+    if plugins is None and volumes is None:
+        return {alerts.CSI_UNHEALTHY: None}
+    causes: dict[str, list[str]] = {}
+    for (plugin, component), count in plugins.counts.items() if plugins else ():
+        causes.setdefault(plugin, []).append(f"Unhealthy or missing {component}s: {count}.")
+    for (plugin, namespace, volume), count in volumes.counts.items() if volumes else ():
+        causes.setdefault(plugin, []).append(f"Unusable volumes: {count}, such as {volume} in namespace {namespace}.")
+    kept = [] if plugins and volumes else ledger.kept(alerts.CSI_UNHEALTHY)
+    return {alerts.CSI_UNHEALTHY: [*kept, *(Finding((plugin,), " ".join(each)) for plugin, each in causes.items())]}

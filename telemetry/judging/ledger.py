@@ -1,0 +1,210 @@
+"""The records of a region's alerts. Times are Unix seconds.
+
+A record opens when a finding has lasted, and ends when a judgement no longer has that finding. Nothing else ends it.
+The rules apply the same test to the series, so an alert outlives a process that is blind or dead.
+"""
+
+import logging
+import math
+import threading
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, field
+from typing import NamedTuple
+
+from msgspec.structs import replace
+
+from telemetry.catalogue import verdicts as series
+from telemetry.judging.alerts import BY_NAME, JOB, MEMORY_SECONDS, Alert, Thresholds
+from telemetry.judging.records import CAUSE_LETTERS_MAX, Finding, Findings, Record, Subject
+from telemetry.metrics.registry import Sampled
+
+log = logging.getLogger(__name__)
+
+GAP_SECONDS = 10.0
+"""A longer time between two judgements is blindness. The fall-back rules take over a little later."""
+ENDED_MAX = 10_000
+"""Ended records of one alert that are remembered for their incident numbers."""
+
+
+class _Pending(NamedTuple):
+    """A finding without a record. *is_start_seen* is False if it began while this process was blind."""
+
+    since: float
+    is_start_seen: bool
+
+
+@dataclass(slots=True)
+class _Book:
+    """The records of one alert."""
+
+    alert: Alert
+    open: dict[Subject, Record] = field(default_factory=dict)
+    ended: dict[Subject, Record] = field(default_factory=dict)
+    """The last ended record of each subject, the oldest first."""
+    pending: dict[Subject, _Pending] = field(default_factory=dict)
+    found_at: dict[Subject, int] = field(default_factory=dict)
+    """When this process last found each record true."""
+    unproven: set[Subject] = field(default_factory=set)
+    """Subjects whose last finding could only keep a record."""
+    judged_at: float = -math.inf
+    complete_at: int | None = None
+    """The time of the last judgement, if that may end alerts that an earlier process or the fall-back has opened."""
+
+    def judge(self, findings: Sequence[Finding], hold: float, now: float, stamp: int) -> None:
+        found = {each.subject: each for each in findings}
+        for subject in self.open.keys() - found.keys():
+            self.end(replace(self.open[subject], ended_at=now))
+        gap = now - self.judged_at
+        # In a longer gap, the finding may have ended and begun again.
+        before = self.pending if gap <= max(GAP_SECONDS / 2, hold) else {}
+        self.pending = {
+            subject: before.get(subject) or _Pending(self._start(each, now), gap <= GAP_SECONDS)
+            for subject, each in found.items()
+            if subject not in self.open
+        }
+        due = {name for name, each in self.pending.items() if now - each.since >= hold + found[name].wait_seconds}
+        is_complete = all(each.is_start_seen or subject in due for subject, each in self.pending.items())
+        if opening := [found[subject] for subject in due if found[subject].may_open]:
+            self._open(opening, now)
+        self.unproven = {subject for subject, each in found.items() if not each.may_open}
+        self.found_at |= dict.fromkeys(self.open, stamp)
+        self.judged_at, self.complete_at = now, stamp if is_complete else None
+        self._forget(now)
+
+    def end(self, record: Record) -> None:
+        if self.open.pop(record.subject, None):
+            log.info("ended alert=%s subject=%r", record.alert, "/".join(record.subject))
+        self.ended.pop(record.subject, None)
+        self.ended[record.subject] = record
+
+    def learn(self, theirs: Record, now: float) -> None:
+        """Take in a record of another process. While this process is blind, the other one knows better."""
+        subject, is_blind = theirs.subject, now - self.judged_at > GAP_SECONDS
+        mine, last = self.open.get(subject), self.ended.get(subject)
+        if theirs.ended_at and mine:
+            is_better = (is_blind or subject in self.unproven) and theirs.ended_at > mine.opened_at
+        elif theirs.ended_at:
+            is_better = last is None or last.ended_at < theirs.opened_at
+        elif mine:
+            is_better = theirs != mine and (is_blind or theirs.opened_at < mine.opened_at)
+        else:
+            is_better = (is_blind or subject in self.pending) and (last is None or last.opened_at < theirs.opened_at)
+        if is_better:
+            self.found_at.pop(subject, None)
+            if theirs.ended_at:
+                self.end(theirs)
+            else:
+                self.pending.pop(subject, None)
+                self.open[subject] = theirs
+
+    def _start(self, finding: Finding, now: float) -> float:
+        """Return when a new finding began. Its age does not count if it includes an outage that another process saw end."""
+        last, start = self.ended.get(finding.subject), now - finding.age_seconds
+        return now if last is not None and start < last.opened_at else start
+
+    def _open(self, findings: list[Finding], now: float) -> None:
+        """Alertmanager drops the end of a silenced alert, and takes the same labels for a repeat. So incidents are numbered."""
+        shared = slice(len(JOB))
+        latest = {each.subject[shared]: each for each in (*self.ended.values(), *self.open.values())}
+        for each in findings:
+            last = latest.get(each.subject[shared])
+            number = 1 if last is None else last.number + bool(last.ended_at)
+            # The fall-back may have reported it already, and has no numbers.
+            is_taken_over = not self.pending.pop(each.subject).is_start_seen and self.alert.has_fallback
+            incident, cause = "" if number == 1 or is_taken_over else str(number), each.cause[:CAUSE_LETTERS_MAX]
+            self.open[each.subject] = Record(
+                self.alert.name, each.subject, now, number, incident, each.together, each.owner, cause, each.argument
+            )
+            log.info("opened alert=%s subject=%r cause=%r", self.alert.name, "/".join(each.subject), cause)
+
+    def _forget(self, now: float) -> None:
+        while oldest := next(iter(self.ended.values()), None):
+            if len(self.ended) <= ENDED_MAX and now - oldest.ended_at <= MEMORY_SECONDS:
+                break
+            del self.ended[oldest.subject]
+            if oldest.subject not in self.open:
+                self.found_at.pop(oldest.subject, None)
+
+
+class Ledger:
+    """Written by the judges and by the reader of other processes, from any thread. A scrape only reads it."""
+
+    def __init__(self, stored: Iterable[Record] = ()) -> None:
+        self.thresholds = Thresholds()
+        self._lock = threading.Lock()
+        self._books = {name: _Book(alert) for name, alert in BY_NAME.items()}
+        self._stamp = 0
+        for record in (each for each in stored if each.is_known):
+            book = self._books[record.alert]
+            (book.ended if record.ended_at else book.open)[record.subject] = record
+
+    def judge(self, findings: Findings, now: float, *, is_complete: bool = True) -> None:
+        """Take in a judgement. Unless it *is_complete*, it ends no alert that only Prometheus remembers."""
+        with self._lock:
+            # A clock that is set back must not make an open record look older than an earlier judgement.
+            self._stamp = max(self._stamp, int(now))
+            for alert, found in findings.items():
+                book = self._books[alert.name]
+                if found is not None:
+                    book.judge(found, self.thresholds.hold(alert), now, self._stamp)
+                if found is None or not is_complete:
+                    book.complete_at = None
+
+    def restart_wait(self, alert: Alert) -> None:
+        """Count the next finding of *alert* from its own start."""
+        with self._lock:
+            self._books[alert.name].pending = {}
+
+    def learn(self, theirs: Iterable[Record], now: float) -> None:
+        """Take in the `current` records of another process. Of two records about one subject, the older one holds."""
+        with self._lock:
+            for record in (each for each in theirs if each.is_known):
+                self._books[record.alert].learn(record, now)
+
+    def is_judged(self, alert: Alert) -> bool:
+        """Say whether the last judgement of *alert* was complete."""
+        return self._books[alert.name].complete_at is not None
+
+    def open(self, alert: Alert) -> dict[Subject, Record]:
+        """Return the open records of *alert*."""
+        with self._lock:
+            return dict(self._books[alert.name].open)
+
+    def ended(self, alert: Alert, since: float) -> list[Record]:
+        """Return the records of *alert* that have ended after *since*."""
+        with self._lock:
+            return [each for each in self._books[alert.name].ended.values() if each.ended_at > since]
+
+    def notified(self, *alerts: Alert) -> set[Subject]:
+        """Return the subjects of which one of *alerts* notifies a person."""
+        return {subject for alert in alerts if self.thresholds.is_enabled(alert) for subject in self.open(alert)}
+
+    def kept(self, alert: Alert) -> list[Finding]:
+        """Return findings that keep the open records of *alert*."""
+        return [Finding(subject, may_open=False) for subject in self.open(alert)]
+
+    def records(self) -> list[Record]:
+        """Return everything that is stored."""
+        with self._lock:
+            return [each for book in self._books.values() for each in (*book.ended.values(), *book.open.values())]
+
+    def current(self, now: float) -> list[Record]:
+        """Return the records without the open ones that this process cannot confirm."""
+        seen = {name for name, book in self._books.items() if now - book.judged_at <= GAP_SECONDS}
+        return [each for each in self.records() if each.ended_at or each.alert in seen]
+
+    def samples(self, now: float, hold_seconds: float) -> list[Sampled]:
+        """Return the series. An ended record stays for *hold_seconds*, so that a slow scraper sees it."""
+        with self._lock:
+            return list(self._samples(now, hold_seconds))
+
+    def _samples(self, now: float, hold_seconds: float) -> Iterator[Sampled]:
+        for name, book in self._books.items():
+            # A stored record has no series until it is confirmed: Prometheus has its last sample.
+            for subject, stamp in book.found_at.items():
+                if subject in book.open or now - stamp <= hold_seconds:
+                    yield Sampled(series.ALERT, stamp, (book.open.get(subject) or book.ended[subject]).labels)
+            if book.complete_at is not None and now - book.judged_at <= GAP_SECONDS:
+                yield Sampled(series.ALERT_JUDGED, book.complete_at, (name,))
+        for labels, value in self.thresholds.chosen.items():
+            yield Sampled(series.ALERT_SETTING, value, labels)

@@ -1,0 +1,73 @@
+"""A finding is what a judge sees now. A record is the alert that a lasting finding opens."""
+
+from collections.abc import Iterable, Mapping, Sequence
+from dataclasses import dataclass
+
+import msgspec
+
+from telemetry.catalogue.verdicts import SUBJECTS
+from telemetry.judging.alerts import BY_NAME, Alert
+
+NAMES_MAX = 9
+"""Names in one sentence. VictoriaMetrics and Mimir limit the length of a label."""
+CAUSE_LETTERS_MAX = 500
+
+Subject = tuple[str, ...]
+"""The values of an alert's `subject` labels."""
+
+
+@dataclass(frozen=True, slots=True)
+class Finding:
+    """Something that is wrong now. It keeps the record of its subject open, and opens one when it has lasted."""
+
+    subject: Subject = ()
+    cause: str = ""
+    argument: str = ""
+    owner: tuple[str, str, str] = ("", "", "")
+    together: str = ""
+    age_seconds: float = 0.0
+    """How long it had been true when it was first found."""
+    wait_seconds: float = 0.0
+    """How long it must last in addition to the alert's `for`."""
+    may_open: bool = True
+    """False if the evidence is enough only to keep an open record."""
+
+
+Findings = Mapping[Alert, Sequence[Finding] | None]
+"""Everything that is wrong, by alert. An alert that cannot be judged has None, and its records stay as they are."""
+
+
+class Record(msgspec.Struct, frozen=True, omit_defaults=True):
+    """One alert, as it is stored. Only *ended_at* changes: with other labels, Alertmanager would report it as resolved."""
+
+    alert: str
+    subject: Subject
+    opened_at: float
+    number: int
+    """Counts the incidents of the subject. All groups of a job share it."""
+    incident: str = ""
+    together: str = ""
+    owner: tuple[str, str, str] = ("", "", "")
+    """Team, severity and runbook."""
+    cause: str = ""
+    argument: str = ""
+    ended_at: float = 0.0
+
+    @property
+    def is_known(self) -> bool:
+        """Whether this release has the alert. Another release may have written the record."""
+        return self.alert in BY_NAME and len(self.subject) == len(BY_NAME[self.alert].subject)
+
+    @property
+    def labels(self) -> tuple[str, ...]:
+        """The values of the labels of `outrider_alert`."""
+        named = dict(zip(BY_NAME[self.alert].subject, self.subject, strict=True))
+        subject = (named.get(name, "") for name in SUBJECTS)
+        return (self.alert, *subject, self.incident, self.together, *self.owner, self.cause, self.argument)
+
+
+def listed(names: Iterable[str]) -> str:
+    """Return the first *names* in order, and the number of the others."""
+    ordered = sorted(names)
+    more = f" and {len(ordered) - NAMES_MAX} more" if len(ordered) > NAMES_MAX else ""
+    return ", ".join(ordered[:NAMES_MAX]) + more

@@ -1,0 +1,244 @@
+"""Judges the leader, the quorum and the servers by what servers and clients answer.
+
+Silence alone proves nothing, because this process may be cut off. An outage needs an agent that answers and has no
+leader, or servers that refuse connections. One agent that reports a leader disproves it.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from enum import Enum
+
+import msgspec
+from msgspec.structs import replace
+
+from telemetry.judging import alerts
+from telemetry.judging.ledger import Ledger
+from telemetry.judging.records import Finding, Findings, listed
+from telemetry.nomad.bodies import Autopilot, OwnView
+
+REFUSED_SECONDS = 2.0
+"""Without a leader, while a majority refuses connections. No election can succeed then, so three probes are enough."""
+FAILOVER_SECONDS = 9.0
+"""Without a leader otherwise. The slowest measured failover took 4 s."""
+SMALL_SECONDS = 25.0
+"""Without a leader in a region of one or two servers, which loses its quorum with each restart of 15 s."""
+FORMING_SECONDS = 120.0
+"""Without a leader before this process has seen one: it may have started before the servers. The fall-back pages sooner."""
+LEFT_SECONDS = 20.0
+"""A server that Raft drops this soon after its last answer has left on purpose. Autopilot drops a dead one after 37 s."""
+
+_SMALL = 2
+_WARNINGS = (alerts.AT_RISK, alerts.SHRUNK, alerts.SERVER_DOWN, alerts.SERVER_UNHEALTHY)
+_STATES = {"nonvoter": "has no vote", "failed": "is marked as failed in gossip", "unhealthy": "is unhealthy"}
+
+
+class Answer(Enum):
+    """What an agent answered when it was asked for the leader."""
+
+    LEADER = "reports a leader"
+    NO_LEADER = "has no leader"
+    REFUSED = "refuses connections"
+    SILENT = "does not answer"
+    DENIED = "is running, but TLS or the login fails"
+    UNCLEAR = "was not asked, or its answer cannot be read"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Evidence:
+    """What is known at one moment.
+
+    *servers* has every listed server. *clients* is the best answer of a few clients' agents, which pass the question on to
+    the servers. *expected* is 0 where the settings do not say, and *voters* where no leader does. *leaders* has the
+    servers that say that they lead.
+    """
+
+    servers: Mapping[str, Answer]
+    clients: Answer = Answer.UNCLEAR
+    expected: int = 0
+    voters: int = 0
+    leaders: tuple[str, ...] = ()
+    autopilot: Autopilot | None = None
+
+
+class KnownServer(msgspec.Struct, frozen=True):
+    """What is stored about a server, because a dead server cannot say it."""
+
+    member: str
+    zone: str
+    has_left: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Tally:
+    """The answers, counted."""
+
+    answers: Mapping[str, Answer] = field(default_factory=dict)
+    expected: int = 1
+    clients: Answer = Answer.UNCLEAR
+
+    def having(self, *answers: Answer) -> set[str]:
+        """Return the servers that gave one of *answers*."""
+        return {name for name, each in self.answers.items() if each in answers}
+
+    @property
+    def size(self) -> int:
+        """The number of servers, with those that are expected and not listed."""
+        return max(self.expected, len(self.answers))
+
+    @property
+    def gone(self) -> set[str]:
+        """The servers that do not answer."""
+        return self.having(Answer.REFUSED, Answer.SILENT)
+
+    def has_quorum_without(self, servers: set[str]) -> bool:
+        """Say whether the other servers are a majority."""
+        return self.size - len(servers) > self.expected // 2
+
+    @property
+    def is_leaderless(self) -> bool | None:
+        """None if the answers prove neither a leader nor its loss."""
+        answers = {*self.answers.values(), self.clients}
+        if Answer.LEADER in answers:
+            return False
+        if Answer.NO_LEADER in answers or not self.has_quorum_without(self.having(Answer.REFUSED)):
+            return True
+        return None
+
+
+class Servers:
+    """The judge of a region's servers. *tally* and *tolerated* are of its last judgement."""
+
+    def __init__(self, ledger: Ledger, known: Mapping[str, KnownServer] | None = None) -> None:
+        self.known = dict(known or {})
+        self.tally = Tally()
+        self.tolerated: int | None = None
+        self._ledger = ledger
+        self._has_seen_leader = False
+        self._voters = 0
+        self._answered_at: dict[str, float] = {}
+        self._last_gone: set[str] = set()
+        self._committed = 0
+        self._behind_at: dict[str, int | None] = {}
+        self._stuck: set[str] = set()
+
+    def viewed(self, name: str, own: OwnView) -> None:
+        """Take in what a server says of itself. With a full disk it applies no entries, and autopilot calls it healthy."""
+        self.known[name] = KnownServer(own.member, own.datacenter)
+        self._committed = own.commit_index if own.leads else self._committed
+        (self._stuck.add if self._behind_at.get(name) == own.applied_index else self._stuck.discard)(name)
+        self._behind_at[name] = own.applied_index if own.applied_index < self._committed else None
+
+    def judge(self, evidence: Evidence, now: float) -> None:
+        """Take in the latest answers."""
+        self._answered_at |= dict.fromkeys(Tally(evidence.servers).having(Answer.LEADER, Answer.NO_LEADER), now)
+        self._voters = evidence.voters or self._voters
+        self.known = {name: each for name, each in self.known.items() if name in evidence.servers}
+        # An address that has never answered may be wrong, and then its refusal says nothing about the server.
+        answers = {
+            name: Answer.SILENT if each is Answer.REFUSED and name not in self._answered_at else each
+            for name, each in evidence.servers.items()
+        }
+        self.tally = Tally(answers, max(evidence.expected or len(answers), self._voters), evidence.clients)
+        self.tolerated = self._tolerated(evidence) if self.tally.having(Answer.LEADER) else None
+        self._ledger.judge({**self._leader(), **self._two_leaders(evidence), **self._warnings(evidence, now)}, now)
+
+    def dark_zones(self) -> dict[str, list[str]]:
+        """Return the datacenters in which no server answers, each with its servers."""
+        zones: dict[str, list[str]] = {}
+        for name, known in self.known.items():
+            if not known.has_left:
+                zones.setdefault(known.zone, []).append(name)
+        return {zone: names for zone, names in zones.items() if self.tally.gone.issuperset(names)}
+
+    def _leader(self) -> Findings:
+        """Both alerts wait from the loss of the leader and end with its return. Only one opens, so an outage is one page."""
+        tally, ledger = self.tally, self._ledger
+        if tally.is_leaderless is None:
+            is_alive = tally.having(Answer.DENIED) and tally.has_quorum_without(tally.gone)
+            return {alerts.QUORUM_LOST: ledger.kept(alerts.QUORUM_LOST) if is_alive else None, alerts.NO_LEADER: None}
+        if not tally.is_leaderless:
+            self._has_seen_leader = True
+            return {alerts.QUORUM_LOST: [], alerts.NO_LEADER: []}
+        if self._has_seen_leader and tally.expected > _SMALL:
+            lost = FAILOVER_SECONDS if tally.has_quorum_without(tally.having(Answer.REFUSED)) else REFUSED_SECONDS
+            leaderless = ledger.thresholds.number(alerts.NO_LEADER, "contact")
+        else:
+            lost = SMALL_SECONDS if self._has_seen_leader else FORMING_SECONDS
+            leaderless = lost - alerts.NO_LEADER.hold_seconds
+        waits = {alerts.QUORUM_LOST: lost, alerts.NO_LEADER: leaderless}
+        is_lost = not tally.has_quorum_without(tally.gone) and ledger.thresholds.is_enabled(alerts.QUORUM_LOST)
+        chosen = next(filter(ledger.notified, waits), alerts.QUORUM_LOST if is_lost else alerts.NO_LEADER)
+        cause = f"Servers that do not answer: {listed(tally.gone)}." if tally.gone else "The servers are running."
+        return {each: [Finding((), cause, wait_seconds=wait, may_open=each is chosen)] for each, wait in waits.items()}
+
+    def _two_leaders(self, evidence: Evidence) -> Findings:
+        if len(evidence.leaders) > 1:
+            return {alerts.TWO_LEADERS: [Finding((), f"Servers that act as leader: {listed(evidence.leaders)}.")]}
+        if not evidence.leaders or len(evidence.servers) < self.tally.expected:
+            return {alerts.TWO_LEADERS: None}
+        # A silent server may still lead.
+        is_hidden = self.tally.having(Answer.SILENT, Answer.DENIED, Answer.UNCLEAR)
+        return {alerts.TWO_LEADERS: self._ledger.kept(alerts.TWO_LEADERS) if is_hidden else []}
+
+    def _tolerated(self, evidence: Evidence) -> int:
+        """Return how many more servers may fail. A refusal counts before autopilot, which is up to 66 s late."""
+        tally, pilot = self.tally, evidence.autopilot
+        quorum = (evidence.voters or tally.expected) // 2 + 1
+        failed = tally.having(Answer.NO_LEADER, Answer.REFUSED) | (self._stuck & tally.having(Answer.LEADER))
+        if pilot is None or pilot.voters_healthy is None:
+            return max(0, tally.size - len(failed | tally.gone) - quorum)
+        return max(0, min(tally.size - len(failed) - quorum, pilot.voters_healthy - quorum, pilot.failure_tolerance))
+
+    def _warnings(self, evidence: Evidence, now: float) -> Findings:
+        tally, pilot, voters = self.tally, evidence.autopilot, evidence.voters
+        if self.tolerated is None:
+            # The page reports these servers. A warning that began under the page could be sent after its end.
+            is_unknown = tally.is_leaderless is None and not tally.having(Answer.DENIED)
+            return {alert: None if is_unknown else self._ledger.kept(alert) for alert in _WARNINGS}
+        # Autopilot counts a server that is silent here: either it hangs, or only this process is cut off from it.
+        is_disputed = pilot is not None and (pilot.voters_healthy or 0) > tally.size - len(tally.gone)
+        disputed = tally.having(Answer.SILENT) if is_disputed else set()
+        cause = f"{self._troubles(pilot)}Failures tolerated: {self.tolerated}."
+        is_short = not tally.gone and self.tolerated < (tally.expected - 1) // 2
+        is_unhealthy = tally.expected > 1 and (is_short or (pilot is not None and not pilot.healthy))
+        is_shrunk = tally.expected > _SMALL and voters // 2 < tally.expected // 2
+        shrunk = [Finding((), f"Raft has {voters} of {tally.expected} voters. {cause}")] if is_shrunk else []
+        return {
+            alerts.AT_RISK: None if disputed and self.tolerated else self._at_risk(evidence, cause),
+            alerts.SHRUNK: shrunk if voters else None,
+            alerts.SERVER_DOWN: self._down(pilot, disputed, now) if len(tally.answers) >= tally.expected else None,
+            alerts.SERVER_UNHEALTHY: [Finding((), cause)] if is_unhealthy else None if pilot is None else [],
+        }
+
+    def _at_risk(self, evidence: Evidence, cause: str) -> list[Finding]:
+        gone = self.tally.gone
+        if gone and gone.isdisjoint(self._last_gone):
+            self._ledger.restart_wait(alerts.AT_RISK)  # A rolling restart has reached the next server.
+        self._last_gone = gone or self._last_gone
+        if self.tolerated or self.tally.expected <= _SMALL:
+            return []
+        # A large region tolerates a failure again when autopilot has removed its dead servers.
+        is_large = (evidence.voters or self.tally.expected) > _SMALL + 1
+        removal = self._ledger.thresholds.number(alerts.AT_RISK, "removal") if is_large else 0.0
+        return [Finding((), cause, wait_seconds=removal)]
+
+    def _down(self, pilot: Autopilot | None, disputed: set[str], now: float) -> list[Finding]:
+        members = {name for name, _, _ in pilot.members} if pilot else set()
+        for name in self.tally.gone & self.known.keys() & self._answered_at.keys():
+            if members and self.known[name].member not in members and now - self._answered_at[name] < LEFT_SECONDS:
+                self.known[name] = replace(self.known[name], has_left=True)
+        down = self.tally.gone - disputed
+        return [
+            Finding((name,), f"The server {self.tally.answers[name].value}.", may_open=name in down)
+            for name in self.tally.gone | self.tally.having(Answer.UNCLEAR)
+            if name not in self.known or not self.known[name].has_left
+        ]
+
+    def _troubles(self, pilot: Autopilot | None) -> str:
+        """Return a sentence for each server that is in trouble."""
+        found = dict.fromkeys(self._stuck & self.tally.answers.keys(), "applies no new log entries")
+        found |= dict.fromkeys(self.tally.gone, Answer.SILENT.value)
+        found |= dict.fromkeys(self.tally.having(Answer.NO_LEADER), Answer.NO_LEADER.value)
+        if not found and pilot is not None:
+            found = {name: _STATES[state] for name, _, state in pilot.members if state in _STATES}
+        return "".join(f"Server {name} {trouble}. " for name, trouble in sorted(found.items()))

@@ -1,0 +1,83 @@
+"""The judges of servers and clients, fed second by second."""
+
+from telemetry.catalogue import verdicts
+from telemetry.exporting.memory import Memory, decoded, encoded
+from telemetry.exporting.verdict_series import VerdictSeries
+from telemetry.judging.clients import Clients
+from telemetry.judging.ledger import Ledger
+from telemetry.judging.servers import Answer, Evidence, Servers
+from telemetry.nomad.bodies import Autopilot, OwnView, node_counts
+
+HOLD = 75
+ANSWERS = dict(zip("Lnr-x?", Answer, strict=True))
+PAGES = (verdicts.QUORUM_LOST, verdicts.NO_LEADER, verdicts.UNKNOWN)
+
+
+class Region:
+    """Server s1 is in zone z1, and so on. *nodes* has Nomad's list by ID."""
+
+    def __init__(self, expected=0):
+        self.now, self.expected, self.nodes, self.counts = 100_000, expected, {}, None
+        self._start(Memory())
+
+    def _start(self, memory):
+        self.ledger = Ledger(memory.records)
+        self.servers = Servers(self.ledger, memory.servers)
+        self.clients = Clients(self.ledger, self.servers, memory.clients)
+        self.series = VerdictSeries(self.ledger, self.servers)
+
+    def restart(self):
+        self._start(decoded(encoded(Memory(self.ledger.records(), [], self.servers.known, self.clients.known))))
+        return self
+
+    def view(self, name, index=0, *, leads=False):
+        own = OwnView(f"{name}.global", leads, "", 1, index, index, index, 0, 0.0, 3, {}, 3, "", f"z{name[1:]}")
+        self.servers.viewed(name, own)
+        return self
+
+    def see(self, servers="LLL", seconds=1, *, clients="?", healthy=None, voters=0, leaders=()):
+        """*servers* has a letter of `ANSWERS` for each server; *healthy* is autopilot's count of voters."""
+        answers = {f"s{number}": ANSWERS[letter] for number, letter in enumerate(servers, 1)}
+        for name in answers.keys() - self.servers.known.keys():
+            self.view(name)
+        spare = max(0, (healthy or 0) - (voters or len(servers)) // 2 - 1)
+        members = frozenset((f"{name}.global", name, "healthy") for name in list(answers)[: voters or None])
+        pilot = Autopilot("s1", healthy=True, failure_tolerance=spare, voters_healthy=healthy, members=members)
+        evidence = Evidence(
+            servers=answers,
+            clients=ANSWERS[clients],
+            expected=self.expected,
+            voters=voters,
+            leaders=leaders,
+            autopilot=pilot if healthy else None,
+        )
+        for _ in range(seconds):
+            self.now += 1
+            self.servers.judge(evidence, self.now)
+            self.clients.judge(self.counts, self.now)
+            self.series.update(self.counts, self.now, HOLD)
+        return self
+
+    def wait(self, seconds=1):
+        return self.see("LLL", seconds)
+
+    def listed(self, names, status="ready", **fields):
+        """Change the clients with these *names* in Nomad's list. The status None purges them."""
+        for name in names.split():
+            new = {"ID": name, "Name": name, "SchedulingEligibility": "eligible", "Drain": False, "Datacenter": "z1"}
+            self.nodes[name] = self.nodes.get(name, new) | {"Status": status} | fields
+        self.counts = node_counts(each for each in self.nodes.values() if each["Status"])
+        return self
+
+    def open(self, alert):
+        """Return the cause of each open record by its subject."""
+        return {"/".join(subject): record.cause for subject, record in self.ledger.open(alert).items()}
+
+    def of(self, metric):
+        return {each.labels: each.value for each in self.series.samples if each.metric is metric}
+
+    def value(self, metric):
+        return self.of(metric).get(())
+
+    def pages(self):
+        return tuple(self.value(metric) for metric in PAGES)

@@ -1,0 +1,142 @@
+"""Which clients count as lost, and when a zone is down."""
+
+import pytest
+
+from telemetry.catalogue import verdicts
+from telemetry.judging.alerts import CLIENT_DOWN, MANY_CLIENTS_DOWN, ZONE_DOWN, Thresholds
+from telemetry.judging.clients import CLIENTS_MAX
+from tests.telemetry.judging.region import Region
+
+
+@pytest.fixture
+def region():
+    """Clients a and b are in zone z1, c and d in z2."""
+    return Region().listed("a b").listed("c d", Datacenter="z2").wait(30)
+
+
+def alerts_of(region):
+    """Return the zones that are down, whether many clients are, and the single clients."""
+    return [*region.open(ZONE_DOWN)], bool(region.open(MANY_CLIENTS_DOWN)), sorted(region.open(CLIENT_DOWN))
+
+
+def test_clients_that_die_together_are_one_page_at_once(region):
+    """Nomad marks them some seconds apart. The page lasts, also across a restart, and leaves a warning."""
+    region.listed("a", "down").wait(18).listed("c", "disconnected").wait()
+
+    assert {"": "Nomad lost 2 of 4 clients: a, c."} == region.open(MANY_CLIENTS_DOWN)
+    assert ([], True, []) == alerts_of(region.wait(700).restart().wait())
+    assert ([], False, []) == alerts_of(region.listed("a").wait(30))
+    assert ([], False, ["c"]) == alerts_of(region.wait(15))
+
+
+def test_the_loss_of_every_client_pages(region):
+    """Their agents may still answer scrapes."""
+    assert ([], True, []) == alerts_of(region.listed("a b c d", "down").wait())
+
+
+def test_a_scale_in_is_silent(region):
+    """No list had shown the drain before the clients were down."""
+    assert ([], False, []) == alerts_of(region.listed("a b", "down", SchedulingEligibility="ineligible").wait(100))
+
+
+def test_an_old_dead_client_does_not_count(region):
+    """It died long before, or before the monitoring began."""
+    older = Region().listed("a", "down").listed("b c d").wait(5)
+
+    for each in (older, region.listed("a", "down").wait(610)):
+        assert ([], False, ["a", "b"]) == alerts_of(each.listed("b", "down").wait(60))
+
+
+@pytest.mark.parametrize(
+    ("ahead", "pool", "pages"), [(20, "default", False), (400, "default", True), (20, "gpu", True)]
+)
+def test_clients_that_started_just_before_replace_the_lost_ones(region, ahead, pool, pages):
+    """Only in their own node pool."""
+    region.listed("e f", NodePool=pool).wait(ahead).listed("a b", "down").wait(60)
+
+    assert ([], pages, []) == alerts_of(region)
+
+
+def test_a_new_client_replaces_one_lost_client_for_good(region):
+    """Also when it is drained later."""
+    region.listed("a b c", "down").wait(5)
+
+    assert ([], True, []) == alerts_of(region.listed("e").wait(5).listed("e").restart().wait(5))
+    assert ([], False, []) == alerts_of(region.listed("f g").wait())
+    assert ([], False, []) == alerts_of(region.listed("e f g", None).wait(60))
+
+
+def test_a_reinstalled_machine_is_not_down(region):
+    """It has a new ID and the same name."""
+    assert ([], False, []) == alerts_of(region.listed("a", "down").listed("x", Name="a", NodePool="gpu").wait(60))
+
+
+def test_an_elastic_pool_gets_no_warning_and_still_a_page(region):
+    """Capacity that is not replaced is lost."""
+    region.clients.elastic_pools = ("default",)
+
+    assert ([], False, []) == alerts_of(region.listed("a", "down").wait(60))
+    assert ([], True, []) == alerts_of(region.listed("b", "down").wait())
+
+
+@pytest.mark.parametrize(("setting", "value"), [("clients", 3), ("share", 0.6), ("enabled", 0)])
+def test_without_the_page_each_client_gets_its_warning(region, setting, value):
+    """The operator has changed the page's settings."""
+    region.ledger.thresholds = Thresholds({(MANY_CLIENTS_DOWN.name, setting): value})
+
+    assert ["a", "b"] == alerts_of(region.listed("a b", "down").wait(25))[2]
+
+
+def test_a_warning_names_the_target_of_a_listed_client(region):
+    """Silences use that name."""
+    region.clients.hosts = {"worker-1": "10.0.0.7"}
+
+    assert ["worker-1"] == alerts_of(region.listed("a", "down", Address="10.0.0.7").wait(25))[2]
+
+
+def test_blindness_ends_nothing(region):
+    """There is no current list."""
+    region.listed("a b", "down").wait().counts = None
+
+    assert ([], True, []) == alerts_of(region.wait(100))
+    assert not region.ledger.is_judged(MANY_CLIENTS_DOWN)
+
+
+@pytest.mark.parametrize(("reached", "zones"), [({"z2": False}, ["z2"]), ({"z2": True}, []), ({}, [])])
+def test_a_zone_is_down_before_nomad_marks_its_clients(region, reached, zones):
+    """If they were asked, and none is reached."""
+    region.clients.reached = reached
+
+    assert (zones, False, []) == alerts_of(region.see("LrL", 16))
+
+
+def test_a_zone_is_one_page_until_its_server_is_back(region):
+    """Clients that do not follow within the time of a restart then page for themselves."""
+    region.see("LrL", 10).listed("c d", "down")
+
+    assert (["z2"], False, []) == alerts_of(region.see("LrL", 700).restart().see("L-L", 5))
+    assert ([], False, []) == alerts_of(region.wait(15))
+    assert ([], True, []) == alerts_of(region.wait(10))
+
+
+@pytest.mark.parametrize("servers", ["LLr", "nrr"])
+def test_a_single_server_or_a_lost_quorum_is_no_zone(region, servers):
+    """Zone z3 has no client."""
+    region.clients.reached = {"z2": False, "z3": False}
+
+    assert {} == region.see(servers, 60).open(ZONE_DOWN)
+
+
+def test_the_end_of_a_client_that_was_down_is_exported_before_its_series_goes(region):
+    """The rules of release 0.2 remember the last value."""
+    seen = [region.listed("a", each).wait(100).of(verdicts.CLIENT_DOWN) for each in ("down", "ready", "ready")]
+
+    assert [{("a", "a"): 1}, {("a", "a"): 0}, {}] == seen
+
+
+def test_the_named_clients_are_bounded_and_the_count_is_not():
+    """No cluster makes series without bound."""
+    region = Region().listed(" ".join(f"c{number}" for number in range(CLIENTS_MAX + 5)), "down").wait(41)
+
+    assert CLIENTS_MAX == len(region.of(verdicts.CLIENT_DOWN)) == len(region.open(CLIENT_DOWN))
+    assert CLIENTS_MAX + 5 == region.value(verdicts.CLIENTS_DOWN)
