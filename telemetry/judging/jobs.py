@@ -108,15 +108,14 @@ def judge_warnings(
         missing = _missing(job, has_lost_clients=has_lost_clients, schedules=schedules)
         for alert, finding in (*_tasks(job, limits), *_changes(job, limits), *missing, *_runs(job, limits)):
             found[alert].append(finding)
-    for alert in WARNINGS:
+    ledger.judge({alert: [] for alert in WARNINGS if not found[alert]}, now)
+    for alert in filter(found.get, WARNINGS):
         others = (each for each in (*_PRECISE, *_GENERAL) if each is not alert and alert in _GENERAL)
         busy = set() if alert in _OTHERS else down | {subject[:2] for subject in ledger.notified(*others)}
         # A finding that is left out waits from its start again, so it is not reported just as the other alert ends.
-        opened = ledger.open(alert)
-        shown = [
-            each for each in found[alert] if each.subject in opened or (each.may_open and each.subject[:2] not in busy)
-        ]
-        ledger.judge({alert: shown}, now)
+        free = {each.subject for each in found[alert] if each.may_open and each.subject[:2] not in busy}
+        free.update(ledger.open(alert))
+        ledger.judge({alert: [each for each in found[alert] if each.subject in free]}, now)
     names = ["/".join(key) for key, job in jobs.items() if job.rows(series.WITHOUT_SECRETS)]
     is_widespread = len(names) >= limits.number(alerts.SECRETS_UNAVAILABLE, "jobs")
     secrets = [Finding((), f"Affected jobs: {listed(names)}.")] if is_widespread else []
