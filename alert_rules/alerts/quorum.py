@@ -15,10 +15,10 @@ from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number
 from alert_rules.views import CLUSTER, FLEET, RAFT, TELEMETRY, Also, On
 from telemetry.catalogue.metric import Unit
-from telemetry.exporting import verdicts
 from telemetry.exporting.probes import PROBE_SECONDS
 from telemetry.exporting.source import LIST_SECONDS
 from telemetry.judging import alerts
+from telemetry.judging import servers as verdicts
 
 _SMALL = 2
 """Clusters of so few servers lose their quorum with each restart."""

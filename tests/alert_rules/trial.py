@@ -13,7 +13,7 @@ from importlib import import_module
 from pathlib import Path
 from typing import Protocol
 
-from alert_rules.dialect import INCIDENT, Dialect
+from alert_rules.dialect import Dialect
 from alert_rules.rule_set import RuleSet, rule_files, rule_set
 from alert_rules.settings import Choice, ExpectedRegion, RuleSettings
 from tests.alert_rules.asking import Question, Sample
