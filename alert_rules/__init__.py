@@ -8,7 +8,8 @@
     former/        the names of earlier releases
 
 An `AlertSpec` (spec.py) and the operator's choices (settings.py) make an `AlertRule` (rule_types.py). `rule_set.py` puts
-all of them into the groups of the rule file (groups.py), and `printing.py` lays out their expressions.
+all of them into the groups of the rule file (groups.py), and `printing.py` lays out their expressions. `records.py` has the
+one rule for the alerts that `outrider serve` decides.
 """
 
 from alert_rules.former import FORMER_NAMES

@@ -5,6 +5,7 @@ its comparison refuses: `count(up == 0) or 0 * outrider:servers_expected` is alw
 not sure, an alert counts as one that can fire.
 """
 
+import math
 import operator
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field, replace
@@ -15,6 +16,8 @@ import promql_parser as pp
 from alert_rules.dialect import ROLE
 from alert_rules.rule_set import RuleSet
 from alert_rules.rule_types import AlertRule
+from telemetry.catalogue import conditions, exporter, outrider, verdicts, workload
+from telemetry.judging import alerts
 
 _COMPARISONS: dict[str, Callable[[float, float], bool]] = {
     "==": operator.eq,
@@ -27,6 +30,20 @@ _COMPARISONS: dict[str, Callable[[float, float], bool]] = {
 _SAME_NUMBER = {"max", "min", "avg", "max_over_time", "min_over_time", "avg_over_time", "last_over_time", "vector"}
 """Functions and aggregations that make of one number the same one."""
 _OF_NOTHING = {"absent", "absent_over_time"}
+_JUDGED_FROM = {
+    **{alert: workload.FAILURES for alert in alerts.BY_NAME.values() if "job" in alert.subject},
+    **dict.fromkeys((alerts.ZONE_DOWN, alerts.MANY_CLIENTS_DOWN, alerts.CLIENT_DOWN), outrider.NODES),
+    alerts.JOB_DOWN: workload.DOWN,
+    alerts.SERVICE_FAILING: workload.SERVICE_FAILING,
+    alerts.SECRETS_UNAVAILABLE: workload.WITHOUT_SECRETS,
+    alerts.DRAIN_STUCK: conditions.DRAIN_ALLOCATIONS,
+    alerts.DRIVER_UNHEALTHY: conditions.DRIVER_UNHEALTHY,
+    alerts.BROKER_PAUSED: conditions.BROKER_PAUSED,
+    alerts.CSI_UNHEALTHY: exporter.CSI_MISSING,
+}
+"""For the records of an alert, a series that `outrider serve` exports from the same data."""
+_FEWEST_SERVERS = {alerts.AT_RISK.name: 3, alerts.SHRUNK.name: 3, alerts.SERVER_UNHEALTHY.name: 2}
+"""`outrider serve` does not open these alerts in a smaller region."""
 
 Lacks = Callable[[str, str], str]
 """Says for a series and the `role` that it is selected by, "" for none, why it is not there; "" where it is or may be."""
@@ -54,8 +71,13 @@ class Reach:
 
     def can_fire(self, alert: AlertRule) -> tuple[bool, tuple[str, ...]]:
         """Say whether *alert* can fire, and why not; without a reason the numbers in its condition rule it out."""
+        if alert.alert in _FEWEST_SERVERS and self._expected() < _FEWEST_SERVERS[alert.alert]:
+            return False, ()
         value = self._value(pp.parse(alert.condition or alert.expr))
         return value.exists, () if value.exists else value.reasons
+
+    def _expected(self) -> float:
+        return self._value(pp.parse("outrider:servers_expected")).number or math.inf
 
     def _value(self, tree: pp.Expr) -> _Value:
         match tree:
@@ -87,6 +109,11 @@ class Reach:
         if not written:
             roles = [matcher.value for matcher in selector.matchers.matchers if matcher.name == ROLE]
             reason = self.lacks(name, next(iter(roles), ""))
+            if name == verdicts.ALERT.name and not reason:
+                named = {matcher.value for matcher in selector.matchers.matchers}
+                reason = "".join(
+                    self.lacks(each.name, "") for alert, each in _JUDGED_FROM.items() if alert.name in named
+                )
             return _Value(exists=not reason, reasons=(reason,) if reason else ())
         # A rule that reads its own last value brings nothing by that.
         self._recorded[name] = _Value(exists=False)

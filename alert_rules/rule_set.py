@@ -230,7 +230,7 @@ def _hold_seconds(
     if chosen is None:
         return max(spec.hold_seconds, _least_hold(spec, causes, settings)[0])
     least, because = _least_hold(spec, on_time, settings)
-    if chosen < least and not (spec.judged and settings.needs_verdicts):
+    if chosen < least and not (spec.judged and (settings.needs_verdicts or chosen >= spec.hold_seconds)):
         raise RuleError(
             f"{spec.alert}: `for` is {chosen:g}s, but {because} inhibits this alert and may take longer to fire: set "
             f"`for` to {least:g}s or more"

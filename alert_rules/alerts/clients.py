@@ -40,10 +40,10 @@ outrider:clients_down >= {_MANY}
 and on (cluster, region) (
   present_over_time(nomad_raft_state_leader[5m]) and on (cluster, region) outrider:heartbeats_active offset 6m
   or count by (cluster, region) (present_over_time(outrider:leader[6m])) > 1
-  or (outrider:servers_up > 0 unless on (cluster, region) nomad_nomad_heartbeat_active)
+  or (outrider:servers_up > 0 unless present_over_time(outrider:heartbeats_active[$bridge]))
 )
 """
-"""A new leader waits five minutes for the first heartbeats, and a filter may drop their metrics. Then failed scrapes count."""
+"""A new leader waits five minutes for the first heartbeats, and the leader's metrics may be missing. Then failed scrapes count."""
 
 _LOSS = (
     Recorded(
@@ -218,7 +218,7 @@ CLIENT_DOWN = AlertSpec(
     fault="kill-client",
 )
 
-_NOT_REGISTERED = current('nomad_client_allocations_running{node_status="initializing"}')
+_INITIALIZING = 'nomad_client_allocations_running{node_status="initializing"}'
 _LISTED_DOWN = "last_over_time(outrider_verdict_client_down[15m]) == 1"
 
 NOT_READY = AlertSpec(
@@ -228,7 +228,7 @@ NOT_READY = AlertSpec(
     " NomadClientDown reports a client that Nomad lists as down. Clients are matched by ID, because a target may"
     " have another name than its node.",
     expr=f"""
-    group by (cluster, region, instance) ({_NOT_REGISTERED} unless on (cluster, region, node_id) {_LISTED_DOWN})
+    group by (cluster, region, instance) ({current(_INITIALIZING)} unless on (cluster, region, node_id) {_LISTED_DOWN})
     unless on (cluster, region) ({LEADERLESS} or outrider_keyring_broken == 1)
     """,
     waits_for_other_groups=False,
@@ -247,7 +247,7 @@ NOT_READY = AlertSpec(
     dashboard=CLIENTS,
     panels=("Client availability", On(SCHEDULER, "Clients up without heartbeat")),
     silenced_by=(*OUTAGE, "NomadKeyringBroken"),
-    fault="cut-client-served",
+    no_fault="Needs a client that has never registered.",
 )
 
 HEARTBEATS_MISSED = AlertSpec(
@@ -259,7 +259,10 @@ HEARTBEATS_MISSED = AlertSpec(
     " `serve` gets a minute to report the client by its name instead.",
     expr=f"""
     outrider:heartbeats_missed > 0
-    and (max_over_time(outrider:clients_gone[$recent]) == 0 or min_over_time(outrider:clients_unheard[$restart]) > 0)
+    and (
+      max_over_time(outrider:clients_gone[$recent]) == 0
+      or (min_over_time(outrider:clients_unheard[$restart]) > 0 unless on (cluster, region) {_INITIALIZING})
+    )
     unless on (cluster, region) (
       max_over_time(outrider_keyring_broken[$recent]) == 1
       or present_over_time(outrider_alert{{alert=~"NomadClientDown|NomadManyClientsDown|NomadZoneDown"}}[$events])

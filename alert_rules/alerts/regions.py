@@ -9,7 +9,7 @@ from alert_rules.recording import series as recorded
 from alert_rules.recording.evidence import LEADERLESS, current
 from alert_rules.recording.rules import cut_off
 from alert_rules.records import Fallback, cause_or, open_records
-from alert_rules.rule_types import Recorded
+from alert_rules.rule_types import Part, Recorded
 from alert_rules.settings import Severity
 from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number
 from alert_rules.views import CLIENTS, CLUSTER, FLEET, RAFT, TELEMETRY, On
@@ -45,7 +45,10 @@ ZONE_DOWN = AlertSpec(
         ),
         opens=unless_dismissed(alerts.ZONE_DOWN),
         yields_to=(alerts.MANY_CLIENTS_DOWN, open_records(alerts.MANY_CLIENTS_DOWN)),
-        stays=f'max by ({_ZONE}) (last_over_time(up{{role="server"}}[$recent])) == 0',
+        stays=f"""
+        max by ({_ZONE}) (last_over_time(up{{role="server"}}[$recent])) == 0
+        unless on ({_ZONE}) last_over_time(up{{role="client"}}[$window]) == 1
+        """,
     ),
     onset=probed(),
     hold_seconds=alerts.ZONE_DOWN.hold_seconds,
@@ -93,12 +96,28 @@ CUT_OFF = AlertSpec(
 REPLICATION_STALLED = AlertSpec(
     alert="NomadAclReplicationStalled",
     group=Group.REGIONS,
-    why="An outage in any region of the cluster explains a stall.",
+    why="An outage in any region of the cluster explains a stall, unless the stall had lasted for three minutes"
+    " before.",
     oldest_nomad=None,
-    expr=f"""
+    expr="""
     max by (cluster, region) (outrider_acl_replication_age_seconds) > $age
-    unless on (cluster) ({LEADERLESS} or outrider:region_cut_off)
+    unless (
+      $outage_in_cluster == 1
+      unless on (cluster, region) present_over_time(
+        (outrider_acl_replication_age_seconds > $age + 180 and on (cluster, region) $outage_in_cluster == 0)[1d:1m]
+      )
+    )
     """,
+    parts=(
+        Part(
+            "outage_in_cluster",
+            f"""
+            group by (cluster, region) (outrider:servers_up and on (cluster) ({LEADERLESS} or outrider:region_cut_off))
+            or 0 * outrider:servers_expected
+            """,
+            "1 while any region of the cluster has no leader or is cut off; otherwise 0.",
+        ),
+    ),
     onset=lambda context: budget.SCRAPE.plus(seconds=context.numbers["age"]),
     waits_for_other_groups=False,
     hold_seconds=180.0,

@@ -3,6 +3,7 @@
 import math
 import re
 from collections.abc import Iterator
+from dataclasses import replace
 
 from alert_rules.alerts import BY_NAME, SPECS
 from alert_rules.output.promises import promises
@@ -27,29 +28,23 @@ All times apply to a region of three servers with the default intervals: scrapes
 {promises}
 ## All alerts
 
-- *for* is how long the alert is pending before it fires.
+- *for* is how long the alert is pending before it fires. `outrider serve` applies it to the alerts that it decides.
 - *promise* is the longest time from the fault to the notification. If the alert's text states a duration, add it.
-  `outrider alert list` prints the sum.
+  `outrider alert list` prints the sum. For an alert with a [fall-back](RULES.md#the-fall-back), the table gives the time
+  without `serve`.
 - *opens* is the dashboard that the notification links to.
 - *inhibited by* lists the alerts that suppress this alert's notifications while they fire in the same region.
 
 Each threshold below is a setting under `rules.ALERT` in outrider.yaml.
 
-**Incidents.** Alertmanager sends no "resolved" for an alert that is silenced, muted or inhibited. If that alert fired
-again within `repeat_interval`, Alertmanager would treat it as a repeat and send nothing. So the second incident within
-that time gets the label `incident="2"`, the third `incident="3"`, and each is notified.
+**Incidents.** Alertmanager sends no "resolved" for an alert that is silenced, muted or inhibited. If that alert fires
+again within `repeat_interval`, Alertmanager can take it for a repeat and send nothing. So `outrider serve` gives the second
+incident of a subject the label `incident="2"`, and the third `incident="3"`. Other alerts and the fall-back have no such
+label. They can be taken for a repeat if they ended over 15 minutes before the silence did, or returned during it.
 
-- The first incident has no such label. Its `ALERTS` series in Prometheus shows the label's template instead.
-- An alert that fires again within `group_interval`, or in the first 90 s after a start of Alertmanager, belongs to the
-  same incident. If Alertmanager was away for over a minute, the end of one incident can arrive after the start of the next.
-- Alerts with a `for` of 10 minutes or more never get the label, because Prometheus could not restore their pending
-  state after a restart.
-- To make a silence cover later incidents too, remove its `incident` matcher in Alertmanager.
-
-**Restarts of Prometheus.** Pages about the leader and the quorum wait until Prometheus has scraped a server three times,
-and ignore samples older than four scrapes. A page that was firing fires again within 40 s of the start, with the same `incident`.
-Alertmanager resolves an alert that Prometheus has not sent for 3 to 4 minutes. A longer outage of Prometheus therefore
-resolves every alert. A shorter outage can too, because the alert's `for` starts again and adds to the gap.
+**Restarts of Prometheus.** An alert of `serve` and an open page of the fall-back fire again at the first evaluation. If the
+outage ended meanwhile, they then resolve. Other alerts wait for their `for` again. Alertmanager resolves an alert that
+Prometheus has not sent for 3 to 4 minutes.
 
 **Dropped series.** If a filter drops the counters that show a leader, NomadMetricsMissing warns. Without the exporter,
 NomadNoLeader then fires a minute late, when the former leader's autopilot gauges expire. If the filter drops these
@@ -140,6 +135,9 @@ def _section(spec: AlertSpec, rule: AlertRule, times: Times) -> Iterator[str]:
     stated = ", stated in the text" if spec.hold_is_stated else ""
     yield f"- severity `{rule.severity.value}`; promise {format_duration(rule.promised_seconds(times))}"
     yield f"- `for: {format_duration(rule.hold_seconds)}`{stated}: {spec.hold_why}"
+    if spec.fallback:
+        served = rule_set(replace(SHIPPED, times=times, has_serve=True)).alert(spec.alert).promised_seconds(times)
+        yield f"- decided by `outrider serve` within {format_duration(served)}, with Nomad's metrics as the fall-back"
     for number in spec.numbers:
         yield f"- `{number.name}: {setting_text(number, number.default)}`: {number.why}"
     if spec.oldest_nomad != OLDEST_NOMAD:

@@ -3,16 +3,19 @@
 from collections.abc import Iterator
 from dataclasses import dataclass
 
+from alert_rules.alerts.blindness import SEES_NO_JOB
 from alert_rules.dialect import CLUSTER, EXPORTER_ROLE, INSTANCE, REGION
 from compose.check.check import Check, Seen, some
 from compose.check.facts import Facts, PrometheusFacts, ScrapeTarget
-from compose.check.targets import answering, from_build, of_clusters, takes
+from compose.check.targets import answering, from_build, of_clusters, takes, with_settings
+from compose.settings.thresholds import thresholds_of
 from telemetry.apis.prometheus_api import Result
-from telemetry.catalogue import conditions, exporter, outrider, workload
+from telemetry.catalogue import conditions, exporter, outrider, verdicts, workload
 from telemetry.catalogue.catalogue import metrics_of
 from telemetry.catalogue.metric import Metric
 from telemetry.exporting.source import Source
 from telemetry.exporting.state_file import StateWriter
+from telemetry.judging.alerts import BY_NAME
 from telemetry.shared.finding import Weight
 
 ROUND_SECONDS_MAX = 10.0
@@ -28,9 +31,10 @@ _OF_ITS_VIEW = (
     workload.SERVICE_UNWATCHED,
     workload.CHECKS_ROUND_SECONDS,
 )
+_OF_ITS_RELEASE = (workload.LEFT_OUT, verdicts.ALERT_JUDGED, verdicts.ALERT_SETTING)
 _UNSAVED = f'{outrider.TASK_FAILURES_TOTAL.name}{{task="{StateWriter.task}"}}'
 VIEW_QUERY = (
-    f'{{__name__=~"{"|".join(metric.name for metric in (*_OF_ITS_VIEW, exporter.SOURCE_DENIED))}"}}'
+    f'{{__name__=~"{"|".join(metric.name for metric in (*_OF_ITS_VIEW, *_OF_ITS_RELEASE, exporter.SOURCE_DENIED))}"}}'
     f" or ({_UNSAVED} unless {_UNSAVED} == {_UNSAVED} offset 1m)"
 )
 """Selects what exporters say about their own view, and their failures to save the state if there are new ones."""
@@ -108,7 +112,11 @@ class Watched:
 
     def of(self, metric: Metric) -> list[Result]:
         """Return the series of *metric* that are not 0."""
-        return [each for each in self.samples if each.labels.get("__name__") == metric.name and each.last]
+        return [each for each in self.all_of(metric) if each.last]
+
+    def all_of(self, metric: Metric) -> list[Result]:
+        """Return the series of *metric*."""
+        return [each for each in self.samples if each.labels.get("__name__") == metric.name]
 
     def gaps(self) -> list[Gap]:
         """Return everything that it does not see."""
@@ -259,6 +267,36 @@ def _sees(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
             yield Seen(gap.weight, f"{prometheus.url}, {each.place}", f"the exporter {gap.text}", gap.why, gap.remedy)
 
 
+def _release(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
+    loaded = [rule.expr for rule in prometheus.rules if rule.name in BY_NAME]
+    # Grafana does not list its rules, so they count as current.
+    reads_records = not loaded or any(verdicts.ALERT_JUDGED.name in expr for expr in loaded)
+    for each in exporters_of(prometheus, facts):
+        place, judges = f"{prometheus.url}, {each.place}", bool(each.of(verdicts.ALERT_JUDGED))
+        is_blind = any(_label(reason, "reason") in SEES_NO_JOB.split("|") for reason in each.of(workload.BLIND))
+        if judges and not reads_records:
+            yield Seen(
+                Weight.WARNING,
+                place,
+                "the loaded rules are of an older release than `outrider serve`",
+                why="The old rules still page, but they can overrule `outrider serve`.",
+                remedy="Run `outrider build`, and load the new rules.",
+            )
+        elif reads_records and not judges and each.all_of(workload.LEFT_OUT) and not is_blind:
+            yield Seen(Weight.ERROR, place, "`outrider serve` is of an older release than the loaded rules")
+
+
+def _thresholds(prometheus: PrometheusFacts, facts: Facts) -> Iterator[Seen]:
+    assert facts.settings is not None
+    wanted = thresholds_of(facts.settings).chosen
+    for each in exporters_of(prometheus, facts):
+        used = {(_label(one, "alert"), _label(one, "setting")): one.last for one in each.all_of(verdicts.ALERT_SETTING)}
+        names = sorted({f"rules.{alert}.{setting}" for (alert, setting), _ in used.items() ^ wanted.items()})
+        if names and each.of(verdicts.ALERT_JUDGED):
+            seen = f"the exporter does not use these values of outrider.yaml: {some(names)}"
+            yield Seen(Weight.ERROR, f"{prometheus.url}, {each.place}", seen)
+
+
 EXPORTER_CHECKS = (
     Check(
         name="exporter",
@@ -279,5 +317,21 @@ EXPORTER_CHECKS = (
         " The output of `outrider check` says which one to change.",
         subjects=answering,
         look=_sees,
+    ),
+    Check(
+        name="exporter-release",
+        what="`outrider serve` and the loaded rules must be of the same release.",
+        why="The rules read the alerts that `outrider serve` decides. With an older `serve`, no job alert fires.",
+        remedy="Upgrade and restart `outrider serve`.",
+        subjects=answering,
+        look=_release,
+    ),
+    Check(
+        name="exporter-settings",
+        what="Each exporter must use the values under `rules` in outrider.yaml.",
+        why="The exporter applies `for` and the thresholds of the alerts that it decides.",
+        remedy="Send `outrider serve` SIGHUP to reload it, or start `outrider exporter` with `-f outrider.yaml`.",
+        subjects=with_settings,
+        look=_thresholds,
     ),
 )

@@ -36,7 +36,8 @@ FLEET_FAULTS = (
         name="kill-half-of-fleet",
         what="500 of 1,000 simulated clients die at once.",
         action=KillFleet(50),
-        arrives=on((3,), one("NomadManyClientsDown")),
+        # The leader waits twice as long for the heartbeats of so many clients.
+        arrives=on((3,), one("NomadManyClientsDown", needs_seconds=20.0)),
         setup=Setup.FLEET,
     ),
 )

@@ -7,7 +7,6 @@ from dataclasses import replace
 
 from compose.drill.actions import For, Isolate, Kill
 from compose.drill.fault import MAJORITY, Clients, Fault, Setup, one
-from compose.drill.faults_of_others import HEARTBEAT_SECONDS
 from compose.drill.faults_of_servers import KILLED, LOST, PAUSED
 
 _SHORT_SECONDS = 20.0
@@ -52,7 +51,7 @@ SETUP_FAULTS = (
         name="cut-client-served",
         what="A client is cut from all servers for minutes; Prometheus reaches it, and an exporter runs.",
         action=Isolate(Clients.ONE),
-        arrives={3: (one("NomadHeartbeatsMissed", needs_seconds=HEARTBEAT_SECONDS), one("NomadClientNotReady"))},
+        arrives={3: (one("NomadClientDown"),)},
         setup=Setup.SERVED,
     ),
 )

@@ -19,7 +19,7 @@ from tests.alert_rules.asking import RulesFailed
 from tests.alert_rules.collection import case_problems, case_trials, cases
 from tests.alert_rules.prove import problem_of
 from tests.alert_rules.trial import case_settings, rule_graph
-from tests.alert_rules.yields import held_trial, yield_trials
+from tests.alert_rules.yields import held_trial
 from tests.tools import find_or_explain
 
 PANELS = {(board.view, panel.title) for board in DASHBOARDS for panel in board.panels}
@@ -81,7 +81,7 @@ def _parts(name):
 
 
 def _on_promtool(name):
-    """Run the cases about *name*; for an alert, also its `for` and its inhibitions."""
+    """Run the cases about *name*; for an alert, also its `for`."""
     promtools, absent = find_or_explain("promtool")
     if not promtools:
         yield absent
@@ -94,7 +94,7 @@ def _on_promtool(name):
             yield from case_problems(promtools[0], _about(name, trial))
     except RulesFailed as failed:
         yield f"a rule cannot be evaluated: {failed}"
-    for trial in (held_trial(), *yield_trials()):
+    for trial in (held_trial(),):
         stands = tuple(stand for stand in trial.stands if stand.alert == name)
         if stands and (problem := problem_of(promtools[0], replace(trial, stands=stands))):
             yield problem

@@ -19,7 +19,7 @@ from tests.alert_rules.mutation import Mutant, mutants_of
 from tests.alert_rules.mutation_running import Check
 from tests.alert_rules.trial import Trial, case_settings, rule_graph
 from tests.alert_rules.worlds import world_trials
-from tests.alert_rules.yields import held_trial, yield_trials
+from tests.alert_rules.yields import held_trial
 from tests.tools import Program, find_or_explain
 
 SURVIVORS = Path(__file__).parent / "survivors.txt"
@@ -63,7 +63,7 @@ def all_trials(promtool: Program) -> list[Trial]:
     """Return every trial, the cheap ones first."""
     # Without its matcher of clusters, a rule would see the foreign ones, too.
     cases = [replace(trial, foreign=()) for trial in case_trials()]
-    return [*cases, held_trial(), *yield_trials(), *world_trials(promtool)]
+    return [*cases, held_trial(), *world_trials(promtool)]
 
 
 def problem_of(promtool: Program, trial: Trial) -> str | None:

@@ -1,9 +1,7 @@
 """The rule file as its reviewer and its ruler see it: groups, comments, and what is read across groups."""
 
-import statistics
 from collections import Counter
 from dataclasses import replace
-from pathlib import Path
 
 import pytest
 import yaml
@@ -11,7 +9,6 @@ import yaml
 from alert_rules.alerts import SPECS
 from alert_rules.dialect import SELECTORS_WITH_BOTH
 from alert_rules.groups import RULES_MAX, Group
-from alert_rules.output.rules_page import lengths
 from alert_rules.output.yaml_files import commented, to_yaml
 from alert_rules.recording.series import KNOWN
 from alert_rules.rule_set import NOMAD_FILE, rule_comments, rule_files, rule_groups, rule_set
@@ -39,6 +36,15 @@ SET_UPS = {
 }
 GROUPS_MAX = 35
 """Grafana Cloud's limit."""
+MAY_BE_LATE = frozenset(
+    f"outrider:{name}"
+    for name in (
+        *("servers_expected", "servers_quorum", "clients_before", "clients_many"),  # known before the fault
+        *("quorum_lost_disproved_seconds", "no_leader_disproved_seconds", "servers_and_exporter_gone"),  # wait anyway
+    )
+)
+OF_SERVERS = frozenset({"outrider:leader", "outrider:server_up", "outrider:servers_up"})
+"""The page about clients reads from these which server counts the heartbeats."""
 each_set_up = pytest.mark.parametrize("chosen", SET_UPS.values(), ids=SET_UPS)
 
 
@@ -63,17 +69,21 @@ def test_a_full_group_is_refused_by_name():
 
 
 @each_set_up
-def test_a_page_reads_only_constants_from_other_groups(chosen):
+def test_a_page_reads_its_fault_from_its_own_group(chosen):
     """Whatever the offsets of the groups are, a page sees the values of its own evaluation."""
     file = rule_files(chosen)[NOMAD_FILE]
-    graph = RuleGraph(rules_in(file))
+    graph = RuleGraph(rules_in(file), MAY_BE_LATE)
+    of_clients = RuleGraph(rules_in(file), MAY_BE_LATE | OF_SERVERS)
     group_of = {name_of(rule): group["name"] for group in file["groups"] for rule in group["rules"]}
     pages = [spec.alert for spec in SPECS if spec.severity is Severity.CRITICAL]
 
     across = {
         (page, name)
         for page in pages
-        for name in graph.ancestors({page}) - {"outrider:servers_expected", "outrider:servers_quorum"}
+        for name in (
+            of_clients.ancestors({page}) - OF_SERVERS if page == "NomadManyClientsDown" else graph.ancestors({page})
+        )
+        - MAY_BE_LATE
         if group_of[name] != group_of[page]
     }
 
@@ -94,16 +104,6 @@ def test_every_group_and_rule_has_a_comment_and_the_comments_change_nothing(chos
     assert len(file["groups"]) + len(rules_in(file)) == len(starts)
     assert [] == [lines[number] for number in starts if not lines[number - 1].lstrip().startswith("# ")]
     assert file == yaml.load(text, yaml.CSafeLoader)
-
-
-def test_alerts_are_short_enough_to_review():
-    """With the shipped outrider.yaml, the median alert has at most 250 characters, and none has more than 800."""
-    shipped = parse_settings((Path(__file__).parents[2] / "compose" / "outrider.yaml").read_text()).rules
-
-    measured = lengths(shipped)
-
-    assert statistics.median(measured.values()) <= 250
-    assert {} == {alert: length for alert, length in measured.items() if length > 800}
 
 
 @each_set_up

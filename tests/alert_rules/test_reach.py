@@ -41,9 +41,9 @@ def test_without_any_series_only_alerts_on_their_absence_can():
 
 def test_a_count_that_falls_back_to_0_never_passes_a_threshold():
     """Without clients `outrider:clients_down` is there and always 0."""
-    found = silent(lambda name, role: "no clients" if role == "client" else "")
+    found = silent(lambda name, role: "no clients" if role == "client" or name == "outrider_alert" else "")
 
-    assert ("no clients",) == found["NomadManyClientsDown"] == found["NomadClientDown"]
+    assert ("no clients",) == found["NomadZoneDown"] == found["NomadClientDown"]
     assert "NomadQuorumLost" not in found
 
 

@@ -72,10 +72,8 @@ def test_an_outage_is_reported_in_time_at_one_second_intervals(name):
     assert heard[case.notified[0]] - FAULT <= QUICK[name]
 
 
-def test_what_was_notified_ends_after_its_cause():
-    """
-    An alert that was notified before its cause came is still firing when the cause ends, or its end would be lost.
-    """
+def test_what_was_notified_does_not_outlast_its_cause():
+    """Prometheus repeats an end for 15 minutes, so Alertmanager sends it once the cause is over."""
     _, course = courses()["one dead for long, then a second, then both back (nomad)"]
 
-    assert course.last("NomadQuorumAtRisk") > course.last("NomadQuorumLost")
+    assert 0 <= course.last("NomadQuorumLost") - course.last("NomadQuorumAtRisk") < 15 * 60

@@ -15,6 +15,10 @@ SHIPPED = RuleSettings(cluster="demo", regions=(ExpectedRegion(name="global", ex
 BY_NAME = {spec.alert: spec for spec in SPECS}
 
 
+def expressions(rules):
+    return [rule.expr for rule in (*rules.recording, *rules.alerts)]
+
+
 def chosen(alert, **choice):
     return rule_set(RuleSettings(cluster="demo", regions=SHIPPED.regions, choices={alert: Choice(**choice)}))
 
@@ -28,12 +32,15 @@ def test_every_default_is_allowed(spec):
 
 @pytest.mark.parametrize("spec", SPECS, ids=lambda spec: spec.alert)
 def test_every_number_of_an_alert_reaches_its_rule(spec):
-    """Another value of any number gives another expression."""
-    shipped = rule_set(SHIPPED).alert(spec.alert).expr
+    """Another value of any number gives other expressions, unless only `serve` applies it."""
+    served = spec.judged.numbers if spec.judged and not spec.fallback else {}
+    shipped = expressions(rule_set(SHIPPED))
     for number in spec.numbers:
         other = number.default * 0.5 if number.default * 0.5 >= number.least else min(number.default * 1.5, number.most)
         assert other != number.default, number.name
-        assert shipped != chosen(spec.alert, numbers={number.name: other}).alert(spec.alert).expr, number.name
+        assert number.name in served or shipped != expressions(chosen(spec.alert, numbers={number.name: other})), (
+            number.name
+        )
 
 
 def test_a_number_out_of_range_is_refused_with_its_range():
@@ -60,13 +67,12 @@ def test_severity_hold_and_labels_are_an_operators_choice():
 
     assert "5m" == document["for"]
     assert {"severity": "critical", "team": "storage"}.items() <= document["labels"].items()
-    assert "max without (alertname, alertstate, severity, incident, team)" in document["expr"]
 
 
 def test_a_hold_that_would_let_a_consequence_come_first_is_refused():
     """The message names the cause and the least hold."""
     with pytest.raises(
-        RuleError, match=r"NomadServerDown: `for` is 10s, but NomadMetricsMissing.* set `for` to 75s or more"
+        RuleError, match=r"NomadServerDown: `for` is 10s, but NomadClusterShrunk.* set `for` to 55s or more"
     ):
         chosen("NomadServerDown", hold_seconds=10.0)
 
@@ -77,7 +83,7 @@ def test_slow_intervals_lengthen_the_holds_of_consequences():
 
     rules = rule_set(RuleSettings(cluster="demo", regions=SHIPPED.regions, times=slow))
 
-    assert rules.alert("NomadServerDown").hold_seconds > rule_set(SHIPPED).alert("NomadServerDown").hold_seconds
+    assert rules.alert("NomadFollowersSlow").hold_seconds > rule_set(SHIPPED).alert("NomadFollowersSlow").hold_seconds
 
 
 def test_windows_are_settings():
@@ -97,12 +103,6 @@ def test_a_word_that_nobody_knows_is_refused():
     """A misspelt number would reach Prometheus as it stands."""
     with pytest.raises(RuleError, match=r"X: \$limt is no number of it; there are limit"):
         substitute("a > $limt", {"limit": "1"}, "X")
-
-
-def test_an_alert_without_causes_is_left_as_it_is():
-    """Only what is silenced by something is written to give way."""
-    assert "ALERTS" not in rule_set(SHIPPED).alert("NomadTwoLeaders").expr
-    assert "ALERTS" in rule_set(SHIPPED).alert("NomadQuorumAtRisk").expr
 
 
 def test_the_defaults_are_settings_that_change_nothing():

@@ -22,6 +22,11 @@ ABOUT_A_REGION = {
     "NomadTestJobFailing",
 }  # fmt: skip
 """The affected thing is the region itself, its leader, its scheduler or its number of servers."""
+BY_COMMAND = {
+    "NomadFollowersSlow", "NomadHeartbeatsMissed", "NomadEvaluationsBlocked", "NomadMemberFlapping", "NomadMemberFailed",
+    "NomadMembersDisagree", "NomadConsulSyncFailing", "NomadVersionSkew", "OutriderBlind",
+}  # fmt: skip
+"""The description gives the command that names the affected things. An alert of `serve` names them in its cause."""
 
 every_alert = pytest.mark.parametrize("spec", SPECS, ids=lambda spec: spec.alert)
 
@@ -46,9 +51,9 @@ def test_a_summary_names_every_label_that_tells_two_alerts_apart(spec):
 
 
 @every_alert
-def test_an_alert_without_a_subject_label_looks_the_subject_up(spec):
+def test_an_alert_without_a_subject_label_says_how_to_find_the_subject(spec):
     """The exceptions are listed, so that a new alert needs a decision."""
-    is_named = bool(subjects_of(spec)) or "range query" in description_of(spec) or "node_pool" in spec.description
+    is_named = bool(subjects_of(spec)) or spec.judged or spec.alert in BY_COMMAND or "node_pool" in spec.description
 
     assert is_named or spec.alert in ABOUT_A_REGION
     assert "$labels.region" in spec.summary or subjects_of(spec)

@@ -1,4 +1,4 @@
-"""Alerts are held and kept, and consequences give way to their causes: every row of the table of inhibitions."""
+"""Alerts are held and kept, and a cause outlasts its consequences."""
 
 from collections import defaultdict
 from functools import cache
@@ -6,14 +6,15 @@ from functools import cache
 import pytest
 
 from alert_rules.alerts import SPECS
+from alert_rules.spec import OUTAGE
 from tests.alert_rules.asking import ask
 from tests.alert_rules.timeline import settings
 from tests.alert_rules.trial import rules_of
-from tests.alert_rules.yields import held_trial, yield_trials
+from tests.alert_rules.yields import held_trial
 from tests.tools import find_or_explain
 
 PROMTOOLS, ABSENT = find_or_explain("promtool")
-TRIALS = (held_trial(), *yield_trials())
+TRIALS = (held_trial(),)
 ROWS = [(cause, spec.alert) for spec in SPECS for cause in spec.silenced_by]
 NAMES = sorted({(stand.alert, stand.name) for trial in TRIALS for stand in trial.stands if stand.firing})
 
@@ -35,35 +36,14 @@ def problems(promtool):
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("promtool", PROMTOOLS[-1:], ids=str)  # the oldest has the faults of test_rules_on_promtool
 @pytest.mark.parametrize("name", NAMES, ids=" ".join)
-def test_an_alert_is_held_and_kept_and_gives_way_to_its_causes(promtool, name):
-    """
-    To the evaluation. A consequence begins neither under a cause nor, if it counts events, within their window; what fired before stays, and ends soon.
-    """
+def test_an_alert_is_held_and_kept(promtool, name):
+    """To the evaluation."""
     assert [] == problems(promtool)[name]
 
 
-@pytest.mark.parametrize(("cause", "alert"), ROWS, ids=lambda name: name)
-def test_every_row_of_the_table_is_tried(cause, alert):
-    """A new row has its stands: the cause before, while and after the alert begins."""
-    names = {f"under {cause}", f"pending when {cause} begins", f"before {cause}", f"through {cause}"}
+def test_a_cause_is_kept_for_as_long_as_its_consequences():
+    """Or Alertmanager would notify them. The consequences of an outage or a broken keyring leave that time out themselves."""
+    kept = {rule.alert: rule.keep_firing_seconds for rule in rules_of(settings()).alerts}
+    rows = [(cause, alert) for cause, alert in ROWS if cause not in (*OUTAGE, "NomadKeyringBroken")]
 
-    assert names <= {name for known, name in NAMES if known == alert}
-
-
-def test_a_consequence_is_kept_so_that_its_end_is_told():
-    """What ends with its cause is kept for longer than an evaluation, or Alertmanager would still drop its end."""
-    rules = rules_of(settings())
-    evaluation = settings().times.evaluation_interval_seconds
-
-    short = {alert for _, alert in ROWS if rules.alert(alert).keep_firing_seconds < 2 * evaluation}
-
-    assert set() == short
-
-
-def test_what_counts_events_is_about_a_region():
-    """Only so can what fires already be told apart from what begins: by cluster and region."""
-    counting = [spec.alert for spec in SPECS if spec.counts_events]
-
-    assert counting
-    for alert in counting:
-        assert {"cluster", "region"} == rules_of(settings()).alert(alert).surely_labelled - {"alertname", "severity"}
+    assert [] == [(cause, alert) for cause, alert in rows if kept[cause] < max(kept[alert], 20)]

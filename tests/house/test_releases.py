@@ -39,6 +39,12 @@ TWO_ORDERS = {"agent.http.names:SearchBody", "agent.state.store:Changes", "agent
 TWO_KINDS = {"agent.state.store:State.job_statuses"}
 """A method in 28eb2f2 and a field in 6adc53b. It stays a field."""
 
+HELPER_SERIES = re.compile(
+    r"outrider:((inhibited|kept_open|explained|other_alert|jobs_unseen):\w+|incident|targets_lost|outage_in_newest_view"
+    r"|(quorum_lost|no_leader)_by_verdict|allocations_missing|deployment_stuck_seconds|only_clients_down)"
+)
+"""Recorded series with which the rules inhibited, numbered incidents, or decided what `outrider serve` decides."""
+
 
 def test_the_changelog_begins_with_this_version_and_names_the_exceptions():
     """Users learn which Python names do not work as they did."""
@@ -118,6 +124,11 @@ def today(release):
 def gone(released, found):
     """Return the names of *released* that *found* lacks, by their owner."""
     assert released
+    released = {
+        owner: [name for name in names if not HELPER_SERIES.fullmatch(str(name))]
+        for owner, names in released.items()
+        if not HELPER_SERIES.fullmatch(owner)
+    }
     lost = {owner: sorted({*names} - {*found[owner]}) if owner in found else "all" for owner, names in released.items()}
     return {owner: names for owner, names in lost.items() if names}
 

@@ -44,9 +44,9 @@ mute_times: {{always: [{{months: ["1:12"]}}]}}
 """
 
 CAUSE = ("NomadQuorumLost", "inhibited", "")
-INHIBITED = ("NomadNoLeader", "inhibited", "")
-SILENCED = ("NomadCertificateAlmostExpired", "silenced", "server-1")
-BESIDE = ("NomadCertificateAlmostExpired", "silenced", "server-2")
+INHIBITED = ("NomadQuorumAtRisk", "inhibited", "")
+SILENCED = ("NomadServerDown", "silenced", "server-1")
+BESIDE = ("NomadServerDown", "silenced", "server-2")
 MUTED = ("NomadClientDown", "muted", "client-1")
 AGAIN = (INHIBITED, SILENCED, MUTED)
 """Alerts by name, region and instance. The one beside the silenced one lasts, so that their group stays open."""
@@ -64,16 +64,20 @@ def configure(folder, url, port, *, is_muted=False):
 
 
 class Faults(BaseHTTPRequestHandler):
-    """Says as a target of Prometheus which alerts have a reason to fire."""
+    """Exports the records of `outrider serve`, with the incident of each fault."""
 
     def do_GET(self):
         self.send_response(200)
         self.send_header("Content-Type", "text/plain")
         self.end_headers()
+        now = time.time()
         lines = [
-            f'fault{{alert="{alert}",cluster="demo",region="{region}",instance="{instance}"}} '
-            f"{int((alert, region, instance) in self.server.faults)}\n"
-            for alert, region, instance in (CAUSE, BESIDE, *AGAIN)
+            f'outrider_alert{{alert="{alert}",cluster="demo",region="{region}",agent="{instance}",incident="{incident}"}} {now}\n'
+            for (alert, region, instance), incident in self.server.faults.copy().items()
+        ]
+        lines += [
+            f'outrider_alert_judged_seconds{{alert="{alert}",cluster="demo",region="{region}"}} {now}\n'
+            for alert, region, _ in (CAUSE, *AGAIN)
         ]
         self.wfile.write("".join(lines).encode())
 
@@ -87,7 +91,7 @@ class World:
     def __init__(self, stack, prometheus, folder):
         self.found = stack.enter_context(fakes())
         self.target = stack.enter_context(ThreadingHTTPServer(("127.0.0.1", 0), Faults))
-        self.target.faults = set()
+        self.target.faults = {}
         threading.Thread(target=self.target.serve_forever, daemon=True).start()
         stack.callback(self.target.shutdown)
         self.program, self.folder = prometheus, folder
@@ -108,21 +112,13 @@ class World:
             urllib.request.urlopen(urllib.request.Request(f"http://127.0.0.1:{port}/-/reload", b"")).close()
 
     def write_prometheus(self):
-        """
-        Write the shipped rules with other conditions: a fault of the target's, for a second.
-
-        A scrape that fails on a busy machine is no end of a fault.
-        """
+        """Write the shipped rules of these alerts, so that they end at once."""
         rules = yaml.safe_load((self.home(self.alertmanagers[0]) / "rules" / "nomad.yml").read_text())
         names = {name for name, _, _ in (CAUSE, *AGAIN)}
-        names |= {"outrider:incident", "outrider:servers_expected"}  # the numbering reads gaps from the second
         for group in rules["groups"]:
             group["rules"] = [each for each in group["rules"] if each.get("record", each.get("alert")) in names]
         for rule in rules_in(rules):
-            if "alert" in rule:
-                fault = f'last_over_time(fault{{alert="{rule["alert"]}"}}[1m])'
-                rule |= {"expr": f"sum without (alert, job) ({fault}) > 0", "for": "1s"}
-                rule.pop("keep_firing_for", None)
+            rule.pop("keep_firing_for", None)
         (self.folder / "rules.yml").write_text(yaml.safe_dump(rules))
         config = {
             "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
@@ -208,32 +204,32 @@ def test_a_new_incident_notifies_after_an_end_that_nobody_heard(prometheus, tmp_
     """
     An alert ends while inhibited, silenced or muted, and fires again: every Alertmanager notifies it, once.
 
-    A restart of Prometheus repeats nothing, and no late end of the first incident contradicts the second.
+    A restart of Prometheus repeats nothing. A late end of the first incident has its own number and group.
     """
     with ExitStack() as stack:
         world = World(stack, prometheus, tmp_path)
         faults = world.target.faults
         with world.prometheus():
-            faults |= {*AGAIN, BESIDE}
+            faults |= dict.fromkeys((*AGAIN, BESIDE), "")
             world.wait_heard("first", *AGAIN, BESIDE)
 
             held_back = {(INHIBITED, "suppressed"), (SILENCED, "suppressed")}
-            faults |= {CAUSE}
+            faults[CAUSE] = ""
             end_silence = world.silence(SILENCED)
             world.mute(is_muted=True)
             for port in world.alertmanagers:
                 wait_until(lambda port=port: held_back <= world.states(port).items(), PATIENCE, "held back")
-            faults -= set(AGAIN)
-            over = "outrider:incident == 2"
-            wait_until(lambda: set(AGAIN) <= set(world.query(over)), PATIENCE, "the incidents are over")
+            for alert in AGAIN:
+                del faults[alert]
+            wait_until(lambda: {CAUSE, BESIDE} == set(world.query("ALERTS")), PATIENCE, "the incidents are over")
             threading.Event().wait(GROUP_INTERVAL)
 
-            faults -= {CAUSE}
+            del faults[CAUSE]
             end_silence()
             world.mute(is_muted=False)
             for port in world.alertmanagers:
                 wait_until(lambda port=port: CAUSE not in world.states(port), PATIENCE, "nothing is inhibited")
-            faults |= set(AGAIN)
+            faults |= dict.fromkeys(AGAIN, "2")
             world.wait_heard("2", *AGAIN)
             threading.Event().wait(RESEND + GROUP_INTERVAL)
         stopped = time.time()
@@ -246,5 +242,7 @@ def test_a_new_incident_notifies_after_an_end_that_nobody_heard(prometheus, tmp_
             heard = world.heard(port)
             for alert in AGAIN:
                 second = heard.index((alert, "2", "firing"))
-                assert [(alert, "2", "firing")] == [each for each in heard[second:] if each[0] == alert]
+                assert [(alert, "2", "firing")] == [
+                    each for each in heard[second:] if each[0] == alert and each[1:] != ("first", "resolved")
+                ]
             assert {(BESIDE, "first", "firing")} == {each for each in heard if each[0] == BESIDE}

@@ -629,7 +629,11 @@ groups:
               present_over_time(outrider:zone_down_fallback{cluster="demo"}[12s])
               unless on (cluster, region, datacenter) (
                 outrider:zone_down_by_metrics{cluster="demo"} == 1
-                or max by (cluster, region, datacenter) (last_over_time(up{cluster="demo", role="server"}[5m])) == 0
+                or (
+                  max by (cluster, region, datacenter) (last_over_time(up{cluster="demo", role="server"}[5m])) == 0
+                  unless on (cluster, region, datacenter) last_over_time(up{cluster="demo", role="client"}[22s])
+                    == 1
+                )
               )
             )
           )
@@ -705,7 +709,7 @@ groups:
             or count by (cluster, region) (present_over_time(outrider:leader{cluster="demo"}[6m])) > 1
             or (
               outrider:servers_up{cluster="demo"} > 0
-              unless on (cluster, region) nomad_nomad_heartbeat_active{cluster="demo"}
+              unless present_over_time(outrider:heartbeats_active{cluster="demo"}[12s])
             )
           )
         )
@@ -728,7 +732,7 @@ groups:
             or count by (cluster, region) (present_over_time(outrider:leader{cluster="demo"}[6m])) > 1
             or (
               outrider:servers_up{cluster="demo"} > 0
-              unless on (cluster, region) nomad_nomad_heartbeat_active{cluster="demo"}
+              unless present_over_time(outrider:heartbeats_active{cluster="demo"}[12s])
             )
           )
         )
@@ -873,7 +877,10 @@ groups:
       outrider:heartbeats_missed{cluster="demo"} > 0
       and (
         max_over_time(outrider:clients_gone{cluster="demo"}[5m]) == 0
-        or min_over_time(outrider:clients_unheard{cluster="demo"}[37s500ms]) > 0
+        or (
+          min_over_time(outrider:clients_unheard{cluster="demo"}[37s500ms]) > 0
+          unless on (cluster, region) nomad_client_allocations_running{cluster="demo", node_status="initializing"}
+        )
       )
       unless on (cluster, region) (
         max_over_time(outrider_keyring_broken{cluster="demo"}[5m]) == 1
@@ -2575,13 +2582,30 @@ groups:
       __dashboardUid__: outrider-raft
       __panelId__: '574770'
 
-  # An outage in any region of the cluster explains a stall.
+  # 1 while any region of the cluster has no leader or is cut off; otherwise 0.
+  - record: outrider:outage_in_cluster
+    expr: |-
+      group by (cluster, region) (
+        outrider:servers_up{cluster="demo"}
+        and on (cluster) (
+          outrider:no_leader_by_metrics{cluster="demo"} == 1
+          or outrider:region_cut_off{cluster="demo"}
+        )
+      )
+      or 0 * outrider:servers_expected{cluster="demo"}
+
+  # An outage in any region of the cluster explains a stall, unless the stall had lasted for three minutes before.
   - alert: NomadAclReplicationStalled
     expr: |-
       max by (cluster, region) (outrider_acl_replication_age_seconds{cluster="demo"}) > 30
-      unless on (cluster) (
-        outrider:no_leader_by_metrics{cluster="demo"} == 1
-        or outrider:region_cut_off{cluster="demo"}
+      unless (
+        outrider:outage_in_cluster{cluster="demo"} == 1
+        unless on (cluster, region) present_over_time(
+          (
+            outrider_acl_replication_age_seconds{cluster="demo"} > 30 + 180
+            and on (cluster, region) outrider:outage_in_cluster{cluster="demo"} == 0
+          )[1d:1m]
+        )
       )
     for: 3m
     keep_firing_for: 1m

@@ -13,9 +13,19 @@ def _up(values: str, instance: str = "e1") -> dict[str, str]:
     return {f'up{{role="exporter",instance="{instance}"}}': values}
 
 
+def _judges(values: str, instance: str = "e1") -> dict[str, str]:
+    return {
+        f'outrider_jobs_left_out{{instance="{instance}"}}': values,
+        f'outrider_alert_judged_seconds{{instance="{instance}",alert="NomadJobDown"}}': values,
+    }
+
+
+_OLDER = _SERVERS | _up("1x300") | {'outrider_jobs_left_out{instance="e1"}': "0x300"}
+
+
 def _runs(values: str = "1x300", instance: str = "e1") -> dict[str, str]:
     """Return an exporter that answers throughout, and has read the jobs where *values* has a sample."""
-    return _up("1x300", instance) | {f'outrider_jobs_left_out{{instance="{instance}"}}': values}
+    return _up("1x300", instance) | _judges(values, instance)
 
 
 def _blind(reason: str, first: int, last: int = 300, instance: str = "e1") -> dict[str, str]:
@@ -123,7 +133,7 @@ _BLIND = (
         name="dead, then blind for every reason, with an election in between",
         severity="critical",
         series=_up("1x11 0x29 1x258")
-        | {'outrider_jobs_left_out{instance="e1"}': "0x11 stale _x29 0x258"}
+        | _judges("0x11 stale _x29 0x258")
         | _blind("starting", 42, 60)
         | _blind("unreachable", 61, 90)
         | _blind("no leader", 91, 95)
@@ -136,7 +146,7 @@ _BLIND = (
         alert="OutriderBlind",
         name="its target vanishes, and is forgotten after the memory",
         severity="critical",
-        series=_up("1x11 stale") | {'outrider_jobs_left_out{instance="e1"}': "0x11 stale"},
+        series=_up("1x11 stale") | _judges("0x11 stale"),
         fires=(fires(965.0), fires(3_600.0)),
         silent=(955.0, 3_700.0),
     ),
@@ -181,6 +191,22 @@ CASES = (
     *_DOWN,
     *_UNWATCHED,
     *_BLIND,
+    Case(alert="OutriderJobsUnwatched", name="serve is older than the rules", series=_OLDER, fires=(fires(65.0),)),
+    Case(
+        alert="OutriderBlind",
+        name="serve is older than the rules",
+        severity="critical",
+        series=_OLDER,
+        fires=(fires(905.0),),
+    ),
+    Case(
+        alert="OutriderJobsUnwatched",
+        name="the servers refuse the certificate of serve and of Prometheus",
+        series=dict.fromkeys(_SERVERS, "0x60")
+        | _blind("unreachable", 1)
+        | {'outrider_alert_judged_seconds{instance="e1",alert="NomadQuorumLost"}': "1+5x60"},
+        fires=(fires(70.0),),
+    ),
     Case(
         alert="OutriderHistoryFailing",
         name="the disk is full for ten minutes",

@@ -80,7 +80,7 @@ def _memory(available: float, labels: str = "") -> dict[str, str]:
 _GROUP = 'namespace="default",exported_job="web",task_group="g"'
 _WEB = f'instance="exporter",{_GROUP}'
 _HELD = f'outrider:task_memory_ratio{{{_GROUP},task="server"}}'
-_THROTTLED = f'outrider:task_throttled_periods{{{_GROUP},task="server"}}'
+_THROTTLED = f'nomad_client_allocs_cpu_throttled_periods{{{_GROUP},task="server"}}'
 _KILLED = f"outrider_job_oom_kills{{{_WEB}}}"
 _FIVE_MINUTES = 300.0
 
@@ -166,22 +166,22 @@ _CPU = (
     Case(
         alert="NomadTaskThrottled",
         name="in four fifths of all periods",
-        series={_THROTTLED: "960x200"},
-        fires=(fires(700.0, value=80, exported_job="web", task="server"),),
+        series={_THROTTLED: "0+40x200"},
+        fires=(fires(720.0, value=80, exported_job="web", task="server"),),
         silent=(590.0,),
         severity="info",
     ),
     Case(
         alert="NomadTaskThrottled",
         name="in all periods, of which a real Nomad counted a few too many",
-        series={_THROTTLED: "1206x200"},
+        series={_THROTTLED: "0+51x200"},
         fires=(fires(700.0, value=100),),
         severity="info",
     ),
     Case(
         alert="NomadTaskThrottled",
         name="in half of all periods, and in more while it started",
-        series={_THROTTLED: "960x100 600x200"},
+        series={_THROTTLED: "0+40x100 4025+25x200"},
         silent=(490.0, 700.0, 1_400.0),
     ),
 )
@@ -190,17 +190,14 @@ CASES = (
     *_MEMORY,
     *_CPU,
     Case(
-        alert="NomadJobAtMaximum",
-        name="for an hour",
-        series={f"outrider_job_at_maximum_seconds{{{_WEB}}}": "3400+5x100"},
-        fires=(fires(250.0, value=3_650, exported_job="web"),),
-        silent=(190.0,),
-    ),
-    Case(
-        alert="NomadJobAtMaximum",
-        name="for half an hour at the daily peak",
-        series={f"outrider_job_at_maximum_seconds{{{_WEB}}}": "1500+5x60 stale"},
-        silent=(290.0, 400.0),
+        alert="NomadClientDiskFilling",
+        name="it stays full, beside a snap and a CD",
+        interval=60.0,
+        series=_disk("50x31 100x50", "5000x31 0x50")
+        | _inodes(100, device="/dev/loop0")
+        | _disk("100x90", "0x90", "/dev/loop0")
+        | _disk("100x90", "0x90", "/dev/sr0"),
+        fires=(fires(2_400.0, disk="/dev/sda"), fires(4_320.0, disk="/dev/sda")),
     ),
     Case(
         alert="NomadNoRoomForLostClient",
@@ -357,7 +354,6 @@ CASES = (
 )
 
 NUMBERS = {
-    "NomadJobAtMaximum": {"patience": 3600.0},
     "NomadClientDiskFilling": {"used": 60.0},
     "NomadClientExhausted": {"used": 95.0},
     "NomadTaskMemoryFilling": {"used": 90.0},

@@ -1,13 +1,15 @@
 """Cases of the alerts about clients and their heartbeats."""
 
 from tests.alert_rules.case import Case, fires
-from tests.alert_rules.case_series import born, flat, led, then
+from tests.alert_rules.case_series import born, flat, led, then, up
 
 
 def _clients(seconds: float, count: int, **other: str) -> dict[str, str]:
     """Return *count* clients that answer, but for those in *other*."""
     names = [f"c{number + 1}" for number in range(count)]
-    return {f'up{{role="client",instance="{name}"}}': other.get(name, flat(1, seconds)) for name in names}
+    return up(seconds, "s1") | {
+        f'up{{role="client",instance="{name}"}}': other.get(name, flat(1, seconds)) for name in names
+    }
 
 
 def _missed(seconds: float, *births: tuple[int, float]) -> dict[str, str]:
@@ -24,12 +26,59 @@ def _last_said(instance: str, eligibility: str) -> dict[str, str]:
     return {f"nomad_client_allocations_running{{{labels}}}": "0x4 _x90"}
 
 
+def _four(active: str, *missed: tuple[int, float], **scrapes: str) -> dict[str, str]:
+    """Return four clients, and a leader that counts their heartbeats."""
+    counts = {'nomad_nomad_heartbeat_active{instance="s1"}': active} | _missed(800, *missed)
+    return led(800) | _clients(800, 4, **scrapes) | counts
+
+
+_GONE, _BACK = "1x19 0x140", "1x19 0x119 1x20"
+_TWO_LOST = then((4, 26), (2, 114), (4, 21))
+"""Two clients stop at 100 s. The leader misses them at 125 s, and has four again at 700 s."""
+_MANY = {"alert": "NomadManyClientsDown", "severity": "critical"}
+
 CASES = (
+    *(
+        Case(**_MANY, name=name, series=series, fires=(fires(first), fires(690.0)), silent=(115.0, 740.0))
+        for name, series, first in (
+            ("they stay away for ten minutes", _four(_TWO_LOST, (25, 2), c1=_BACK, c2=_BACK), 125.0),
+            ("other clients replace them", _four(_TWO_LOST, (25, 2), c1=_GONE, c2=_GONE), 125.0),
+            ("Nomad loses clients whose scrapes work", _four(_TWO_LOST, (25, 2)), 150.0),
+            (
+                "Prometheus loses their targets",
+                _four(_TWO_LOST, (25, 2), c1="1x19 0x9 stale", c2="1x19 0x9 stale"),
+                125.0,
+            ),
+        )
+    ),
+    Case(
+        **_MANY,
+        name="they die with the leader, and the new one waits five minutes for them",
+        series=_four("4x19 stale", c1=_GONE, c2=_GONE)
+        | {
+            'up{role="server",instance="s1"}': _GONE,
+            'outrider_server_is_leader{instance="s2"}': "0x20 1x140",
+            'nomad_nomad_heartbeat_active{instance="s2"}': "0x20 4x62 2x80",
+        },
+        fires=(fires(120.0), fires(450.0), fires(690.0)),
+    ),
+    *(
+        Case(**_MANY, name=name, series=series, silent=(130.0, 160.0, 400.0, 430.0, 690.0))
+        for name, series in {
+            "a firewall stops the scrapes": _four("4x160", c1=_GONE, c2=_GONE),
+            "one dies, and a firewall hides another": _four("4x25 3x140", (25, 1), c1=_GONE, c2=_GONE),
+            "one dies beside an old dead one": _four("3x25 2x140", (25, 2), c1="0x160", c2=_GONE),
+            "no scrape saw the drain of a scale-in": _four(_TWO_LOST, (25, 2), c1=_GONE, c2=_GONE)
+            | born('nomad_nomad_client_update_drain_count{instance="s1"}', 800, (19, 2)),
+            "serve restarts after it has dismissed the loss": _four(_TWO_LOST, (25, 2), c1=_GONE, c2=_GONE)
+            | {'outrider_alert_judged_seconds{alert="NomadManyClientsDown"}': "1+5x27 stale _x9 191+5x120"},
+        }.items()
+    ),
     Case(
         alert="NomadClientDown",
         name="dead for longer than a restart",
         series=_clients(300, 12, c1=_DEAD) | {'up{role="server",instance="s1"}': _DEAD},
-        fires=(fires(55.0, instance="c1", value=0), fires(290.0, instance="c1", value=0)),
+        fires=(fires(55.0, instance="c1"), fires(290.0, instance="c1")),
         silent=(15.0, 40.0),
     ),
     Case(
@@ -48,10 +97,10 @@ CASES = (
         },
         # It is told of later where it is still listed: the discovery has long left it out.
         fires=(
-            fires(55.0, instance="c2", value=0),
-            fires(290.0, instance="c2", value=0),
-            fires(400.0, instance="c1", value=0),
-            fires(400.0, instance="c2", value=0),
+            fires(55.0, instance="c2"),
+            fires(290.0, instance="c2"),
+            fires(400.0, instance="c1"),
+            fires(400.0, instance="c2"),
         ),
         silent=(15.0,),
     ),
@@ -71,7 +120,7 @@ CASES = (
         name="a fifth of ten at once",
         severity="critical",
         series=_clients(300, 10, c1=then((1, 4), (0, 30), (1, 27)), c2=then((1, 4), (0, 30), (1, 27))),
-        fires=(fires(50.0, value=2), fires(160.0, value=2)),
+        fires=(fires(50.0), fires(160.0)),
         silent=(15.0, 35.0, 200.0),
     ),
     Case(
@@ -232,22 +281,8 @@ CASES = (
             'outrider_nodes_draining{instance="s1",server="s1"}': "0x9 1x100",
             'outrider_nodes_draining{instance="s2",server="s2"}': "0x11 1x98",
         },
-        fires=(fires(4_380.0, value=1),),
+        fires=(fires(4_380.0),),
         silent=(540.0, 4_140.0),
-    ),
-    Case(
-        alert="NomadDrainStuck",
-        name="one drain is stuck while others come and go",
-        interval=60.0,
-        series={
-            'outrider_nodes_draining{instance="e",server="s1"}': "2x100",
-            'outrider_drain_allocations{instance="e",client="c1",node_id="n1",allocations="a, b"}': "2x30 stale",
-            'outrider_drain_allocations{instance="e",client="c1",node_id="n1",allocations="a"}': "_x31 1x69",
-            'outrider_drain_allocations{instance="f",client="c1",node_id="n1",allocations="a, b"}': "2x100",
-            'outrider_drain_allocations{instance="e",client="c2",node_id="n2",allocations="c"}': "1x50 stale",
-            'outrider_drain_allocations{instance="e",client="c3",node_id="n3",allocations="d"}': "_x51 1x49",
-        },
-        fires=(fires(3_720.0, value=2, client="c1"),),
     ),
     Case(
         alert="NomadDrainStuck",

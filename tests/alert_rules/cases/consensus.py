@@ -20,7 +20,7 @@ QUORUM_LOST = (
             SIGNALS: "3x9 0x10 1x40",
         },
         # Kept for 60 s after the leader is back at 100 s.
-        fires=(fires(60.0, value=2), fires(90.0), fires(155.0)),
+        fires=(fires(60.0), fires(90.0), fires(155.0)),
         silent=(45.0, 50.0, 170.0),
     ),
     Case(
@@ -82,18 +82,18 @@ NO_LEADER = (
         "none hears a leader for longer than a fail-over",
         {SIGNALS: "3x5 0x20 1x30"},
         # The last sign of 25 s is out of sight of 12 s at 40 s; held for 5 s, and kept for 20 s after 135 s.
-        fires=(fires(50.0, value=0), fires(120.0), fires(150.0)),
+        fires=(fires(50.0), fires(120.0), fires(150.0)),
         silent=(35.0, 40.0, 160.0),
     ),
     no_leader(
         "some servers tell nothing, the others hear no leader",
         {"outrider:servers_blind": "1x60"},
-        fires=(fires(55.0, value=0),),
+        fires=(fires(55.0),),
     ),
     no_leader(
-        "no server answers, so none tells nothing",
+        "no server answers, which NomadQuorumLost reports",
         {f"up{{{S1}}}": "0x60", "outrider:servers_up": "0x60"},
-        fires=(fires(55.0, value=0),),
+        silent=(55.0,),
     ),
     no_leader("no server tells anything", {"outrider:servers_blind": "3x60"}, silent=(55.0, 200.0)),
     no_leader("one hears a leader", {SIGNALS: "1x60"}, silent=(55.0, 200.0)),
@@ -141,7 +141,7 @@ def turn(
             "outrider:servers_up": "3x5 2x54",
             **{f"{STARTED}{{{labels}}}": values for labels, values in (started or {}).items()},
         },
-        fires=(fires(fires_at, value=2), fires(fires_at + 60.0)),
+        fires=(fires(fires_at), fires(fires_at + 60.0)),
         silent=(fires_at - 5.0,),
     )
 
@@ -154,28 +154,28 @@ AT_RISK = (
     at_risk(
         "the live leader tolerates no loss",
         {"outrider:servers_up": "3x60", "outrider:failure_tolerance": "1x5 0x20 1x30"},
-        # Held for 40 s, then kept for 10 s after 130 s.
-        fires=(fires(75.0, value=3), fires(125.0), fires(135.0)),
-        silent=(60.0, 65.0, 155.0),
+        # Held for 40 s, then kept for 30 s after 130 s.
+        fires=(fires(75.0), fires(125.0), fires(135.0)),
+        silent=(60.0, 65.0, 175.0),
     ),
     at_risk("the live leader tolerates a loss", {"outrider:failure_tolerance": "1x60"}, silent=(95.0, 200.0)),
     at_risk(
         "only the majority answers, and the leader says nothing of tolerance",
         {},
-        fires=(fires(95.0, value=2),),
+        fires=(fires(95.0),),
     ),
     at_risk("more than the majority answers", {"outrider:servers_up": "3x60"}, silent=(95.0, 200.0)),
     at_risk("fewer than the majority answer", {"outrider:servers_up": "1x60"}, silent=(95.0, 200.0)),
     at_risk(
         "two scrapes of another server fail in the wait",
         {"outrider:servers_up": "3x5 2x4 1x1 2x48"},
-        fires=(fires(70.0, value=2),),
+        fires=(fires(70.0),),
         silent=(65.0,),
     ),
     at_risk(
         "three scrapes of another server fail in the wait",
         {"outrider:servers_up": "3x5 2x4 1x2 2x47"},
-        fires=(fires(110.0, value=2),),
+        fires=(fires(110.0),),
         silent=(70.0, 105.0),
     ),
     at_risk(
@@ -229,9 +229,9 @@ SERVER_DOWN = (
     server_down(
         "dead for 250 s",
         {f"up{{{S1}}}": "1x5 0x50 1x30", f"up{{{S2}}}": "1x90"},
-        # Held for 130 s, and kept for 10 s after 280 s.
-        fires=(fires(170.0, value=0, instance="s1"), fires(275.0, instance="s1"), fires(285.0, instance="s1")),
-        silent=(90.0, 150.0, 305.0),
+        # Held for 130 s, and kept for 30 s after 280 s.
+        fires=(fires(170.0, instance="s1"), fires(275.0, instance="s1"), fires(285.0, instance="s1")),
+        silent=(90.0, 150.0, 325.0),
     ),
     server_down(
         "one that left",

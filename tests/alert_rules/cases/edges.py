@@ -397,7 +397,7 @@ def _shrunk(name: str, voters: float, expected: int, **said: object) -> Case:
 
 
 EMPTY_SIDES = (
-    _shrunk("three of which one votes", 1, 3, fires=(fires(150.0, value=1),), silent=(40.0,)),
+    _shrunk("three of which one votes", 1, 3, fires=(fires(150.0),), silent=(40.0,)),
     _shrunk("two of which one votes", 1, 2, silent=(150.0, 300.0)),
     _shrunk("a majority of none", 0, 3, silent=(150.0, 300.0)),
     _shrunk("all vote", 2, 3, silent=(150.0, 300.0)),
@@ -420,8 +420,9 @@ EMPTY_SIDES = (
         series={
             **up(400, "s2", "s3"),
             'up{role="server",instance="s1"}': flat(0, 400),
-            'outrider:raft_lag_entries{instance="s1"}': flat(5_000, 400),
-            'outrider:raft_lag_entries{instance="s3"}': flat(1_001, 400),
+            'nomad_raft_lastIndex{instance="s2"}': flat(6_000, 400),
+            'nomad_raft_appliedIndex{instance="s1"}': flat(1_000, 400),
+            'nomad_raft_appliedIndex{instance="s3"}': flat(4_999, 400),
             **unexplained("NomadFollowerLagging"),
         },
         fires=(fires(200.0, instance="s3", value=1_001),),
@@ -445,7 +446,12 @@ EMPTY_SIDES = (
         Case(
             alert="NomadFollowersSlow",
             name=name,
-            series={**up(400), "outrider:contact_milliseconds": flat(mean, 400), **unexplained("NomadFollowersSlow")},
+            series={
+                **up(400),
+                "nomad_raft_leader_lastContact_sum": growing(5 * mean, 400),
+                "nomad_raft_leader_lastContact_count": growing(5, 400),
+                **unexplained("NomadFollowersSlow"),
+            },
             fires=(fires(250.0, value=mean),) if mean < 5_000 else (),
             silent=(100.0,) if mean < 5_000 else (250.0, 390.0),
         )

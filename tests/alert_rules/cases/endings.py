@@ -44,7 +44,7 @@ _LEADERLESS = {
     'outrider:server_up{instance="s1"}': _ALWAYS,
     'outrider:own_has_leader{instance="s1"}': "_x1",
     "outrider:leader_signals": flat(0, 600),
-    "outrider:servers_up": _ALWAYS,
+    "outrider:servers_up": flat(3, 600),
     "outrider:servers_blind": flat(0, 600),
 }
 _SCRAPES_END = {
@@ -60,7 +60,7 @@ CONSENSUS = (
         Case(
             **_NO_LEADER,
             name=f"autopilot's figures count as a leader once {sign.partition('{')[0]} is dropped",
-            series={**_LEADERLESS, **_AUTOPILOT, sign: flat(0, 95)},
+            series={**_LEADERLESS, **_AUTOPILOT, sign: flat(0, 95), "outrider:servers_blind": "0x23 1x90"},
             fires=(fires(130.0),),
             silent=(145.0,),
         )
@@ -78,12 +78,11 @@ CONSENSUS = (
         silent=(100.0,),
     ),
     Case(
-        **_NO_LEADER,
         name="the servers' metrics say nothing with fewer than three recent scrapes",
-        series={**_LEADERLESS, **_SCRAPES_END},
-        fires=(fires(120.0),),
-        silent=(135.0,),
+        series={**_LEADERLESS, **_SCRAPES_END, "outrider:servers_up": _ALWAYS},
         recorded=(
+            recorded("outrider:no_leader_by_metrics", 105.0, 1),
+            recorded("outrider:no_leader_by_metrics", 110.0, 0),
             recorded("outrider:quorum_lost_by_metrics", 105.0, 1),
             recorded("outrider:quorum_lost_by_metrics", 110.0, 0),
         ),
@@ -97,17 +96,6 @@ CONSENSUS = (
             **next_door("outrider:server_up", _ALWAYS, 'instance="s1"'),
         },
         silent=(100.0,),
-    ),
-    Case(
-        **_NO_LEADER,
-        name="it stays open as long as the lost quorum that followed it",
-        series={
-            **_LEADERLESS,
-            "outrider:leader_signals": then((0, 30), (1, 90)),
-            firing("NomadQuorumLost"): "_x20 1x19",
-        },
-        fires=(fires(230.0),),
-        silent=(245.0,),
     ),
     Case(
         **_NO_LEADER,
@@ -135,7 +123,7 @@ CONSENSUS = (
         name="a count of voters that is no longer recorded does not call servers missing",
         series={**up(600), "outrider:voters_healthy": flat(5, 295), "outrider:servers_blind": flat(0, 600)},
         fires=(fires(320.0),),
-        silent=(335.0,),
+        silent=(345.0,),
     ),
 )
 
@@ -155,17 +143,16 @@ _ZONE_DOWN = {
 ZONES = (
     Case(
         **_ZONE,
-        name="a client of the zone is no longer recorded",
+        name="a client of the zone is no target any more, which ends no page",
         series={**_ZONE_DOWN, _C2: _UNTIL_95},
-        fires=(fires(120.0, datacenter="a"),),
-        silent=(135.0,),
+        fires=(fires(120.0, datacenter="a"), fires(500.0, datacenter="a")),
     ),
     Case(
         **_ZONE,
         name="a client of the zone is back",
-        series={**_ZONE_DOWN, _C2: f"{_UNTIL_95} stale"},
+        series={**_ZONE_DOWN, _C2: f"{_UNTIL_95} stale", 'up{role="client",instance="c2",datacenter="a"}': "0x19 1x40"},
         fires=(fires(95.0, datacenter="a"),),
-        silent=(115.0,),
+        silent=(165.0,),
     ),
     Case(
         **_ZONE,
@@ -187,40 +174,10 @@ ZONES = (
     ),
 )
 
-_MANY = {"alert": "NomadManyClientsDown", "severity": "critical"}
-_ZONE_A, _ZONE_B = (firing("NomadZoneDown", f'datacenter="{zone}"') for zone in "ab")
-_HALF_DOWN = {"outrider:clients_down": flat(2, 600), "outrider:clients_targeted": flat(4, 600), _ZONE_A: "_x1"}
-_BACK_AT_150 = {"outrider:clients_down": then((2, 30), (0, 90))}
 _NOT_READY = {"alert": "NomadClientNotReady"}
-_INITIALIZING, _READY = (
-    f'nomad_client_allocations_running{{instance="c1",node_id="n",node_status="{status}"}}'
-    for status in ("initializing", "ready")
-)
-_LISTED_DOWN = 'outrider_verdict_client_down{instance="e",client="c1",node_id="n"}'
+_INITIALIZING = 'nomad_client_allocations_running{instance="c1",node_id="n",node_status="initializing"}'
 
 CLIENTS = (
-    Case(
-        **_MANY,
-        name="it waits until two lost zones are no longer reported",
-        series={**_HALF_DOWN, _ZONE_A: _UNTIL_95, _ZONE_B: _UNTIL_95},
-        fires=(fires(140.0),),
-        silent=(50.0, 135.0),
-    ),
-    Case(
-        **_MANY,
-        name="it stays open as long as the two lost zones that followed it",
-        series={**_HALF_DOWN, **_BACK_AT_150, _ZONE_A: "_x20 1x19", _ZONE_B: "_x20 1x19"},
-        fires=(fires(220.0),),
-        silent=(235.0,),
-    ),
-    Case(
-        **_MANY,
-        name="the clients of a single server come back",
-        expected_servers=1,
-        series={**_HALF_DOWN, **_BACK_AT_150},
-        fires=(fires(100.0),),
-        silent=(200.0,),
-    ),
     *(
         Case(
             **_NOT_READY,
@@ -232,12 +189,6 @@ CLIENTS = (
         for name, series, last in (
             ("the series of an initializing client ends unmarked", {_INITIALIZING: _UNTIL_295}, 370.0),
             ("the series of an initializing client is marked stale", {_INITIALIZING: f"{_UNTIL_295} stale"}, 350.0),
-            ("a client that is listed as down stops answering", {_READY: _UNTIL_295, _LISTED_DOWN: _ALWAYS}, 370.0),
-            (
-                "a dead exporter's list counts for 15 minutes",
-                {_READY: flat(1, 1_200), _LISTED_DOWN: _UNTIL_95},
-                1_050.0,
-            ),
         )
     ),
 )

@@ -59,7 +59,7 @@ OLD_SAMPLES = (
         name="a server that was down is no target any more",
         series={'up{role="server",instance="s1"}': "0x30", **NOT_NEW, **unexplained("NomadServerDown")},
         fires=(fires(180.0),),
-        silent=(190.0,),
+        silent=(210.0,),
     ),
     Case(
         alert="NomadClientDown",
@@ -76,6 +76,7 @@ OLD_SAMPLES = (
             series={
                 'up{role="server",instance="s1"}': scrapes,
                 "outrider:region_forms": forms,
+                "outrider:servers_up": flat(answering, 300),
                 "outrider:leader_signals": flat(0, 300),
                 "outrider:servers_blind": flat(0, 300),
                 **unexplained(alert),
@@ -83,16 +84,11 @@ OLD_SAMPLES = (
             fires=(fires(begins),),
             silent=(begins - 5,),
         )
-        for alert in ("NomadQuorumLost", "NomadNoLeader")
+        for alert, answering in (("NomadQuorumLost", 1), ("NomadNoLeader", 3))
         for name, scrapes, forms, begins in (
             ("the first scrape is at 60 s, and the third at 70 s", "_x12 1x48", "_x1", 75.0),
             ("the former Prometheus recorded that the region forms", flat(1, 300), ENDS, 90.0),
         )
-    ),
-    _no_leader(
-        "the former Prometheus had a lost quorum",
-        {'ALERTS{alertname="NomadQuorumLost",alertstate="firing"}': ENDS},
-        begins=90.0,
     ),
     _ends("a server heard a leader", "outrider:leader_signals", {"outrider:leader_heard" + S1: ENDS}, 1, 0),
     _ends("a server answered", "outrider:servers_up", {"outrider:server_up" + S1: ENDS}, 1, 0),

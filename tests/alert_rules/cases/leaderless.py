@@ -95,20 +95,20 @@ PATIENCE: tuple[Case, ...] = (
     _no_majority(
         "one of three answers, and clients are connected to it",
         {"outrider:clients_connected": flat(5, 400)},
-        fires=(fires(40.0, value=1),),
+        fires=(fires(40.0),),
         silent=(25.0,),
     ),
     _no_majority(
         "the first server of a new region answers, and the others never do",
         {"outrider:servers_up": flat(1, 400), "outrider:leader_signals": flat(0, 400)},
-        fires=(fires(130.0, value=1), fires(200.0, value=1)),
+        fires=(fires(130.0), fires(200.0)),
         silent=(40.0, 60.0, 120.0),
     ),
     _no_majority(
         "one of two restarts",
         {"outrider:servers_up": "2x5 1x70", "outrider:clients_connected": flat(5, 400)},
         expected=2,
-        fires=(fires(75.0, value=1),),
+        fires=(fires(75.0),),
         silent=(40.0, 60.0, 65.0),
     ),
     *(

@@ -1,7 +1,7 @@
 """Cases of what another region, another cluster or a second exporter says at the same time."""
 
 from tests.alert_rules.case import Case, fires
-from tests.alert_rules.case_series import firing, flat, growing, next_door, then, unexplained
+from tests.alert_rules.case_series import flat, growing, next_door, then, unexplained
 
 _LONG = 1_100
 _ONE, _ZERO, _THREE = flat(1, _LONG), flat(0, _LONG), flat(3, _LONG)
@@ -41,8 +41,8 @@ CUT_OFF = tuple(
         ("the lists of members end", {_members("s1"): "4x19 3x39", _members("s2"): "3x59"}, (255.0, 450.0), (520.0,)),
         ("one server still reaches the other region", {_members("s2"): flat(4, _LONG)}, (), (400.0,)),
         ("the other region gets a leader in time for the wait", {_FAR_LEADER: _drop(0, 1, 500)}, (660.0,), (650.0,)),
-        ("the lost member is forgotten during the wait", {_FAR_LEADER: _drop(0, 1, 600), _FAILED: _ONE}, (), (800.0,)),
-        ("the failure is forgotten during the wait", {_members("s1"): _drop(4, 3, 700)}, (), (900.0,)),
+        ("the lost member is remembered during the wait", {_FAR_LEADER: _drop(0, 1, 600), _FAILED: _ONE}, (800.0,), ()),
+        ("the failure is remembered during the wait", {_members("s1"): _drop(4, 3, 700)}, (900.0,), ()),
         ("the lost member was its own server", {"outrider:servers_up": _drop(4, 3)}, (), (300.0, 600.0)),
         (
             "its own server was lost long before",
@@ -89,7 +89,7 @@ _MEMBER_FAILED = {
     **next_door("outrider:servers_quorum", flat(2, _LONG)),
     **next_door("outrider:failure_tolerance", _ZERO),
     **next_door("outrider:autopilot_healthy", _ZERO),
-    firing("NomadRegionCutOff", _OTHER): _ONE,
+    f"outrider:region_cut_off{{{_OTHER}}}": _ONE,
     _FAILED: _FAILS_AT_100,
     _members("s1"): _drop(3, 2),
     _members("s2"): _drop(3, 2),
@@ -103,7 +103,7 @@ MEMBER_FAILED = tuple(
     _case("NomadMemberFailed", name, {**_MEMBER_FAILED, **series}, loud, quiet)
     for name, series, loud, quiet in (
         ("the lists of members end", {_members("s1"): "3x19 2x39", _members("s2"): "3x19 2x39"}, (450.0,), (520.0,)),
-        ("another region of the cluster is cut off", {firing("NomadRegionCutOff", _FAR): _ONE}, (), (400.0,)),
+        ("another region of the cluster is cut off", {f"outrider:region_cut_off{{{_FAR}}}": _ONE}, (), (400.0,)),
         ("only one server has lost a member", {_members("s2"): flat(2, _LONG)}, (), (400.0,)),
         (
             "only one server lists fewer members than there are servers",
@@ -122,26 +122,28 @@ MEMBER_FAILED = tuple(
 
 _AGE = 'outrider_acl_replication_age_seconds{instance="e"}'
 _STALLED = {
-    **{firing(cause): "_x1" for cause in ("NomadQuorumLost", "NomadNoLeader", "NomadRegionCutOff")},
     "outrider:servers_up": _THREE,
     **next_door("outrider:servers_up", _THREE),
-    _AGE: flat(100, _LONG),
+    _AGE: growing(5, _LONG, 100),
 }
 
 REPLICATION = tuple(
     _case("NomadAclReplicationStalled", name, {**_STALLED, **series}, loud, quiet)
     for name, series, loud, quiet in (
         ("two exporters see the limit", {_AGE: flat(30, 400), _AGE.replace('"e"', '"f"'): flat(30, 400)}, (), (300.0,)),
-        ("another region loses its leader during the wait", {firing("NomadNoLeader", _FAR): "_x20 1x99"}, (), (300.0,)),
-        ("another region is cut off", {firing("NomadRegionCutOff", _FAR): _ONE}, (), (300.0,)),
-        ("another cluster has no quorum", {firing("NomadQuorumLost", _OTHER): _ONE}, (300.0,), ()),
-        ("it stays open when a cause follows", {firing("NomadQuorumLost", _FAR): "_x50 1x99"}, (500.0,), ()),
+        (
+            "another region loses its leader during the wait",
+            {f"outrider:no_leader_by_metrics{{{_FAR}}}": "_x20 1x99"},
+            (),
+            (300.0,),
+        ),
+        ("another region is cut off", {f"outrider:region_cut_off{{{_FAR}}}": _ONE}, (), (300.0,)),
+        ("another cluster has no quorum", {f"outrider:no_leader_by_metrics{{{_OTHER}}}": _ONE}, (300.0,), ()),
+        ("it stays open when a cause follows", {f"outrider:no_leader_by_metrics{{{_FAR}}}": "_x50 1x99"}, (500.0,), ()),
     )
 )
 
 _MISSED = {
-    **{firing(each): "_x1" for each in ("NomadClientDown", "NomadManyClientsDown", "NomadZoneDown")},
-    firing("NomadClientNotReady"): "_x1",
     "outrider:heartbeats_missed": _ONE,
     "outrider:clients_gone": _ZERO,
     "outrider:clients_unheard": _ZERO,
@@ -156,15 +158,14 @@ HEARTBEATS = tuple(
             (410.0,),
             (380.0,),
         ),
-        ("many clients are reported as down", {firing("NomadManyClientsDown"): _ONE}, (), (100.0,)),
-        ("a zone is reported as down", {firing("NomadZoneDown"): _ONE}, (), (100.0,)),
+        ("many clients are reported as down", {'outrider_alert{alert="NomadManyClientsDown"}': _ONE}, (), (100.0,)),
+        ("a zone is reported as down", {'outrider_alert{alert="NomadZoneDown"}': _ONE}, (), (100.0,)),
         ("only other keyrings are broken", next_door("outrider_keyring_broken", _ONE, 'instance="e"'), (100.0,), ()),
         (
-            "nobody has been told yet of the client that is not ready",
+            "a running client is unheard while another one is gone",
             {
                 "outrider:clients_gone": _ONE,
                 "outrider:clients_unheard": _ONE,
-                'ALERTS{alertname="NomadClientNotReady",alertstate="pending"}': _ONE,
             },
             (100.0,),
             (),
@@ -172,7 +173,6 @@ HEARTBEATS = tuple(
     )
 )
 
-_KEYRING = 'outrider_keyring_broken{instance="e",server="s1"}'
 _YEAR = 31_536_000
 
 
@@ -194,21 +194,6 @@ OTHERS = (
         for alert, severity in (("NomadCertificateExpiring", "warning"), ("NomadCertificateAlmostExpired", "critical"))
         for of in ("cert", "ca")
         for name, second in (("two exporters agree", 1_000), ("one of two exporters has seen the renewal", _YEAR))
-    ),
-    Case(
-        alert="NomadKeyringBroken",
-        severity="critical",
-        name="it outlasts its exporter while other exporters go on",
-        series={_KEYRING: "1x19 stale", **next_door("outrider_keyring_broken", _ZERO, 'instance="e",server="s1"')},
-        fires=(fires(400.0, server="s1"),),
-    ),
-    Case(
-        alert="NomadKeyringBroken",
-        severity="critical",
-        name="it does not return when the exporter dies after the repair",
-        series={_KEYRING: "1x19 0x19 stale"},
-        fires=(fires(90.0, server="s1"),),
-        silent=(300.0,),
     ),
     _case(
         "NomadClientDown",

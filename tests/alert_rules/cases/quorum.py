@@ -52,7 +52,7 @@ CASES = (
             # Born at 60 s, which tells that it leads.
             'nomad_raft_leader_lastContact_count{instance="s2"}': "_x12 0+20x20 420x24",
         },
-        fires=(fires(85.0, value=2), fires(160.0, value=2)),
+        fires=(fires(85.0), fires(160.0)),
         silent=(60.0, 75.0, 180.0, 290.0),
     ),
     Case(
@@ -71,8 +71,8 @@ CASES = (
         alert="NomadQuorumAtRisk",
         name="autopilot tolerates no loss for longer than a restart",
         series=_tolerance(300, then((1, 12), (0, 20), (1, 29))),
-        fires=(fires(110.0, value=3), fires(155.0, value=3)),
-        silent=(55.0, 95.0, 180.0),
+        fires=(fires(110.0), fires(155.0)),
+        silent=(55.0, 95.0, 200.0),
     ),
     Case(
         alert="NomadQuorumAtRisk",
@@ -85,7 +85,7 @@ CASES = (
         name="five servers of which the leader counts three as voters",
         expected_servers=5,
         series=_five_own(then((5, 20), (3, 161)), then((5, 20), (3, 161))),
-        fires=(fires(155.0, value=2), fires(600.0, value=2)),
+        fires=(fires(155.0), fires(600.0)),
         silent=(95.0, 140.0),
     ),
     Case(
@@ -104,7 +104,7 @@ CASES = (
             'nomad_raft_leader_lastContact_count{instance="s1"}': growing(40, _LONG),
             'nomad_nomad_autopilot_failure_tolerance{instance="s1"}': then((2, 20), (1, 100), (2, 61)),
         },
-        fires=(fires(330.0, value=1), fires(590.0, value=1)),
+        fires=(fires(330.0), fires(590.0)),
         silent=(95.0, 300.0, 640.0),
     ),
     Case(
@@ -117,7 +117,7 @@ CASES = (
             'nomad_nomad_autopilot_failure_tolerance{instance="s1"}': flat(1, _LONG),
             'nomad_nomad_autopilot_healthy{instance="s1"}': then((1, 20), (0, 100), (1, 61)),
         },
-        fires=(fires(330.0, value=1), fires(590.0, value=1)),
+        fires=(fires(330.0), fires(590.0)),
         silent=(95.0, 300.0, 640.0),
     ),
     Case(
@@ -197,7 +197,7 @@ CASES = (
             },
         },
         # 4 s without contact are first seen at 35 s, and held for 5 s.
-        fires=(fires(45.0, value=0),),
+        fires=(fires(45.0),),
         silent=(25.0, 35.0),
     ),
     Case(
@@ -239,7 +239,7 @@ CASES = (
             'up{role="client",instance="c1"}': flat(1, 180),
             'outrider_client_servers_connected{instance="c1",node="c1"}': then((1, 8), (0, 28)),
         },
-        fires=(fires(50.0, value=0), fires(150.0, value=0)),
+        fires=(fires(50.0), fires(150.0)),
         silent=(25.0, 35.0),
     ),
     Case(
@@ -252,7 +252,7 @@ CASES = (
             'up{role="client",instance="c1"}': then((1, 6), (0, 30)),
             'outrider_client_servers_connected{instance="c1",node="c1"}': flat(1, 180),
         },
-        fires=(fires(45.0, value=0), fires(150.0, value=0)),
+        fires=(fires(45.0), fires(150.0)),
         silent=(25.0,),
     ),
     Case(
@@ -297,7 +297,7 @@ CASES = (
         severity="critical",
         # It says what it heard last for a poll and a scrape more.
         series=_exported("1x7 stale", "1x7 stale"),
-        fires=(fires(50.0, value=0), fires(150.0, value=0)),
+        fires=(fires(50.0), fires(150.0)),
         silent=(25.0, 40.0),
     ),
     Case(
@@ -305,7 +305,7 @@ CASES = (
         name="no server answers Prometheus, and an exporter hears from them that nobody leads",
         severity="critical",
         series=_exported("1x7 0x27", "1x7 0x27"),
-        fires=(fires(50.0, value=0), fires(150.0, value=0)),
+        fires=(fires(50.0), fires(150.0)),
         silent=(25.0, 40.0),
     ),
     Case(
@@ -314,7 +314,7 @@ CASES = (
         severity="critical",
         series=_exported("1x5 _x30", "1x5 _x30"),
         # The window of 22 s slides past its last scrape at 25 s.
-        fires=(fires(60.0, value=0), fires(150.0, value=0)),
+        fires=(fires(60.0), fires(150.0)),
         silent=(25.0, 40.0),
     ),
     Case(

@@ -24,6 +24,15 @@ def _events(series: str, server: str, births: tuple[int, ...]) -> dict[str, str]
 
 CASES = (
     Case(
+        alert="NomadLeaderFlapping",
+        name="ten elections three minutes after a page",
+        series={
+            'ALERTS{alertname="NomadNoLeader",alertstate="firing"}': "_x12 1x11 stale",
+            'nomad_raft_state_leader{instance="s1"}': "_x60 1+1x9 10x40",
+        },
+        fires=(fires(420.0),),
+    ),
+    Case(
         alert="NomadLeaseLost",
         name="three lost leases on three servers in five minutes",
         series={
@@ -92,8 +101,11 @@ CASES = (
     Case(
         alert="NomadFollowersSlow",
         name="contacts of a server that leads no more",
-        series={**led(_LONG, "s2"), **_mean("nomad_raft_leader_lastContact", 22, 80, slow=500)}
-        | {'outrider_server_is_leader{instance="s1",server="s1"}': flat(0, _LONG)},
+        series={
+            **led(_LONG, "s2"),
+            'nomad_raft_leader_lastContact_sum{instance="s1"}': "0+500x12 6000x150",
+            'nomad_raft_leader_lastContact_count{instance="s1"}': "0+1x12 12x150",
+        },
         silent=(330.0, 800.0),
     ),
     Case(

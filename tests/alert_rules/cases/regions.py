@@ -33,9 +33,7 @@ def _replicating(age: str, far_lost: str = "_x1") -> dict[str, str]:
         'outrider_acl_replication_age_seconds{instance="s1"}': age,
         'outrider_acl_replication_age_seconds{instance="s2"}': flat(0, 500),
         "outrider:servers_up": flat(3, 500),
-        'ALERTS{alertname="NomadQuorumLost",alertstate="firing",region="far"}': far_lost,
-        'ALERTS{alertname="NomadNoLeader",alertstate="firing"}': "_x1",
-        'ALERTS{alertname="NomadRegionCutOff",alertstate="firing"}': "_x1",
+        'outrider:no_leader_by_metrics{region="far"}': far_lost,
     }
 
 
@@ -49,7 +47,7 @@ CASES = (
         name="a zone dies, and later a second server",
         severity="critical",
         series=_zones(**_ZONE_A, sb=then((1, 30), (0, 31))),
-        fires=(fires(80.0, value=3, datacenter="a"), fires(250.0, value=3, datacenter="a")),
+        fires=(fires(80.0, datacenter="a"), fires(250.0, datacenter="a")),
         silent=(55.0, 70.0),
     ),
     Case(
@@ -57,7 +55,7 @@ CASES = (
         name="a zone of one server and one client dies",
         severity="critical",
         series={key: values for key, values in _zones(**_ZONE_A).items() if "ca2" not in key},
-        fires=(fires(80.0, value=2, datacenter="a"),),
+        fires=(fires(80.0, datacenter="a"),),
     ),
     *(
         Case(alert="NomadZoneDown", name=name, series=series, silent=(80.0, 250.0))

@@ -4,11 +4,8 @@ from tests.alert_rules.case import Case, fires
 
 _GIB = 2**30
 _KEY = 'outrider_keyring_broken{instance="e",server="s1"}'
-_OTHER_KEY = 'outrider_keyring_broken{instance="e",server="s2"}'
-_PAUSED = 'outrider_eval_broker_paused{instance="e"}'
 _READY = 'nomad_nomad_broker_total_ready{instance="s1"}'
 _UNACKED = 'nomad_nomad_broker_total_unacked{instance="s1"}'
-_DRIVER = 'outrider_driver_unhealthy{instance="e",client="c1",node_id="n1",driver="docker",reason="no daemon"}'
 _STEP = 'outrider_test_job_failed_step{instance="e"}'
 _DENIED = 'outrider_test_job_denied{instance="e",namespace="test"}'
 _MEMORY = 'process_resident_memory_bytes{role="server",instance="s1"}'
@@ -21,41 +18,16 @@ def _second(series):
     return series.replace('instance="e"', 'instance="f"')
 
 
-def _without_secrets(*jobs, values="1x60"):
-    """Return the series of two exporters for *jobs*, each written as namespace/job."""
-    names = (job.split("/") for job in jobs)
-    series = [
-        f'outrider_job_without_secrets{{instance="e",namespace="{space}",exported_job="{job}"}}' for space, job in names
-    ]
-    return dict.fromkeys((*series, *map(_second, series)), values)
-
-
 def _case(alert, name, series, *firing, silent=(), **more):
     return Case(alert=alert, name=name, series=series, fires=firing, silent=silent, **more)
 
 
-def _keyring(name, series, *firing, silent=()):
-    return _case("NomadKeyringBroken", name, series, *firing, silent=silent, severity="critical")
-
-
 CASES = (
-    _keyring(
-        "one server is missing a key, and gets it back",
-        {_KEY: "0x9 1x19 0x20", _second(_KEY): "0x11 1x17 0x20", _OTHER_KEY: "0x50"},
-        fires(75.0, server="s1"),
-        fires(155.0, server="s1"),
-        silent=(70.0, 170.0),
-    ),
-    _keyring("a key arrives late after a rotation", {_KEY: "0x9 1x3 0x20"}, silent=(65.0, 80.0)),
-    _keyring("the exporter dies", {_KEY: "1x20 stale"}, fires(3_600.0, server="s1"), silent=(3_800.0,)),
-    _keyring("the server is replaced", {_KEY: "1x20 stale", _OTHER_KEY: "0x60"}, silent=(200.0,)),
     _case(
-        "NomadEvalBrokerPaused",
-        "the broker is paused, and the exporter restarts",
-        {_PAUSED: "0x9 1x29 stale _x5 1x9 0x30", _second(_PAUSED): "0x11 1x27 stale"},
-        fires(110.0, value=1),
-        fires(230.0),
-        silent=(105.0, 360.0),
+        "NomadServerMemoryLow",
+        "a server is unreachable, and its last sample has no staleness marker",
+        {_UP: "1x9 0x70", _MEMORY: "100000000x9"},
+        silent=(200.0, 300.0),
     ),
     _case(
         "NomadHeartbeatsMissed",
@@ -64,7 +36,6 @@ CASES = (
         fires(500.0),
         silent=(50.0, 300.0),
     ),
-    _case("NomadEvalBrokerPaused", "a short pause", {_PAUSED: "0x9 1x9 0x20"}, silent=(95.0, 120.0)),
     _case(
         "NomadNoSchedulerWorkers",
         "one evaluation waits, and no worker is busy",
@@ -85,27 +56,6 @@ CASES = (
         {_READY: "500x60", _UNACKED: "1 1 1 0 " * 15},
         silent=(200.0,),
     ),
-    _case(
-        "NomadDriverUnhealthy",
-        "Docker is dead, and two exporters see it",
-        {_DRIVER: "_x10 1x29 stale", _second(_DRIVER): "_x12 1x27 stale"},
-        fires(125.0, value=1, client="c1", node_id="n1", driver="docker", reason="no daemon"),
-        fires(250.0, client="c1"),
-        silent=(120.0, 280.0),
-    ),
-    _case("NomadDriverUnhealthy", "Docker restarts", {_DRIVER: "1x12 stale"}, silent=(60.0, 90.0)),
-    _case(
-        "NomadVaultSecretsUnavailable",
-        "three jobs, two of which have the same name",
-        _without_secrets("a/web", "b/web", "a/db", values="1x29 stale"),
-        fires(60.0, value=3),
-        fires(200.0),
-        silent=(55.0, 230.0),
-    ),
-    _case(
-        "NomadVaultSecretsUnavailable", "four jobs", _without_secrets("a/w", "a/x", "a/y", "a/z"), fires(90.0, value=4)
-    ),
-    _case("NomadVaultSecretsUnavailable", "two jobs", _without_secrets("a/web", "a/db"), silent=(200.0,)),
     _case(
         "NomadTestJobFailing",
         "the runs fail at different steps",
@@ -173,7 +123,6 @@ CASES = (
 )
 
 NUMBERS = {
-    "NomadVaultSecretsUnavailable": {"jobs": 3.0},
     "NomadServerMemoryLow": {"gibibytes": 8.0, "share": 0.9},
 }
 """The numbers of the alerts for which these cases are written, so that they hold at any default."""

@@ -1,4 +1,4 @@
-"""What must hold for every rule in the portable form, and the documented limits of Mimir and Grafana."""
+"""What must hold for every rule on every back end, and the documented limits of Mimir and Grafana."""
 
 import json
 import re
@@ -8,21 +8,21 @@ from pathlib import Path
 
 import promql_parser as pp
 import pytest
-from alert_rules.portable import left_out
 
 from alert_rules import budget
 from alert_rules.alertmanager import alertmanager_config
-from alert_rules.alerts import BY_NAME, SPECS
+from alert_rules.alerts import BY_NAME
 from alert_rules.output.rules_page import lengths
 from alert_rules.rule_set import NOMAD_FILE, rule_files, rule_set
 from alert_rules.settings import SHIPPED, Severity
 from compose.settings.file import parse_settings
+from telemetry.judging import alerts
 from telemetry.scrape.duration import parse_duration
 
 VICTORIA, GRAFANA = "backend: victoriametrics", "backend: grafana"
 SLOW_MIMIR = "backend: mimir\nscrape_interval: 1m\nevaluation_interval: 1m"
 SLOW_PROMETHEUS = "scrape_interval: 1m\nevaluation_interval: 1m"
-PORTABLE = pytest.mark.parametrize("text", [VICTORIA, SLOW_MIMIR, GRAFANA], ids=["victoria", "mimir", "grafana"])
+EVERYWHERE = pytest.mark.parametrize("text", ["", SLOW_PROMETHEUS, VICTORIA, SLOW_MIMIR, GRAFANA])
 
 
 @cache
@@ -55,7 +55,7 @@ def ranges(tree, function=""):
             yield from ranges(tree.expr, function)
 
 
-@PORTABLE
+@EVERYWHERE
 def test_no_rule_reads_alerts_and_no_template_queries(text):
     """Grafana has neither, and vmalert writes `ALERTS` too late to inhibit with it."""
     for rule in (rule for group in groups(text) for rule in group["rules"]):
@@ -65,7 +65,7 @@ def test_no_rule_reads_alerts_and_no_template_queries(text):
         assert not re.search(r"\{\{[^}]*\bquery\b", templates), rule["alert"]
 
 
-@PORTABLE
+@EVERYWHERE
 def test_groups_are_within_the_limits_of_mimir_and_grafana_cloud(text):
     """A group has 20 rules and a tenant 35 groups at most. Grafana's import fails on the field `limit`."""
     assert len(groups(text)) <= 35
@@ -79,24 +79,6 @@ def test_intervals_are_multiples_of_ten_seconds_for_grafana():
     assert {0} == {parse_duration(group["interval"]) % 10 for group in groups(GRAFANA)}
 
 
-@pytest.mark.parametrize("text", [VICTORIA, GRAFANA])
-def test_no_page_reads_a_recorded_series(text):
-    """The expected number of servers is exempt, because it is a constant."""
-    pages = [rule for rule in rules(text).alerts if rule.severity is Severity.CRITICAL]
-
-    read = {(rule.alert, name) for rule in pages for name in rule.query.metrics if ":" in name}
-
-    assert len(pages) > 4
-    assert set() == {(alert, name) for alert, name in read if name != "outrider:servers_expected"}
-
-
-def test_no_page_waits_for_a_failed_scrape_of_an_agent():
-    """A scraper that dies with its host reports none."""
-    pages = [rule for rule in rules(VICTORIA).alerts if rule.severity is Severity.CRITICAL]
-
-    assert [] == [rule.alert for rule in pages if re.search(r'\bup\{role="(?!exporter)[^}]*\}[^=<>]*== 0', rule.expr)]
-
-
 @pytest.mark.parametrize("text", [VICTORIA, SLOW_MIMIR, SLOW_PROMETHEUS], ids=["victoria", "mimir", "prometheus"])
 def test_no_range_of_scraped_samples_runs_empty_in_a_gap(text):
     """An alert with a shorter range must keep firing for as long as a gap lasts."""
@@ -107,19 +89,35 @@ def test_no_range_of_scraped_samples_runs_empty_in_a_gap(text):
         (function, name)
         for rule in (*rules(text).recording, *unkept)
         for function, name, seconds in ranges(pp.parse(rule.expr))
-        if ":" not in name and name != "ALERTS" and seconds < budget.window_seconds(times)
+        if ":" not in name and seconds < budget.window_seconds(times)
     }
 
     # The first only feeds an alert that never notifies. The second limits how long a dead exporter counts as restarting.
     assert short <= {("delta", "nomad_client_allocs_cpu_throttled_periods"), ("max_over_time", "up")}
 
 
-def test_every_alert_is_there_or_has_a_replacement():
-    """Both forms come from the same definitions."""
-    assert {rule.alert for rule in rule_set(SHIPPED).alerts} - set(left_out(settings(VICTORIA))) == {
-        rule.alert for rule in rules(VICTORIA).alerts
+def shapes(text):
+    """Return each rule without its times."""
+    return {
+        rule.get("alert") or rule["record"]: re.sub(
+            r"\s+|(\d+(\.\d+)?(ms|[smhd])?)+", "", rule["expr"] + str(rule.get("annotations"))
+        )
+        for group in groups(text)
+        for rule in group["rules"]
+        if rule.get("alert") != "OutriderRulesFailing"
     }
-    assert set(left_out(settings(VICTORIA))) <= set(BY_NAME)
+
+
+@EVERYWHERE
+def test_the_rules_have_one_form(text):
+    """Only their times follow the intervals."""
+    assert shapes("") == shapes(text)
+
+
+@pytest.mark.parametrize("form", ["standard", "verdicts", "portable"])
+def test_the_setting_form_is_accepted_and_changes_no_rule(form):
+    """Released settings files have it."""
+    assert groups("") == groups(f"backend: {{form: {form}}}")
 
 
 @pytest.mark.parametrize(("text", "is_there"), [("backend: {remote_write: true}", True), (VICTORIA, False)])
@@ -128,14 +126,13 @@ def test_the_alert_about_failing_rules_is_only_where_prometheus_evaluates(text, 
     assert is_there == ("OutriderRulesFailing" in {rule.alert for rule in rules(text).alerts})
 
 
-@pytest.mark.parametrize("text", [VICTORIA, GRAFANA, SLOW_PROMETHEUS], ids=["victoria", "grafana", "prometheus"])
+@EVERYWHERE
 def test_alerts_are_short_enough_to_review(text):
-    """Two portable pages are exempt: a page reads no recorded series there, so its parts cannot have names."""
+    """The median leaves out the alerts of `serve`, which repeat one generated shape."""
     measured = lengths(settings(text))
-    limits = {"NomadQuorumLost": 1_350, "NomadJobDown": 1_500} if settings(text).is_portable else {}
 
-    assert statistics.median(measured.values()) <= 250
-    assert {} == {alert: length for alert, length in measured.items() if length > limits.get(alert, 800)}
+    assert statistics.median(length for alert, length in measured.items() if not BY_NAME[alert].judged) <= 250
+    assert {} == {alert: length for alert, length in measured.items() if length > 1_000}
 
 
 def inhibited(text):
@@ -147,34 +144,41 @@ def inhibited(text):
     }
 
 
-def test_alertmanager_keeps_one_job_at_one_notification_and_never_mutes_both():
-    """Two alerts that inhibit each other would both stay silent."""
-    pairs = inhibited(VICTORIA)
+def test_alertmanager_inhibits_no_page_and_no_alert_about_a_job():
+    """Alertmanager drops the end of an inhibited alert, and can then take the next outage for a repeat."""
+    pairs = inhibited("")
+    targets = [BY_NAME[target] for _, target in pairs]
 
-    assert {("NomadJobDown", "NomadJobCrashLooping"), ("NomadJobCrashLooping", "NomadDeploymentFailed")} <= pairs
+    assert [] == [spec.alert for spec in targets if spec.is_owned or spec.severity is Severity.CRITICAL]
     assert set() == pairs & {(target, cause) for cause, target in pairs}
-    assert {name for pair in pairs for name in pair} <= {rule.alert for rule in rules(VICTORIA).alerts}
 
 
-def test_a_warning_about_a_job_outlasts_a_restart_of_the_exporter():
-    """Without `ALERTS` only `keep_firing_for` holds it open."""
-    owned = [rules(VICTORIA).alert(spec.alert) for spec in SPECS if spec.is_owned and spec.severity is Severity.WARNING]
+@pytest.mark.parametrize("name", alerts.BY_NAME)
+def test_an_alert_of_serve_has_the_defaults_of_its_table_and_no_for(name):
+    """`serve` has waited. The value is a time, so no text shows it."""
+    spec, alert, document = BY_NAME[name], alerts.BY_NAME[name], rules("").alert(name).document(SHIPPED.links)
 
-    assert 60 <= min(rule.keep_firing_seconds for rule in owned)
+    assert (alert, alert.hold_seconds, alert.has_fallback) == (spec.judged, spec.hold_seconds, bool(spec.fallback))
+    assert alert.numbers.items() <= {(number.name, number.default) for number in spec.numbers}
+    assert "for" not in document
+    assert "$value" not in str(document["annotations"])
+    assert "__name__" in document["annotations"]["description"]
 
 
-def test_an_alert_that_kept_itself_open_remembers_its_event_for_a_day():
-    """A region that stays cut off would be reported as resolved after ten minutes."""
-    assert "nomad_serf_member_failed[1d]" in rules(VICTORIA).alert("NomadRegionCutOff").expr
+@pytest.mark.parametrize(
+    "name",
+    [
+        *("NomadCommitSlow", "NomadFollowersSlow", "NomadFollowerLagging", "NomadRaftSaturated", "NomadSchedulingSlow"),
+        *("NomadPlanQueueBacklog", "NomadEvaluationBacklog", "NomadTaskThrottled"),
+        *("NomadServerMemoryLow", "NomadClientDiskFilling", "NomadClientExhausted"),
+    ],
+)
+def test_a_threshold_reads_only_scraped_series(name):
+    """Grafana writes no staleness markers. One slow evaluation would stay in a recorded series for longer than `for`."""
+    rule = rules(GRAFANA).alert(name)
 
-
-@PORTABLE
-@pytest.mark.parametrize("alert", ["NomadJobDown", "NomadQuorumLost"])
-def test_a_page_carries_its_detail_except_on_grafana(text, alert):
-    """If a ruler keeps `__name__`, each new detail resolves the page and opens another."""
-    rule = rules(text).alert(alert)
-
-    assert [text != GRAFANA] * 2 == ["__name__" in rule.expr, "__name__" in rule.description]
+    assert "outrider:" not in rule.named()[1]
+    assert rule.hold_seconds
 
 
 def test_a_hold_outlasts_three_scrapes():

@@ -1,4 +1,4 @@
-"""The portable form over samples that stop without a staleness marker, as in a gap or when a scraper dies with its host."""
+"""The rules over samples that stop without a staleness marker, as in a gap or when a scraper dies with its host."""
 
 from dataclasses import replace
 from functools import cache
@@ -7,9 +7,10 @@ import pytest
 
 from alert_rules.rule_set import rule_files
 from alert_rules.settings import ExpectedRegion
+from telemetry.judging.alerts import BY_NAME
 from tests.alert_rules.asking import Question, ask, rules_in
 from tests.alert_rules.nomad_series import REGION, World
-from tests.alert_rules.test_portable import VICTORIA, settings
+from tests.alert_rules.test_back_ends import VICTORIA, settings
 from tests.tools import find_or_explain
 
 PROMTOOLS, ABSENT = find_or_explain("promtool")
@@ -30,24 +31,16 @@ def of_serve(name, value, labels="", since=0):
     return {selector: [value(at) if at >= since else None for at in range(0, END + 1, STEP)]}
 
 
-def cluster(world=World(seconds=END), lost_at=END + 1, led_at=END + 1, held=END):  # noqa: B008, it is frozen
-    return (
-        world.input_series()
-        | of_serve("up", lambda _: 1)
-        | of_serve("outrider_jobs_left_out", lambda _: 0)
-        | of_serve("outrider_namespace_seen_seconds", float, 'namespace="default"')
-        | of_serve("outrider_verdict_unknown", lambda _: 0)
-        | of_serve("outrider_verdict_quorum_lost", lambda at: lost_at <= at < lost_at + held)
-        | silent(of_serve("outrider_verdict_failures_tolerated", lambda _: 1), lost_at - STEP, led_at)
-    )
+def cluster(world=World(seconds=END), lost_at=END + 1, led_at=END + 1):  # noqa: B008, it is frozen
+    found = world.input_series() | of_serve("up", lambda _: 1) | of_serve("outrider_jobs_left_out", lambda _: 0)
+    for name in BY_NAME:
+        found |= of_serve("outrider_alert_judged_seconds", float, f'alert="{name}"')
+    lost = of_serve("outrider_alert", float, 'alert="NomadQuorumLost"', lost_at)
+    return found | of_serve("outrider_verdict_unknown", lambda _: 0) | silent(lost, led_at)
 
 
-def job_down():
-    return (
-        of_serve("outrider_job_down", lambda _: 1, GROUP, FAULT)
-        | of_serve("outrider_job_paged_seconds", lambda _: FAULT, GROUP, FAULT)
-        | of_serve("outrider_job_outage_seen_seconds", float, GROUP, FAULT)
-    )
+def job_down(cause=CAUSES[0], since=FAULT):
+    return of_serve("outrider_alert", float, f'alert="NomadJobDown",{GROUP},cause="{cause}"', since)
 
 
 def silent(series, start, end=END + 1, only=("",)):
@@ -61,13 +54,6 @@ def silent(series, start, end=END + 1, only=("",)):
     }
 
 
-def causes():
-    """Return two causes of the outage, one after the other. The first one gets no staleness marker."""
-    first, second = (f'{GROUP},state="down",cause="{cause}"' for cause in CAUSES)
-    found = silent(of_serve("outrider_job_state_seconds", float, first, FAULT), GAP)
-    return found | of_serve("outrider_job_state_seconds", float, second, GAP)
-
-
 HISTORIES = {
     "healthy-gap": (silent(cluster(), GAP, GAP + 120), {}),
     "quorum-lost-gap": (
@@ -75,6 +61,7 @@ HISTORIES = {
         {"NomadQuorumLost": FAULT + 10},
     ),
     "job-down-gap": (silent(cluster() | job_down(), GAP, GAP + 120), {"NomadJobDown": FAULT}),
+    "one-shard-stalls": (cluster() | silent(job_down(), GAP, GAP + 120), {"NomadJobDown": FAULT}),
     "job-down-serve-dies": (
         silent(cluster() | job_down(), GAP, only=('"serve"',)),
         {"NomadJobDown": FAULT, "OutriderExporterDown": GAP + 210},
@@ -87,23 +74,12 @@ HISTORIES = {
 """The samples, and every alert that fires with the time by which it does."""
 
 ENDING = {
-    "short-outage": (cluster(lost_at=FAULT, led_at=FAULT + 5, held=75), "NomadQuorumLost", FAULT + 20 + 75),
-    "outage": (cluster(lost_at=FAULT, led_at=FAULT + 40, held=75), "NomadQuorumLost", FAULT + 40 + 75),
-    "job-purged": (
-        cluster()
-        | silent(job_down(), GAP)
-        | of_serve("outrider_job_paged_seconds", lambda at: FAULT * (at < GAP), GROUP, FAULT),
-        "NomadJobDown",
-        GAP + 15,
-    ),
+    "short-outage": (cluster(lost_at=FAULT, led_at=FAULT + 5), "NomadQuorumLost", FAULT + 5 + 147),
+    "job-purged": (cluster() | silent(job_down(), GAP), "NomadJobDown", GAP + 147),
 }
 """The samples, a page that begins at the fault, and when it ends."""
 
-DETAILED = {
-    "job-with-causes": cluster() | job_down() | causes(),
-    "named-servers": cluster(LED_NO_MORE, FAULT)
-    | of_serve("outrider_verdict_servers_silent", lambda _: 2, 'servers="s2, s3"', GAP),
-}
+DETAILED = {"job-with-causes": cluster() | silent(job_down(), GAP) | job_down(CAUSES[1], GAP)}
 
 
 @cache
@@ -151,16 +127,18 @@ def test_missing_samples_start_no_false_alert_and_resolve_none(name):
 
 @pytest.mark.parametrize("name", ENDING)
 def test_a_page_ends_when_the_exporter_reports_the_end(name):
-    """Neither a held verdict nor a sample without a staleness marker keeps it open."""
+    """It first waits for as long as the record's samples could be held up."""
     _, alert, end = ENDING[name]
 
     assert {alert: list(range(FAULT, end, EVERY))} == firing(name)
 
 
-@pytest.mark.parametrize(("name", "before", "after"), [("job-with-causes", *CAUSES), ("named-servers", None, "s2, s3")])
+@pytest.mark.parametrize(("name", "before", "after"), [("job-with-causes", *CAUSES)])
 def test_a_page_gets_the_newest_detail_and_stays_the_same_alert(name, before, after):
     """With other labels it would be a new alert, and the old one "resolved"."""
     alerts, results = (of_region(each, name) for each in answers())
 
     assert [(at, alerts[0][1]) for at in MOMENTS if at >= FAULT] == alerts
-    assert [before if at < GAP else after for at, _ in alerts] == [labels.get("__name__") for _, labels in results]
+    assert [before if at < GAP else after for at, _ in alerts] == [
+        labels["__name__"].removeprefix(" / ") for _, labels in results
+    ]

@@ -1,0 +1,68 @@
+"""What the rule NomadJobDown costs Prometheus while 2,500 jobs are down: CPU seconds for one evaluation, with its texts.
+
+The rule reads every sample of the last day, so the cost grows with the length of the outage. The samples are written in
+advance. Run: `python -m tests.bench.job_down_bench [MINUTES...]`.
+"""
+
+import json
+import re
+import sys
+import tempfile
+import time
+import urllib.request
+from pathlib import Path
+
+from alert_rules.rule_set import rule_set
+from alert_rules.settings import SHIPPED
+from tests.bench.figures import figure
+from tests.harness.monitoring import run_prometheus
+from tests.tools import find
+
+JOBS, PROMISED_SECONDS, EVALUATIONS = 2_500, 0.5, 5
+_ALERT = 'cluster="demo",region="global",alert="NomadJobDown"'
+_RECORD = 'namespace="default",task_group="g",together="yes",argument="t",cause="Task t failed: exit code 1."'
+
+
+def write_outage(folder: Path, minutes: int) -> None:
+    """Store what one process exported during an outage of so many *minutes*."""
+    records = (f'outrider_alert{{{_ALERT},{_RECORD},exported_job="job-{number}"}}' for number in range(JOBS))
+    now = int(time.time())
+    with (folder / "samples").open("w") as file:
+        for series in (f"outrider_alert_judged_seconds{{{_ALERT}}}", *records):
+            file.writelines(f"{series} {at} {at}\n" for at in range(now - 60 * minutes, now, 5))
+        file.write("# EOF\n")
+    made = find("promtool")[-1].run("tsdb", "create-blocks-from", "openmetrics", f"{folder}/samples", f"{folder}/data")
+    assert not made.returncode, made.stderr
+
+
+def cpu_seconds_after(port: int, evaluations: int) -> float:
+    """Wait for the end of so many *evaluations*, and return the CPU time of Prometheus."""
+
+    def read(name: str) -> float:
+        with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=60) as answer:
+            return float(re.findall(rf"^{name}\S* (\S+)", answer.read().decode(), re.MULTILINE)[0])
+
+    while read("prometheus_rule_group_duration_seconds_count") < evaluations:
+        time.sleep(1)
+    assert read("prometheus_rule_group_last_evaluation_samples") >= JOBS
+    return read("process_cpu_seconds_total")
+
+
+def main() -> None:
+    """Print the figures for each Prometheus that is found."""
+    rule = rule_set(SHIPPED).alert("NomadJobDown").document(SHIPPED.links, SHIPPED.dialect)
+    for minutes in map(int, sys.argv[1:] or (10, 60)):
+        with tempfile.TemporaryDirectory() as name:
+            folder = Path(name)
+            write_outage(folder, minutes)
+            (folder / "rule.yml").write_text(json.dumps({"groups": [{"name": "g", "interval": "5s", "rules": [rule]}]}))
+            (folder / "bench.yml").write_text("rule_files: [rule.yml]")
+            for prometheus in find("prometheus"):
+                with run_prometheus(prometheus.path, folder / "bench.yml", folder / "data") as server:
+                    before, after = (cpu_seconds_after(server.port, count) for count in (2, 2 + EVALUATIONS))
+                title = f"job_down.{prometheus.version}.{minutes}_minutes"
+                print(figure(title, (after - before) / EVALUATIONS, "s", PROMISED_SECONDS), flush=True)
+
+
+if __name__ == "__main__":
+    main()
