@@ -8,9 +8,10 @@ from alert_rules import views
 from alert_rules.alerts import BY_NAME, SPECS, causes_first
 from alert_rules.alerts.monitoring import DEAD_MANS_SWITCH
 from alert_rules.dialect import Dialect
+from alert_rules.recording.series import SERVERS_EXPECTED
 from alert_rules.rule_types import AlertRule
 from alert_rules.runbooks.pages import panels_text, runbook_pages
-from alert_rules.settings import SHIPPED, ExpectedRegion, RuleSettings
+from alert_rules.settings import NOTIFYING, SHIPPED, ExpectedRegion, RuleSettings, Severity
 from alert_rules.spec import AlertSpec, standard
 from alert_rules.views import View
 
@@ -130,3 +131,23 @@ def yielding(rule: AlertRule, causes: tuple[str, ...], memory_seconds: float) ->
 def with_details(text: str, dialect: Dialect) -> str:  # noqa: ARG001
     """Return *text* unchanged: its details are templates already."""
     return text
+
+
+INCIDENT_NUMBER = replace(
+    SERVERS_EXPECTED, name="outrider:incident", meaning="No rule records it: `serve` has the numbers."
+)
+
+
+def incident_number(settings: RuleSettings) -> str:  # noqa: ARG001
+    """Return PromQL for the number of an incident that `outrider serve` has not numbered."""
+    return "vector(1)"
+
+
+def is_numbered(severity: Severity, hold_seconds: float) -> bool:  # noqa: ARG001
+    """Say whether the incidents of an alert are worth telling apart."""
+    return severity in NOTIFYING
+
+
+def incident_label(alert: str, labels: Iterable[str], dialect: Dialect) -> str:  # noqa: ARG001
+    """Return the template of an incident's number."""
+    return "{{ $labels.incident }}"

@@ -53,15 +53,15 @@ def test_every_alert_reaches_the_receivers_it_should(amtool, set_up, tmp_path):
     """
     Critical alerts and warnings go to those who want them, the Watchdog to its own, all else to nobody.
 
-    Routes name only the Watchdog and two pages, so otherwise one alert of each severity stands for all.
+    Routes name only the Watchdog and three pages, so otherwise one alert of each severity stands for all.
     """
     config, document = tmp_path / "alertmanager.yml", alertmanager_config(set_up)
     config.write_text(to_yaml(document))
     alerts = {rule.severity.value: rule.alert for rule in rule_set(set_up).alerts} | {"info": "Any"}
-    pages = ("NomadQuorumLost", "NomadNoLeader")
+    pages = ("NomadQuorumLost", "NomadZoneDown", "NomadManyClientsDown")
 
     assert WATCHDOG in alerts.values()
-    assert {f'="{name}"' for name in (WATCHDOG, *pages)} >= set(
+    assert {f'="{WATCHDOG}"', f'=~"{"|".join(pages)}"'} >= set(
         re.findall(r'alertname(\W+".*?")', str(document["route"]))
     )
     for severity, alert in (*alerts.items(), *(("critical", page) for page in pages)):
@@ -151,7 +151,7 @@ def test_a_page_never_waits_for_the_group_of_a_warning():
     """Groups are one alert of one region, so each new alert waits only group_wait."""
     route = alertmanager_config(NONE)["route"]
 
-    assert ["alertname", "cluster", "region", "incident"] == route["group_by"]
+    assert ["alertname", "cluster", "region"] == route["group_by"]
 
 
 def test_mute_times_hold_back_warnings_alone():
@@ -190,7 +190,7 @@ def test_a_receiver_of_another_alertmanager_is_in_no_whole_file():
 
 def test_every_cause_silences_its_consequences_in_its_own_region():
     """One rule for each cause, which names all that it silences."""
-    rules = alertmanager_config(NONE)["inhibit_rules"][: len(inhibitions())]
+    rules = alertmanager_config(NONE)["inhibit_rules"]
 
     for (cause, silenced), rule in zip(inhibitions().items(), rules, strict=True):
         assert [f'alertname="{cause}"'] == rule["source_matchers"]
@@ -198,24 +198,28 @@ def test_every_cause_silences_its_consequences_in_its_own_region():
         assert ["cluster", "region"] == rule["equal"]
 
 
-def test_a_later_incident_silences_the_end_of_an_earlier_one():
-    """Each of the first three by any later one, never the other way round: two of them would silence each other."""
-    rules = alertmanager_config(NONE)["inhibit_rules"][len(inhibitions()) :]
+@pytest.mark.parametrize("kind", ["pagerduty", "opsgenie", "webhook", "raw", "slack", "email"])
+def test_only_receivers_that_key_incidents_on_the_group_get_one_for_each_incident(kind):
+    """In a chat, the end of one outage could otherwise arrive after the start of the next."""
+    route = alertmanager_config(SET_UPS[kind][0])["route"]
 
-    pairs = [(rule["source_matchers"][1], rule["target_matchers"][1]) for rule in rules]
+    assert (0 if kind in {"slack", "email"} else 2) == str(route["routes"][1]).count("'incident'")
+    assert "incident" not in route["group_by"]
 
-    assert [
-        ('incident!~""', 'incident=""'),
-        ('incident!~"|2"', 'incident="2"'),
-        ('incident!~"|2|3"', 'incident="3"'),
-    ] == pairs
+
+def test_every_page_has_the_short_interval():
+    """Those without a cause among the alerts do not wait at all."""
+    at_once, others = alertmanager_config(SET_UPS["webhook"][0])["route"]["routes"][1]["routes"][-2:]
+
+    assert ("0s", "10s") == (at_once["group_wait"], at_once["group_interval"])
+    assert {"matchers": ['severity="critical"'], "group_interval": "10s"} == others
 
 
 def test_labels_that_alerts_lack_are_nowhere():
     """Where targets have no region and call the cluster otherwise, groups and inhibitions do so too."""
     config = alertmanager_config(SET_UPS["other labels"][0])
 
-    assert ["alertname", "nomad_cluster", "incident"] == config["route"]["group_by"]
+    assert ["alertname", "nomad_cluster"] == config["route"]["group_by"]
     assert all("nomad_cluster" in rule["equal"] for rule in config["inhibit_rules"])
     assert not any({"cluster", "region"} & set(rule["equal"]) for rule in config["inhibit_rules"])
 

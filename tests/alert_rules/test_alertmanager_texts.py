@@ -276,3 +276,17 @@ def test_a_heartbeat_offers_no_silence(text, name):
     switch = {"instance": "", "region": "", "alertname": "Watchdog", "severity": "none"}
 
     assert "ilence" not in text(name, notification(alert(labels=switch)))
+
+
+@pytest.mark.parametrize("name", ["text", "slack", "markdown", "telegram", "html"])
+def test_a_subject_that_fires_under_another_number_is_not_over(text, name):
+    """Chat and e-mail get the end of one incident and the start of the next in one notification."""
+    again = (alert(1, "resolved"), alert(1, labels={"incident": "2"}))
+
+    assert "Over" not in text(name, notification(*again))
+    assert re.search(r"Over(\W|</?br?>)*server-2\b(?!,)", text(name, notification(*again, alert(2, "resolved"))))
+
+
+def test_a_silence_covers_later_incidents(text):
+    """Maintenance can bring the same alert several times."""
+    assert "incident" not in text("silence_url", notification(alert(labels={"incident": "2"})))

@@ -29,7 +29,7 @@ def test_one_route_takes_our_alerts_of_our_clusters():
 
     assert ['alertname=~"NomadQuorumLost|OutriderTest|Watchdog"', 'cluster=~"demo|eu"'] == route["matchers"]
     assert "continue" not in route
-    assert ["alertname", "cluster", "region", "incident"] == route["group_by"]
+    assert ["alertname", "cluster", "region"] == route["group_by"]
 
 
 def test_everything_of_ours_is_known_by_its_name():

@@ -9,7 +9,6 @@ import pytest
 
 from alert_rules.alertmanager import alertmanager_config
 from alert_rules.alerts import silenced_by
-from alert_rules.recording.series import INCIDENT_NUMBER
 from alert_rules.settings import Times
 from tests.alert_rules.receiver_set_ups import NONE, SET_UPS, hook
 from tests.alert_rules.test_alertmanager_texts import (  # noqa: F401
@@ -65,11 +64,6 @@ def test_operators_get_a_list_and_teams_get_each_job():
 
     assert [listed, single] == job_routes(replace(NONE, receivers=(hook("ops"),)))
     assert [single] == job_routes(replace(NONE, receivers=(hook("shop", teams=("shop",)),)))
-
-
-def test_the_groups_of_a_job_share_their_incident():
-    """Otherwise they would be in two notifications, and one would say RESOLVED while the job is down."""
-    assert "task_group" not in INCIDENT_NUMBER.labels
 
 
 @pytest.mark.parametrize(

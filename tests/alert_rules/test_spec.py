@@ -72,7 +72,7 @@ def test_severity_hold_and_labels_are_an_operators_choice():
 def test_a_hold_that_would_let_a_consequence_come_first_is_refused():
     """The message names the cause and the least hold."""
     with pytest.raises(
-        RuleError, match=r"NomadServerDown: `for` is 10s, but NomadClusterShrunk.* set `for` to 55s or more"
+        RuleError, match=r"NomadServerDown: `for` is 10s, but NomadQuorumAtRisk.* set `for` to 55s or more"
     ):
         chosen("NomadServerDown", hold_seconds=10.0)
 

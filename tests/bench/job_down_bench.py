@@ -40,11 +40,11 @@ def cpu_seconds_after(port: int, evaluations: int) -> float:
 
     def read(name: str) -> float:
         with urllib.request.urlopen(f"http://127.0.0.1:{port}/metrics", timeout=60) as answer:
-            return float(re.findall(rf"^{name}\S* (\S+)", answer.read().decode(), re.MULTILINE)[0])
+            return float(re.findall(rf"^{name} (\S+)", answer.read().decode(), re.MULTILINE)[0])
 
     while read("prometheus_rule_group_duration_seconds_count") < evaluations:
         time.sleep(1)
-    assert read("prometheus_rule_group_last_evaluation_samples") >= JOBS
+    assert read("prometheus_tsdb_head_series") >= JOBS, "the rule does not fire"
     return read("process_cpu_seconds_total")
 
 

@@ -4,7 +4,6 @@ import codecs
 
 import pytest
 
-from alert_rules.backend import Form
 from alert_rules.rule_set import rule_set
 from compose.settings.file import parse_settings
 from compose.settings.yaml_reader import SettingsError
@@ -16,25 +15,25 @@ servers: [{name: a, address: "127.0.0.1:4646"}, {name: b, address: "127.0.0.2:46
 
 
 @pytest.mark.parametrize(
-    ("text", "form", "delay", "gap"),
+    ("text", "needs_serve", "delay", "gap"),
     [
-        ("", Form.STANDARD, 0, 0),
-        ("scrape_interval: 15s\nevaluation_interval: 15s", Form.STANDARD, 0, 0),
-        ("scrape_interval: 30s", Form.VERDICTS, 0, 0),
-        ("evaluation_interval: 1m\nserve: {}", Form.VERDICTS, 0, 0),
-        ("evaluation_interval: 1m\nbackend: {form: standard}", Form.STANDARD, 0, 0),
-        ("backend: {remote_write: true}", Form.PORTABLE, 0, 120),
-        ("backend: victoriametrics", Form.PORTABLE, 30, 120),
-        ("backend: {kind: victoriametrics, delay: 0s, remote_write: false}", Form.PORTABLE, 0, 0),
-        ("backend: {kind: mimir}", Form.PORTABLE, 60, 120),
-        ("backend: grafana", Form.PORTABLE, 60, 120),
+        ("", False, 0, 0),
+        ("scrape_interval: 15s\nevaluation_interval: 15s", False, 0, 0),
+        ("scrape_interval: 30s", True, 0, 0),
+        ("evaluation_interval: 1m\nserve: {}", True, 0, 0),
+        ("evaluation_interval: 1m\nbackend: {form: standard}", False, 0, 0),
+        ("backend: {remote_write: true}", True, 0, 120),
+        ("backend: victoriametrics", True, 30, 120),
+        ("backend: {kind: victoriametrics, delay: 0s, remote_write: false}", True, 0, 0),
+        ("backend: {kind: mimir}", True, 60, 120),
+        ("backend: grafana", True, 60, 120),
     ],
 )
-def test_the_back_end_and_the_intervals_choose_the_form(text, form, delay, gap):
+def test_the_back_end_and_the_intervals_decide_whether_serve_is_needed(text, needs_serve, delay, gap):
     """Each back end brings its own default delay, and remote write brings gaps."""
     rules = parse_settings(SERVERS + text).rules
 
-    assert (form, delay, gap) == (rules.form, rules.times.delay_seconds, rules.times.gap_seconds)
+    assert (needs_serve, delay, gap) == (rules.needs_verdicts, rules.times.delay_seconds, rules.times.gap_seconds)
 
 
 def test_the_delay_is_added_to_every_promise():

@@ -67,8 +67,8 @@ def test_the_standard_form_can_be_forced_and_then_warns():
     assert ("", True) == (refusal(settings), "can miss an outage" in warning)
 
 
-@pytest.mark.parametrize("alert", ["NomadZoneDown", "OutriderRulesFailing"])
-def test_a_choice_for_an_alert_that_the_form_lacks_is_reported(alert):
+@pytest.mark.parametrize("alert", ["OutriderRulesFailing"])
+def test_a_choice_for_an_alert_that_the_back_end_lacks_is_reported(alert):
     """The operator would rely on an alert that never fires."""
     [warning] = form_warnings(parse_settings(SERVERS + f"backend: mimir\nrules: {{{alert}: {{for: 1m}}}}").rules)
 

@@ -58,7 +58,7 @@ rules:
         ),
         (
             "rules: {NomadServerDown: {for: 5s}}",
-            "`for` is 5s, but NomadMetricsMissing inhibits this alert and may take longer to fire",
+            "`for` is 5s, but NomadQuorumAtRisk inhibits this alert and may take longer to fire",
         ),
         (
             "rules: {NomadServerDown: {severity: bad}}",

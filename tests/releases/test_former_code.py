@@ -48,10 +48,10 @@ def test_the_former_tables_about_alerts_follow_the_alerts():
     link = views.dashboard_link("NomadCommitSlow", "https://g/d/outrider-cluster", frozenset(), Dialect(), first.title)
     page = runbook_values.configured_pages(SHIPPED)["NomadCommitSlow"]
 
-    assert ["NomadQuorumLost", "NomadNoLeader", "Own"] == inhibitions.in_order(
-        ["NomadNoLeader", "NomadQuorumLost", "Own"]
+    assert ["NomadQuorumLost", "NomadServerDown", "Own"] == inhibitions.in_order(
+        ["NomadServerDown", "NomadQuorumLost", "Own"]
     )
-    assert ["NomadNoLeader"] in [[*row.consequences] for row in inhibitions.INHIBITIONS if row.shares_onset]
+    assert ["NomadClientDown"] in [[*row.consequences] for row in inhibitions.INHIBITIONS if row.shares_onset]
     assert f"https://g/d/{first.view.uid}?viewPanel={views.panel_id(panels.opened('NomadCommitSlow'))}" == link
     assert {} == views.panel_annotations(alert="Own", address="https://g/d/outrider-cluster", panel="Leader")
     assert panels.looking("NomadCommitSlow") in page

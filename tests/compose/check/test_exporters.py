@@ -4,13 +4,17 @@ from dataclasses import replace
 
 import pytest
 
+from alert_rules.settings import Choice
 from compose.check.alerts import verdicts
 from compose.check.check import looked_at
 from compose.check.checks import CHECKS
+from compose.check.exporters import EXPORTER_CHECKS
+from compose.check.facts import LoadedRule
 from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue import workload
 from telemetry.catalogue.exporter import SOURCE_DENIED
 from telemetry.catalogue.outrider import TASK_FAILURES_TOTAL
+from telemetry.catalogue.verdicts import ALERT_JUDGED, ALERT_SETTING
 from telemetry.shared.finding import Weight
 from tests.compose.check.world import healthy, target, with_prometheus
 
@@ -120,3 +124,36 @@ def test_an_exporter_that_says_nothing(changes, seen):
     assert Weight.ERROR is finding.weight
     assert seen in finding.seen
     assert said(facts)["NomadJobDown"].startswith("cannot fire")
+
+
+JUDGES = series(ALERT_JUDGED, 1.7e9, alert="NomadJobDown")
+READS_JOBS = series(workload.LEFT_OUT, 0)
+OLD_RULES = (LoadedRule(name="NomadJobDown", expr="outrider_job_down"),)
+
+
+@pytest.mark.parametrize(
+    ("samples", "changes", "older"),
+    [
+        ([JUDGES], {}, []),
+        ([], {"rules": OLD_RULES}, []),
+        ([], {}, ["`outrider serve` is"]),
+        ([JUDGES], {"rules": OLD_RULES}, ["the loaded rules are"]),
+    ],
+)
+def test_rules_and_serve_of_different_releases(samples, changes, older):
+    """The finding says which of the two is older."""
+    findings = looked_at(EXPORTER_CHECKS, world(READS_JOBS, *samples, **changes))[0]
+
+    assert older == [each.seen.partition(" of an older release")[0] for each in findings]
+
+
+@pytest.mark.parametrize(("wanted", "used"), [(0.0, 0.0), (0.0, None), (None, 0.0), (30.0, 40.0)])
+def test_a_serve_with_other_thresholds(wanted, used):
+    """A value can be missing on either side, or differ."""
+    settings = [] if used is None else [series(ALERT_SETTING, used, alert="NomadJobSidecarDown", setting="for")]
+    facts = world(JUDGES, *settings)
+    chosen = replace(facts.settings, choices={"NomadJobSidecarDown": Choice(hold_seconds=wanted)})
+
+    findings = looked_at(EXPORTER_CHECKS, replace(facts, settings=chosen))[0]
+
+    assert ["rules.NomadJobSidecarDown.for"] * (wanted != used) == [each.seen.split()[-1] for each in findings]
