@@ -9,7 +9,7 @@ import shutil
 import signal
 import socket
 import threading
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterator, Mapping
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -83,9 +83,10 @@ class LocalCluster:
         """Tell whether any process of the cluster lives."""
         return any(self._table.state(name) is not Running.DEAD for name in self._table.names)
 
-    def start(self) -> list[str]:
+    def start(self, only: Collection[str] | None = None) -> list[str]:
         """Start what does not run and return its names; a cluster of which nothing runs starts with empty folders.
 
+        *only* limits the start to these processes.
         Raises LocalError, with nothing new left running, when a program is missing, a port is taken or another
         command is at work in the folder.
         """
@@ -93,7 +94,7 @@ class LocalCluster:
             is_fresh = not self.is_running()
             if not is_fresh:
                 self._check_same_cluster()
-            commands = self._commands()
+            commands = {name: words for name, words in self._commands().items() if only is None or name in only}
             missing = [name for name in commands if self._table.state(name) is Running.DEAD]
             for name in missing:
                 self._check_ports(name)
@@ -138,7 +139,7 @@ class LocalCluster:
         return [
             LocalProcess(
                 name,
-                agents[name].role if name in agents else LocalRole(name),
+                agents[name].role if name in agents else LocalRole(name.partition("-")[0]),
                 self._table.get(name).pid,
                 state,
                 f"{LOOPBACK}:{self.settings.ports[name][0]}",
@@ -256,13 +257,12 @@ class LocalCluster:
         }
         program = outrider if settings.nomad is None else (str(settings.nomad),)
         for agent in settings.agents:
-            launcher = settings.launchers.get(agent.name, ())
-            commands[agent.name] = (*launcher, *program, "agent", "-config", f"{folder}/agents/{agent.name}.hcl")
-        if settings.exporter_port is not None:
+            commands[agent.name] = (*program, "agent", "-config", f"{folder}/agents/{agent.name}.hcl")
+        for name, port in settings.exporters.items():
             token = () if settings.exporter_token_file is None else ("-token-file", str(settings.exporter_token_file))
-            commands[LocalRole.EXPORTER.value] = (
-                *outrider, "serve", "-f", str(settings.serve_file), "-state-dir", f"{folder}/data/serve",
-                *token, *credential_flags(settings)
+            commands[name] = (
+                *outrider, "serve", "-f", str(settings.serve_file), "-state-dir", str(settings.state_folder(name)),
+                "-listen", f"{LOOPBACK}:{port}", *token, *credential_flags(settings)
             )  # fmt: skip
         resend = settings.resend_delay_seconds
         commands[LocalRole.PROMETHEUS.value] = (
@@ -276,7 +276,11 @@ class LocalCluster:
             *([] if pages is None else [f"--web.local-assets={pages}"]),
             *([] if resend is None else [f"--rules.alert.resend-delay={round(resend * 1000)}ms"]),
         )
-        return {name: command for name, command in commands.items() if name in settings.ports}
+        return {
+            name: (*settings.launchers.get(name, ()), *command)
+            for name, command in commands.items()
+            if name in settings.ports
+        }
 
     def _check_same_cluster(self) -> None:
         """Raise LocalError when the running cluster was started with other options."""

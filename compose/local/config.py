@@ -27,6 +27,8 @@ _NOT_REMEMBERED = {
     "labels_zones",
     "acl_token",
     "exporter_token_file",
+    "second_exporter_port",
+    "discovers_clients",
     "receivers",
     "more_settings",
     "has_watchers",
@@ -121,7 +123,7 @@ def _regions(settings: LocalSettings) -> dict[str, Any]:
     """Return the one region at the top level, or both under `regions`."""
     near: dict[str, Any] = {
         "servers": [_target(settings, agent) for agent in settings.server_agents],
-        "clients": [_target(settings, agent) for agent in settings.client_agents],
+        "clients": [_target(settings, agent) for agent in settings.client_agents if agent in settings.listed_agents],
         "expected_servers": settings.servers,
     }
     if not settings.far_servers:
@@ -137,10 +139,11 @@ def _serve(settings: LocalSettings) -> dict[str, Any]:
     """Return where `outrider serve` runs, under the name of its process; nothing if it does not."""
     if settings.exporter_port is None:
         return {}
-    serve: dict[str, Any] = {"name": LocalRole.EXPORTER.value, "address": f"{LOOPBACK}:{settings.exporter_port}"}
+    addresses = [f"{LOOPBACK}:{port}" for port in settings.exporters.values()]
+    serve: dict[str, Any] = {"name": LocalRole.EXPORTER.value, "address": addresses if addresses[1:] else addresses[0]}
     if settings.has_test_job:
         serve["test_job"] = {"namespace": "default", "driver": "raw_exec", "datacenters": list(settings.zones)}
-    return {"serve": serve}
+    return {"serve": serve, **({"discovery": "http"} if settings.discovers_clients else {})}
 
 
 def _scrape(settings: LocalSettings) -> dict[str, Any]:

@@ -100,9 +100,8 @@ class Probes:
         targets = answer.data.active_targets if answer is not None else []
         up = {_port_of(target.scrape_url) for target in targets if target.health == "up"}
         routes = self.settings.scrape_routes
-        wanted = {routes.get(agent.name, agent.http) for agent in self.settings.agents}
-        exporter = self.settings.exporter_port
-        return frozenset(wanted if exporter is None else wanted | {exporter}) - up
+        wanted = {routes.get(agent.name, agent.http) for agent in self.settings.listed_agents}
+        return frozenset({*wanted, *self.settings.exporters.values()}) - up
 
     def has_alertmanager(self) -> bool:
         """Tell whether Prometheus has discovered Alertmanager: alerts fired before are sent to nobody."""
@@ -129,8 +128,12 @@ class Probes:
             LocalRole.RECEIVER: f"{self.settings.receiver_port}/healthz",
             LocalRole.EXPORTER: f"{self.settings.exporter_port}/livez",
         }
+        return self.answers(f"http://{LOOPBACK}:{paths[role]}")
+
+    def answers(self, url: str) -> bool:
+        """Tell whether a request for *url* succeeds."""
         try:
-            return self.session.get(f"http://{LOOPBACK}:{paths[role]}", timeout=ASK_TIMEOUT_SECONDS).ok
+            return self.session.get(url, timeout=ASK_TIMEOUT_SECONDS).ok
         except requests.RequestException:
             return False
 

@@ -119,7 +119,7 @@ class LocalSettings:
     region the last. Agents are spread over *zones*, their datacenters, in turn. Relays can stand between the
     processes: *rpc_routes* names the port that a server advertises for RPC, with the two after it for serf and Raft,
     *scrape_routes* the port by which Prometheus reaches an agent. *launchers* are the words before the commands of the
-    agents they name. Raises ValueError for sizes and ports that cannot be.
+    processes they name. Raises ValueError for sizes and ports that cannot be.
     """
 
     directory: Path = LOCAL_FOLDER
@@ -144,6 +144,10 @@ class LocalSettings:
     receiver_port: int = 9095
     exporter_port: int | None = None
     """Where `outrider serve` watches the servers and their jobs; None for none."""
+    second_exporter_port: int | None = None
+    """Where a second `outrider serve` listens. It has its own state folder."""
+    discovers_clients: bool = False
+    """Whether Prometheus gets the clients from `outrider serve`, and outrider.yaml lists only the servers."""
     exporter_token_file: Path | None = None
     receivers: tuple[Mapping[str, object], ...] = ()
     """Entries for `receivers` in outrider.yaml, beside the local receiver."""
@@ -241,6 +245,22 @@ class LocalSettings:
         return (*both, *(agent for agent in self.agents if agent.role is LocalRole.CLIENT))
 
     @property
+    def listed_agents(self) -> tuple[LocalAgent, ...]:
+        """The agents that outrider.yaml lists."""
+        return tuple(agent for agent in self.agents if agent.role is LocalRole.SERVER or not self.discovers_clients)
+
+    @property
+    def exporters(self) -> dict[str, int]:
+        """The port of each `outrider serve`, by the name of its process."""
+        name = LocalRole.EXPORTER.value
+        ports = {name: self.exporter_port, f"{name}-2": self.second_exporter_port}
+        return {name: port for name, port in ports.items() if port is not None}
+
+    def state_folder(self, exporter: str) -> Path:
+        """Return the state folder of one of `exporters`."""
+        return self.directory / "data" / exporter.replace(LocalRole.EXPORTER.value, "serve")
+
+    @property
     def tls_files(self) -> TlsFiles | None:
         """Where its certificates lie; None for a cluster without TLS."""
         return TlsFiles(self.directory.absolute() / "tls", self.region) if self.tls else None
@@ -265,7 +285,7 @@ class LocalSettings:
         return {
             **{agent.name: tuple(agent.ports.values()) for agent in self.agents},
             **(watchers if self.has_watchers else {}),
-            **({} if self.exporter_port is None else {LocalRole.EXPORTER.value: (self.exporter_port,)}),
+            **{name: (port,) for name, port in self.exporters.items()},
         }
 
 

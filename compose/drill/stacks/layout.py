@@ -11,7 +11,7 @@ from alert_rules.output.yaml_files import to_yaml
 from compose.builder.generate import artefacts
 from compose.drill.stacks.table import Scrapers, Stack
 from compose.local.config import outrider_yaml
-from compose.local.settings import LOOPBACK, LocalSettings
+from compose.local.settings import LOOPBACK, LocalRole, LocalSettings
 from compose.settings.file import Settings, parse_settings
 from telemetry.scrape.duration import format_duration
 
@@ -23,6 +23,8 @@ MONITORING = "monitoring"
 LOADED_RULES = "loaded-rules"
 """The folder from which rules are loaded. It is missing until series arrive."""
 _FIXED_PORTS = 4
+_DISCOVERY = "http_sd_configs"
+_VMAGENT_DISCOVERY = ("-promscrape.config.strictParse=false", "-promscrape.httpSDCheckInterval=15s")
 
 Command = tuple[str, ...]
 Document = dict[str, Any]
@@ -54,7 +56,7 @@ class Layout:
     @property
     def hosts(self) -> tuple[str, ...]:
         """The hosts that have a scraper."""
-        agents = (agent.name for agent in self.cluster.agents if self.stack.scrapers is Scrapers.PER_HOST)
+        agents = (agent.name for agent in self.cluster.listed_agents if self.stack.scrapers is Scrapers.PER_HOST)
         return () if self.stack.scrapers is Scrapers.NONE else (MONITORING, *agents)
 
     @property
@@ -122,7 +124,9 @@ class Layout:
                 "--cluster.listen-address=",
             ),
         }
-        return common | (self._victoria(find) if self.stack.is_victoria else self._prometheus(str(find("prometheus"))))
+        own = self._victoria(find) if self.stack.is_victoria else self._prometheus(str(find("prometheus")))
+        launcher = self.cluster.launchers.get(LocalRole.PROMETHEUS.value, ())
+        return common | {name: (*launcher, *command) for name, command in own.items()}
 
     def _prometheus(self, program: str) -> dict[str, Command]:
         def command(name: str, *flags: str) -> Command:
@@ -147,6 +151,8 @@ class Layout:
             scraper: (
                 find("vmagent"),
                 f"-promscrape.config={self.folder}/{scraper}.yml",
+                # vmagent refuses `refresh_interval` in the configuration, and has a flag for it.
+                *(_VMAGENT_DISCOVERY if self.cluster.discovers_clients else ()),
                 f"-remoteWrite.url={self._write_url(MONITORING)}",
                 f"-remoteWrite.tmpDataPath={self._data(scraper)}",
             ),
@@ -173,7 +179,10 @@ class Layout:
             return name if name in self.hosts else MONITORING
 
         parts = ((job, [each for each in job.get("static_configs", ()) if host_of(each) == host]) for job in jobs)
-        return [job | {"static_configs": targets} for job, targets in parts if targets]
+        own = [job | {"static_configs": targets} for job, targets in parts]
+        if host != MONITORING:
+            own = [{key: value for key, value in job.items() if key != _DISCOVERY} for job in own]
+        return [job for job in own if job["static_configs"] or _DISCOVERY in job]
 
     def _write_url(self, host: str) -> str:
         return f"http://{LOOPBACK}:{self.first_relay_port + self.hosts.index(host)}/api/v1/write"

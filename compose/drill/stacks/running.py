@@ -151,7 +151,7 @@ class RunningStack:
 
     def _has_series(self) -> bool:
         cluster = self.layout.cluster
-        wanted = len(cluster.agents) + (cluster.exporter_port is not None)
+        wanted = len(cluster.listed_agents) + len(cluster.exporters)
         query = {"query": 'up{role!=""} == 1'}
         if self.layout.stack.delay_seconds:
             query["time"] = str(self._clock.wall() - self.layout.stack.delay_seconds)
