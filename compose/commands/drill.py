@@ -33,6 +33,7 @@ from compose.drill.nomad import version_of
 from compose.drill.pause import Pause, Stopped
 from compose.drill.ports import NoPorts, PortBlocks
 from compose.drill.randomized import judge as promises
+from compose.drill.randomized.firewall import own_network
 from compose.drill.randomized.record import Record
 from compose.drill.randomized.report import report
 from compose.drill.randomized.run import RandomDrill
@@ -96,8 +97,8 @@ _INTERRUPTED = 130
     "random_seed",
     type=int,
     metavar="SEED",
-    help="Run random Nomad jobs while making random changes and causing random faults. The drill checks that the"
-    " expected job alerts fire.",
+    help="Run random Nomad jobs while making random changes and causing random faults. The drill checks every"
+    " page against what really happened.",
 )
 @click.option(
     "--minutes",
@@ -405,7 +406,7 @@ def _random(options: dict[str, Any]) -> int:
         f"Running a random drill for {options['minutes']:g} minutes with seed {seed}. The logs, the Prometheus data"
         f" and record.json will be in {folder}"
     )
-    with _interruptible(pause, click.echo), _explained():
+    with _interruptible(pause, click.echo), _explained(), own_network() as firewall:
         ports = PortBlocks(options["port_base"])
         settings = RandomStageSettings(
             directory=folder / "cluster",
@@ -414,6 +415,7 @@ def _random(options: dict[str, Any]) -> int:
             stack_ports=ports.take() if options["stacks"] else 0,
             tools=options["tools"],
             nomad=options["nomad"],
+            firewall=firewall,
         )
         drill = RandomDrill(seed, seconds, version, settings, pause, clock)
         try:
@@ -423,7 +425,7 @@ def _random(options: dict[str, Any]) -> int:
     code = max(_judged(each) for each in drill.by_stack(record))
     if record.failure:
         return code
-    return code if record.seconds >= seconds else _INTERRUPTED
+    return code if record.seconds >= record.watched + seconds else _INTERRUPTED
 
 
 def _judged(record: Record) -> int:

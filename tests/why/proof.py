@@ -28,8 +28,8 @@ from compose.drill.host import chroot_files
 from compose.drill.nomad import version_of
 from compose.drill.pause import Pause
 from compose.drill.randomized import jobspec
-from compose.drill.randomized.plan import CLIENTS, draw
-from compose.drill.randomized.record import PRESTART, SIDECAR, Kind, Step
+from compose.drill.randomized.plan import draw
+from compose.drill.randomized.record import CLIENTS, PRESTART, SIDECAR, Kind, Step
 from compose.drill.randomized.run import abilities_of
 from compose.drill.randomized.stage import EXPORTER, Stage, StageSettings
 from compose.drill.randomized.steps import Steps

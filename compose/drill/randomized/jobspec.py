@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field
 from typing import Any
 
-from compose.drill.randomized.record import CHECK_SECONDS, PRESTART, SIDECAR, Group, Job
+from compose.drill.randomized.record import CHECK_SECONDS, CLIENTS, PRESTART, SIDECAR, ZONES, Group, Job
 from compose.local.settings import LOOPBACK
 
 _SECOND = 1_000_000_000
@@ -25,6 +25,7 @@ class Release:
     is_bad: bool = False
     slow_seconds: float = 0.0
     alerts_off: bool = False
+    severity: str = ""
     removed: str = ""
     counts: dict[str, int] = field(default_factory=dict)
 
@@ -39,8 +40,13 @@ class Ports:
 
 def body(job: Job, number: int, release: Release, ports: Ports) -> dict[str, Any]:
     """Return the request that registers *job*, which tasks and checks call by its *number*."""
-    meta = {"outrider_team": job.team, "outrider_alerts": "off" if release.alerts_off else ""}
+    meta = {
+        "outrider_team": job.team,
+        "outrider_alerts": "off" if release.alerts_off else "",
+        "outrider_severity": release.severity,
+    }
     pinned = [{"LTarget": "${node.unique.name}", "Operand": "=", "RTarget": job.client}]
+    no_spares = [{"LTarget": "${node.unique.name}", "Operand": "regexp", "RTarget": f"^({'|'.join(CLIENTS)})$"}]
     groups = [_group(job, number, group, release, ports) for group in job.groups if group.name != release.removed]
     return {
         "Job": {
@@ -48,9 +54,9 @@ def body(job: Job, number: int, release: Release, ports: Ports) -> dict[str, Any
             "Name": job.name,
             "Namespace": job.namespace,
             "Type": "service",
-            "Datacenters": ["dc1"],
+            "Datacenters": list(ZONES),
             "Meta": {name: value for name, value in meta.items() if value},
-            "Constraints": pinned if job.client else [],
+            "Constraints": pinned if job.client else no_spares,
             "TaskGroups": groups,
         }
     }

@@ -1,42 +1,47 @@
-"""Holds what the receivers got against the five promises. It knows the promises, and nothing of how they are kept."""
+"""Holds what the receivers got against the promises. It knows the promises, and nothing of how they are kept."""
 
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from enum import Enum
 from itertools import chain
 
+from compose.drill.randomized import job_incidents
+from compose.drill.randomized.cluster_judge import (
+    ABOUT_LEADER,
+    BLIND,
+    BLIND_PAGE,
+    EXPIRY,
+    GROUP_INTERVAL,
+    WARNED_WITHIN,
+    ClusterJudge,
+)
+from compose.drill.randomized.incidents import incidents_of
 from compose.drill.randomized.pages import JOB_DOWN, Page, Reader, names, silenced_labels, words
 from compose.drill.randomized.record import OPERATORS, OWNERS, TEAM, Job, Kind, Record
 from compose.drill.randomized.spans import Spans
-from compose.drill.randomized.truth import EXPORTER_BLIND, MARGIN, GroupTruth, Outage, Sight
+from compose.drill.randomized.truth import (
+    EXPORTER_BLIND,
+    MARGIN,
+    ONE_SERVE_AWAY,
+    GroupTruth,
+    Outage,
+    Sight,
+    surely_during,
+)
+from compose.drill.randomized.violations import Promise, Violation
 
 DUE = 30.0
 PAGED_WITHIN = 60.0
-WARNED_WITHIN = 90.0
-BLIND_PAGE = 900.0
 TOGETHER = 10
 """The promises' limits."""
 MUST_PAGE = DUE + 2 * MARGIN
 """Nomad's clients report a change some seconds late, so a certain outage gets two margins."""
 _DELIVERY = PAGED_WITHIN - DUE
 """For a scrape, an evaluation and `group_wait`."""
-_GROUP_INTERVAL = 60.0
-_EXPIRY = 240.0
-"""Alertmanager keeps an alert this long, if Prometheus forgets it in a restart."""
 _SEEN_DOWN = 2.0
 """A client reports changes in batches, so Nomad may never show a shorter break."""
-_ABOUT_LEADER = frozenset({"NomadQuorumLost", "NomadNoLeader"})
-_ABOUT_SIGHT = frozenset({"OutriderExporterDown", "OutriderJobsUnwatched", "OutriderBlind", *_ABOUT_LEADER})
-
-
-class Promise(Enum):
-    """The value names a violation."""
-
-    NO_MISSED_PAGE = "missed page"
-    NO_FALSE_RESOLVED = 'false "resolved"'
-    NO_FALSE_PAGE = "false page"
-    NEVER_BLIND = "blind in silence"
-    NAMES_WHAT_BROKE = "wrong text"
+_SERVE_DOWN = "OutriderExporterDown"
+_ABOUT_SIGHT = frozenset({_SERVE_DOWN, "OutriderJobsUnwatched", BLIND, *ABOUT_LEADER})
 
 
 class Fate(Enum):
@@ -51,17 +56,6 @@ class Fate(Enum):
 
 
 @dataclass(frozen=True, slots=True)
-class Violation:
-    """A broken promise. Its story begins at `since`; `job` is empty if it is about the cluster."""
-
-    promise: Promise
-    since: float
-    at: float
-    what: str
-    job: str = ""
-
-
-@dataclass(frozen=True, slots=True)
 class Judgement:
     """`seconds_to_page` has a value for each strictly judged outage that got a new page."""
 
@@ -71,6 +65,8 @@ class Judgement:
     resolved: int
     seconds_to_page: tuple[float, ...]
     blind_seconds: float
+    cluster_pages: dict[str, list[float]]
+    """For each promise about the cluster, the seconds to each page that had to come."""
 
     @property
     def has_proof(self) -> bool:
@@ -90,14 +86,17 @@ def judge(record: Record) -> Judgement:
     for message in sorted(record.messages, key=lambda message: message.at):
         readers[message.receiver].read(message)
     got = {name: reader.pages for name, reader in readers.items()}
+    incidents = incidents_of(record.notices)
+    cluster = ClusterJudge(record, sight, incidents)
     violations = [
         *_silent_blindness(record, sight, got[OPERATORS]),
-        *_false_cluster_pages(record, sight, got[OPERATORS]),
+        *cluster.violations(),
         *_wrong_grouping(record, sight, readers),
     ]
     fates: list[Fate] = []
     delays: list[float] = []
     for truth in chain.from_iterable(truths.values()):
+        violations += job_incidents.violations(record, truth, incidents)
         for receiver in (OPERATORS, OWNERS) if truth.job.team == TEAM else (OPERATORS,):
             its = [page for page in got[receiver] if (page.job, page.group) == (truth.job.key, truth.group.name)]
             case = _Case(record.seconds, sight, truth, receiver, its, truths[truth.job.key], record.slower)
@@ -113,6 +112,7 @@ def judge(record: Record) -> Judgement:
         resolved=sum(page.closed <= record.seconds for page in down),
         seconds_to_page=tuple(delays),
         blind_seconds=sight.blind.within(0.0, record.seconds).seconds,
+        cluster_pages=cluster.seconds_to_page(),
     )
 
 
@@ -215,13 +215,13 @@ class _Case:
             yield self._violation(Promise.NO_FALSE_PAGE, page.opened - PAGED_WITHIN, page.opened, what)
             return
         lingers = (
-            _DELIVERY + _GROUP_INTERVAL + _EXPIRY * bool(self.sight.prometheus_away.within(page.opened, page.closed))
+            _DELIVERY + GROUP_INTERVAL + EXPIRY * bool(self.sight.prometheus_away.within(page.opened, page.closed))
         )
         outages = (each for truth in (self.of_job if page.is_listed else [self.truth]) for each in truth.possible)
         explained = Spans((each.start, self.truth.blind.after(each.end, lingers + self.slower)) for each in outages)
         for start, _ in list(Spans([(page.opened, min(page.closed, self.end))]) - explained)[:1]:
             what = f"the page of {page.opened:.0f} s is still open long after the outage"
-            yield self._violation(Promise.NO_FALSE_PAGE, page.opened, start, what)
+            yield self._violation(Promise.PAGES_END, page.opened, start, what)
 
     def _falsely_resolved(self, page: Page) -> Iterator[Violation]:
         for outage in self.truth.unresolvable:
@@ -282,33 +282,18 @@ def _wrong_grouping(record: Record, sight: Sight, readers: dict[str, Reader]) ->
 
 
 def _silent_blindness(record: Record, sight: Sight, got: Sequence[Page]) -> Iterator[Violation]:
-    unseen = sight.leaderless | Spans((act.made, act.undoing) for act in record.acts if act.kind in EXPORTER_BLIND)
-    for start, end in unseen.within(0.0, record.seconds) - sight.mute:
-        for seconds, alerts in ((WARNED_WITHIN, _ABOUT_SIGHT), (BLIND_PAGE + WARNED_WITHIN, {"OutriderBlind"})):
+    unseen = sight.leaderless | surely_during(record, *EXPORTER_BLIND, Kind.SERVERS_HIDDEN, Kind.MONITORING_CUT)
+    dead = surely_during(record, *ONE_SERVE_AWAY)
+    demands = (
+        ("Outrider is blind", unseen, WARNED_WITHIN, _ABOUT_SIGHT),
+        ("Outrider is blind", unseen, BLIND_PAGE + WARNED_WITHIN, {BLIND}),
+        ("a serve process is dead", dead, WARNED_WITHIN, {_SERVE_DOWN}),
+    )
+    for fact, spans, seconds, alerts in demands:
+        for start, end in spans.within(0.0, record.seconds) - sight.mute:
             deadline = start + seconds
-            latest = deadline + record.slower
+            latest = sight.mute.after(deadline, record.slower)
             is_told = any(p.alert in alerts and p.opened <= latest and deadline < p.closed for p in got)
             if deadline <= end and latest <= record.seconds and not is_told:
-                what = f"Outrider is blind from {start:.0f} s, and nothing says so after {seconds:.0f} s"
+                what = f"{fact} from {start:.0f} s, and nothing says so after {seconds:.0f} s"
                 yield Violation(Promise.NEVER_BLIND, start, deadline, what)
-
-
-def _false_cluster_pages(record: Record, sight: Sight, got: Sequence[Page]) -> Iterator[Violation]:
-    """The drill never cuts servers off from each other, so two leaders are never true."""
-    failing = Spans((start + MARGIN, end) for start, end in sight.leaderless)
-    reasons = dict.fromkeys(_ABOUT_LEADER, failing)
-    reasons |= {"NomadTwoLeaders": Spans(), "OutriderBlind": sight.blind.moved(BLIND_PAGE - WARNED_WITHIN, 0)}
-    for page in got:
-        if page.alert not in reasons:
-            continue
-        lingers = _EXPIRY if sight.prometheus_away.within(page.opened, page.closed) else 0.0
-        true = Spans((start, sight.mute.after(end, PAGED_WITHIN + record.slower)) for start, end in reasons[page.alert])
-        unexplained = Spans([(page.opened, min(page.closed, record.seconds))]) - true.moved(
-            0, _GROUP_INTERVAL + lingers
-        )
-        if not true.has(page.opened):
-            what = f"{page.alert} came without its cause"
-            yield Violation(Promise.NO_FALSE_PAGE, page.opened - PAGED_WITHIN, page.opened, what)
-        elif unexplained:
-            what = f"{page.alert} is still open long after its cause"
-            yield Violation(Promise.NO_FALSE_PAGE, page.opened, next(iter(unexplained))[0], what)

@@ -1,7 +1,7 @@
 """Draws the jobs and the steps of a drill from a seed.
 
-Steps run on tracks. Each job has one track of faults and one of operations; clients, servers and the monitoring have
-one each. The steps of a track follow each other, and tracks overlap by chance.
+Each job has one track of faults and one of operations. The steps of a track follow each other, and tracks overlap by
+chance. `scenes` draws the steps on clients, servers and the monitoring.
 """
 
 import random
@@ -11,17 +11,30 @@ from itertools import cycle
 
 from msgspec.structs import replace
 
-from compose.drill.randomized.record import PRIMARY, REPLICA, SIDECAR, TEAM, Group, Job, Kind, Step
+from compose.drill.randomized.record import (
+    CLIENTS,
+    CRITICAL,
+    CUTS,
+    PRIMARY,
+    REPLICA,
+    SIDECAR,
+    TEAM,
+    WARNING,
+    Group,
+    Job,
+    Kind,
+    Step,
+)
+from compose.drill.randomized.scenes import cluster_steps
 
-CLIENTS = ("client-1", "client-2", "client-3")
 NAMESPACES = ("default", "prod", "prod-eu")
 LATE_NAMESPACE = "late"
 """Created while the drill runs."""
 JOBS = 20
 WARM_UP_SECONDS = 35.0
 """Until the first fault: jobs must have served."""
-_SHORT_SECONDS = 600
-"""A shorter drill has no time for two minutes of blindness."""
+_CALM_SECONDS = 60.0
+"""A job that a scene breaks has no other step this long before and after."""
 _NAMES = (
     "billing", "search", "mailer", "ledger", "gateway", "resizer", "indexer", "checkout", "catalog", "reports",
     "uploads", "pricing", "tickets", "ratings", 'quo"te', "a&b<c>", "zählung+1", "team/api", "{{.x}}*", "back\\slash",
@@ -38,41 +51,25 @@ _SECONDS: dict[Kind, tuple[float, float]] = {
     Kind.STOP: (15, 70),
     Kind.PURGE: (15, 70),
     Kind.ALERTS_OFF: (40, 90),
-    Kind.DRAIN: (20, 80),
+    Kind.SEVERITY: (60, 150),
+    Kind.OLD_BROKEN_JOB: (100, 160),
     Kind.CRASH: (50, 110),
     Kind.CRASH_BESIDE_SIDECAR: (60, 110),
     Kind.SIDECAR_CRASH: (40, 80),
     Kind.PRESTART_HANGS: (90, 150),
     Kind.CHECK_FAILS: (60, 110),
-    Kind.MASS_CRASH: (70, 90),
-    Kind.CLIENT_KILLED: (40, 100),
-    Kind.CLIENT_PAUSED: (15, 90),
-    Kind.LEADER_KILLED: (10, 40),
-    Kind.QUORUM_LOST: (30, 100),
-    Kind.TOKEN_REVOKED: (92, 115),
-    Kind.TOKEN_STRIPPED: (92, 115),
-    Kind.EXPORTER_KILLED: (92, 115),
-    Kind.PROMETHEUS_RESTARTED: (0, 60),
-    Kind.ALERTMANAGER_RESTARTED: (0, 30),
 }
 """How long a step lasts, at least and at most. Other kinds have nothing to undo."""
-_OF_CLIENTS = (Kind.CLIENT_KILLED, Kind.CLIENT_PAUSED, Kind.DRAIN, Kind.DRAIN, Kind.GC, Kind.GC)
-_OF_SERVERS = (Kind.LEADER_KILLED, Kind.QUORUM_LOST, Kind.LEADER_KILLED)
-_OF_MONITORING = (
-    Kind.TOKEN_REVOKED, Kind.TOKEN_STRIPPED, Kind.EXPORTER_KILLED, Kind.EXPORTER_RESTARTED, Kind.EXPORTER_RESTARTED,
-    Kind.EXPORTER_RELOADED, Kind.PROMETHEUS_RESTARTED, Kind.ALERTMANAGER_RESTARTED,
-)  # fmt: skip
-_ROUND_SECONDS = 1_800
-"""In this time each of these three tracks makes all its kinds."""
 
 
 @dataclass(frozen=True, slots=True)
 class Abilities:
-    """What the agents under test support."""
+    """What the agents under test and the machine support."""
 
     checks: bool = True
     disconnect: bool = True
     pairs: bool = True
+    cuts: bool = True
 
     @property
     def left_out(self) -> list[str]:
@@ -81,6 +78,7 @@ class Abilities:
             ("Nomad service checks", self.checks),
             ("primary and replica", self.pairs or not self.checks),
             ("disconnect policies", self.disconnect),
+            ("network cuts, which need root, nft, ip and setpriv", self.cuts),
         )
         return [name for name, is_supported in parts if not is_supported]
 
@@ -91,20 +89,43 @@ class Plan:
 
     jobs: tuple[Job, ...]
     steps: tuple[Step, ...]
+    old_fault: Step
+    """Breaks a job before the monitoring starts."""
 
 
 def draw(seed: int, seconds: float, abilities: Abilities) -> Plan:
     """Return the plan of a drill of *seconds*. The same arguments give the same plan."""
     rng = random.Random(seed)
     jobs = _jobs(rng, abilities)
-    steps = [*_cluster_steps(rng, seconds)]
+    old = rng.choice([job for job in jobs if job.namespace != LATE_NAMESPACE])
+    old_fault = _crash(old, Kind.OLD_BROKEN_JOB, 0.0, _seconds(rng, Kind.OLD_BROKEN_JOB))
+    steps = [step for step in cluster_steps(rng, WARM_UP_SECONDS, seconds) if abilities.cuts or step.kind not in CUTS]
+    free = [job for job in jobs if job is not old and job.namespace != LATE_NAMESPACE and not job.auto_revert]
+    steps += [each for step in steps if step.kind is Kind.STATE_LOST for each in _changes_while_paged(rng, free, step)]
     for job in jobs:
         registered = min(seconds / 5, 120.0) if job.namespace == LATE_NAMESPACE else 0.0
         first = registered + WARM_UP_SECONDS
-        steps.append(Step(at=registered, kind=Kind.REGISTER, target=job.key))
-        steps += _track(rng, job, _faults(job), (first + rng.uniform(0, 120), seconds), (60, 200))
-        steps += _track(rng, job, _operations(job), (first + rng.uniform(0, 300), seconds), (60, 330))
-    return Plan(jobs, tuple(sorted(steps, key=lambda step: step.at)))
+        taken = [step for step in (old_fault, *steps) if step.target == job.key]
+        own = [
+            *_track(rng, job, _faults(job), (first + rng.uniform(0, 120), seconds), (60, 200)),
+            *_track(rng, job, _operations(job), (first + rng.uniform(0, 300), seconds), (60, 330)),
+        ]
+        steps += [step for step in own if not any(step.is_near(other, _CALM_SECONDS) for other in taken)]
+        if job is not old:
+            steps.append(Step(at=registered, kind=Kind.REGISTER, target=job.key))
+    return Plan(jobs, tuple(sorted(steps, key=lambda step: step.at)), old_fault)
+
+
+def _crash(job: Job, kind: Kind, at: float, seconds: float) -> Step:
+    group = job.groups[0]
+    return Step(at=at, kind=kind, seconds=seconds, target=job.key, group=group.name, part=group.tasks[0], runs=0.2)
+
+
+def _changes_while_paged(rng: random.Random, jobs: Sequence[Job], restart: Step) -> Iterator[Step]:
+    """Page two jobs and change their severity before a *restart* without state, which sees only the new `meta`."""
+    for job, severity in zip(rng.sample(jobs, 2), (CRITICAL, WARNING), strict=True):
+        yield _crash(job, Kind.CRASH, max(restart.at - 65, WARM_UP_SECONDS), 150)
+        yield Step(at=restart.at - 10, kind=Kind.SEVERITY, seconds=100, target=job.key, part=severity)
 
 
 def _jobs(rng: random.Random, abilities: Abilities) -> tuple[Job, ...]:
@@ -165,7 +186,8 @@ def _operations(job: Job) -> list[tuple[Kind, Group]]:
     kinds = [Kind.DEPLOY, Kind.SLOW_DEPLOY, Kind.BAD_DEPLOY, Kind.RESTART, Kind.ALLOC_STOP, Kind.STOP, Kind.PURGE]
     # An automatic revert would undo these at a time that the drill does not know.
     if not job.auto_revert:
-        kinds += [Kind.REVERT, Kind.ZERO, Kind.ALERTS_OFF, *[Kind.REMOVE_GROUP] * 3 * (len(job.groups) > 1)]
+        kinds += [Kind.REVERT, Kind.ZERO, Kind.ALERTS_OFF, Kind.SEVERITY]
+        kinds += [Kind.REMOVE_GROUP] * 3 * (len(job.groups) > 1)
     found = [(kind, group) for group in job.groups for kind in kinds]
     return found + [(Kind.SCALE, group) for group in job.groups if PRIMARY not in group.services]
 
@@ -181,34 +203,19 @@ def _track(
     for kind, group in cycle(rng.sample(choices, len(choices))):
         if at >= end:
             return
-        parts = {Kind.CHECK_FAILS: group.services, Kind.SIDECAR_CRASH: (SIDECAR,)}.get(kind, group.tasks)
+        parts = {Kind.CHECK_FAILS: group.services, Kind.SIDECAR_CRASH: (SIDECAR,), Kind.SEVERITY: (CRITICAL, WARNING)}
         step = Step(
             at=at,
             kind=kind,
             seconds=_seconds(rng, kind),
             target=job.key,
             group=group.name,
-            part=rng.choice(parts),
+            part=rng.choice(parts.get(kind, group.tasks)),
             # The longest run is too short to end an outage.
             runs=rng.choice((0.2, 0.2, 3.0, 14.0)),
         )
         yield step
         at += step.seconds + rng.uniform(*pauses)
-
-
-def _cluster_steps(rng: random.Random, seconds: float) -> Iterator[Step]:
-    """Spread each track's kinds evenly, in a random order."""
-    tracks = ((_OF_CLIENTS * 2), _OF_SERVERS, _OF_MONITORING, (Kind.MASS_CRASH,) * 2)
-    for kinds in tracks:
-        possible = [kind for kind in kinds if seconds >= _SHORT_SECONDS or _SECONDS.get(kind, (0, 0))[1] <= 90]
-        count = round(len(kinds) * seconds / _ROUND_SECONDS)
-        slot = (seconds - WARM_UP_SECONDS) / max(count, 1)
-        for number, kind in zip(range(count), cycle(rng.sample(possible, len(possible)))):
-            lasts = _seconds(rng, kind)
-            # A restarted process needs some seconds before the next step of its track.
-            at = WARM_UP_SECONDS + number * slot + rng.uniform(0, max(slot - lasts - 30, 0))
-            is_of_client = kind in _OF_CLIENTS and kind is not Kind.GC
-            yield Step(at=at, kind=kind, seconds=lasts, target=rng.choice(CLIENTS) if is_of_client else "", runs=0.2)
 
 
 def _seconds(rng: random.Random, kind: Kind) -> float:

@@ -11,6 +11,14 @@ TEAM = "shop"
 CHECK_SECONDS = 5.0
 """The interval of every service check."""
 
+CLIENTS = ("client-1", "client-2", "client-3")
+"""The clients that run jobs. All others are spares, which come and go without excusing a page about a job."""
+ZONES = ("dc1", "dc2", "dc3")
+SERVES = ("exporter", "exporter-2")
+CRITICAL, WARNING = "critical", "warning"
+NEW_FIRST, OLD_FIRST = "new first", "old first"
+"""The orders in which clients are replaced."""
+
 SIDECAR = "proxy"
 PRESTART = "migrate"
 PRIMARY = "db-primary"
@@ -34,6 +42,7 @@ class Kind(Enum):
     STOP = "stop job"
     PURGE = "purge job"
     ALERTS_OFF = "alerts off"
+    SEVERITY = "severity changed in meta"
     DRAIN = "drain"
     GC = "system gc"
 
@@ -55,6 +64,36 @@ class Kind(Enum):
     EXPORTER_RELOADED = "exporter reloaded"
     PROMETHEUS_RESTARTED = "Prometheus restarted"
     ALERTMANAGER_RESTARTED = "Alertmanager restarted"
+
+    OLD_BROKEN_JOB = "job broken before the monitoring"
+    OLD_DEAD_CLIENT = "client dead before the monitoring"
+    SCALE_OUT = "clients added"
+    SCALE_IN = "clients drained and terminated"
+    CLIENTS_REPLACED = "clients replaced without a drain"
+    CLIENTS_LOST = "many clients killed"
+    ZONE_LOST = "zone killed"
+    ONE_SERVE_KILLED = "one serve killed"
+    STATE_LOST = "one serve restarted without its state"
+    MONITORING_RESTARTED = "all monitoring restarted"
+    QUORUM_LOST_TWICE = "quorum lost before and after a restart of the monitoring"
+
+    SERVERS_HIDDEN = "servers' HTTP cut from the monitoring"
+    CLIENTS_HIDDEN = "clients' HTTP cut from the monitoring"
+    ANSWERS_DROPPED = "servers' answers to Prometheus dropped"
+    PACKET_LOSS = "packet loss at the monitoring"
+    MONITORING_CUT = "monitoring cut from all agents"
+    CLIENTS_CUT = "clients cut from the servers"
+
+    SERVER_KILLED = "server killed"
+    CLIENT_TERMINATED = "client terminated"
+
+
+PARTS = frozenset({Kind.SERVER_KILLED, Kind.CLIENT_TERMINATED})
+"""Never drawn: other steps record them, to name the hosts that they hit."""
+CUTS = frozenset({
+    Kind.SERVERS_HIDDEN, Kind.CLIENTS_HIDDEN, Kind.ANSWERS_DROPPED, Kind.PACKET_LOSS, Kind.MONITORING_CUT,
+    Kind.CLIENTS_CUT,
+})  # fmt: skip
 
 
 class Group(msgspec.Struct, frozen=True, kw_only=True):
@@ -95,7 +134,8 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
 class Step(msgspec.Struct, frozen=True, kw_only=True):
     """An operation or a fault that begins `at` and is undone after `seconds`.
 
-    `target` is a job's key or a client. `part` is a task or a service. A crashing task lives for `runs` seconds.
+    `target` is a job's key or names a process or a zone. `part` is a task, a service, a severity or an order.
+    A crashing task lives for `runs` seconds.
     """
 
     at: float
@@ -105,6 +145,10 @@ class Step(msgspec.Struct, frozen=True, kw_only=True):
     group: str = ""
     part: str = ""
     runs: float = 0.0
+
+    def is_near(self, other: "Step", seconds: float) -> bool:
+        """Tell whether the steps overlap, or are less than *seconds* apart."""
+        return self.at < other.at + other.seconds + seconds and other.at < self.at + self.seconds + seconds
 
 
 class Act(msgspec.Struct, frozen=True, kw_only=True):
@@ -142,6 +186,24 @@ class Mark(msgspec.Struct, frozen=True):
     end: float
 
 
+class Listing(msgspec.Struct, frozen=True):
+    """A time in which a client's entry in Nomad's list did not change."""
+
+    client: str
+    status: str
+    start: float
+    end: float
+    is_eligible: bool = True
+
+
+class Host(msgspec.Struct, frozen=True):
+    """An agent that the drill may start."""
+
+    name: str
+    zone: str
+    is_server: bool = False
+
+
 class Message(msgspec.Struct, frozen=True):
     """A Slack message as a person reads it."""
 
@@ -149,6 +211,21 @@ class Message(msgspec.Struct, frozen=True):
     receiver: str
     title: str
     text: str
+
+
+class Notice(msgspec.Struct, frozen=True, kw_only=True):
+    """An alert as a pager gets it by webhook. A pager opens one incident for each `key`."""
+
+    at: float
+    alert: str
+    key: str = ""
+    is_firing: bool = True
+    severity: str = CRITICAL
+    team: str = ""
+    job: str = ""
+    group: str = ""
+    text: str = ""
+    stack: str = ""
 
 
 class Record(msgspec.Struct, frozen=True, kw_only=True):
@@ -162,8 +239,13 @@ class Record(msgspec.Struct, frozen=True, kw_only=True):
     acts: tuple[Act, ...] = ()
     lives: tuple[Life, ...] = ()
     marks: tuple[Mark, ...] = ()
+    hosts: tuple[Host, ...] = ()
+    listings: tuple[Listing, ...] = ()
+    watched: float = 0.0
+    """When the monitoring had started."""
     writes: tuple[float, ...] = ()
     messages: tuple[Message, ...] = ()
+    notices: tuple[Notice, ...] = ()
     notes: tuple[str, ...] = ()
     failure: str = ""
     """The error that broke the drill off, if any."""

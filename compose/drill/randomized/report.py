@@ -1,14 +1,16 @@
 """Prints a judgement: a time line for each violation, and a summary."""
 
+import math
 from collections import Counter
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from statistics import median
 
-from compose.drill.randomized.judge import Fate, Judgement, Violation
+from compose.drill.randomized.judge import Fate, Judgement
 from compose.drill.randomized.pages import JOB_DOWN, names, words
 from compose.drill.randomized.record import PRESTART, Job, Kind, Message, Record
 from compose.drill.randomized.truth import Sight
+from compose.drill.randomized.violations import Violation
 
 _BEFORE_SECONDS = 45.0
 _AFTER_SECONDS = 30.0
@@ -47,7 +49,7 @@ def _is_relevant(message: Message, job: Job | None) -> bool:
     """Leave out warnings about jobs, and pages about other jobs."""
     if not names(message.title, JOB_DOWN):
         return not any(prefix in message.title for prefix in (": NomadJob", ": NomadDeployment"))
-    return job is None or names(words(f"{message.title} {message.text}"), job.name, job.namespace)
+    return job is not None and names(words(f"{message.title} {message.text}"), job.name, job.namespace)
 
 
 def _lasting(record: Record, job: str) -> Iterator[tuple[float, float, str, str]]:
@@ -62,8 +64,12 @@ def _lasting(record: Record, job: str) -> Iterator[tuple[float, float, str, str]
             task = f"{life.group}.{life.task} {life.alloc[:8]}"
             fate = "crashes" if life.crashed else "ends" if life.task == PRESTART else "is stopped"
             yield life.start, life.end, f"{task} starts on {life.client}", f"{task} {fate}"
-    for mark in record.marks:
+    for mark in record.marks if job else ():
         yield mark.start, mark.end, f"Nomad: {mark.client} is not ready", f"Nomad: {mark.client} is ready"
+    for each in record.listings:
+        if not job and each.status != "ready":
+            state = each.status if each.is_eligible else f"{each.status} and ineligible"
+            yield each.start, each.end, f"Nomad: {each.client} is {state}", f"Nomad: {each.client} is no longer {state}"
     for start, end in Sight(record).leaderless:
         yield start, end, "writes fail", "writes succeed"
 
@@ -82,6 +88,9 @@ def _summary(record: Record, judgement: Judgement) -> Iterator[str]:
     yield f"pages: {judgement.pages}, of which {judgement.resolved} resolved"
     if delays := judgement.seconds_to_page:
         yield f"seconds to page: median {median(delays):.0f}, max {max(delays):.0f}, of {len(delays)} pages"
+    for alerts, times in judgement.cluster_pages.items():
+        each = ", ".join("never" if seconds == math.inf else f"{seconds:.0f} s" for seconds in times)
+        yield f"{alerts}: {len(times)} had to page" + (f" ({each})" if each else "")
     yield f"blind: {judgement.blind_seconds:.0f} of {record.seconds:.0f} s"
     kinds = Counter(violation.promise.value for violation in judgement.violations)
     counts = ", ".join(f"{count} {kind}" for kind, count in kinds.items())

@@ -4,6 +4,7 @@ import re
 import threading
 from collections.abc import Callable
 from contextlib import suppress
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -13,11 +14,14 @@ from alert_rules.rule_set import rule_set
 from alert_rules.settings import RuleSettings
 from compose.drill.pause import Pause, Stopped
 from compose.drill.randomized import jobspec
+from compose.drill.randomized.pager import read_notices
 from compose.drill.randomized.pages import JOB_DOWN
 from compose.drill.randomized.plan import Abilities, draw
 from compose.drill.randomized.prober import Prober
 from compose.drill.randomized.record import OPERATORS, OWNERS, Job, Kind, Record, Step
-from compose.drill.randomized.stage import Stage, StageSettings, mailbox
+from compose.drill.randomized.region import Region
+from compose.drill.randomized.region_steps import RegionSteps
+from compose.drill.randomized.stage import StageSettings, mailbox
 from compose.drill.randomized.steps import Steps
 from compose.drill.randomized.witness import Witness
 from compose.tools import Tool, find_tool, has_start_delay
@@ -54,12 +58,15 @@ class RandomDrill:
         self._pause = pause
         self._clock = clock
         self._zero, self._began = clock.monotonic(), clock.wall()
-        self._plan = draw(seed, seconds, abilities_of(version))
-        self._stage = Stage(settings, pause, clock)
+        self._watched = 0.0
+        abilities = replace(abilities_of(version), cuts=settings.firewall is not None)
+        self._plan = draw(seed, seconds, abilities)
+        self._stage = Region(settings, pause, clock)
         self._witness = Witness(self._plan.jobs, settings.witness_ports, self._now)
         self._prober = Prober(self._stage.servers.values(), self._now, pause, has_variables=_is_at_least(version, 1, 4))
         self._steps = Steps(self._plan.jobs, self._stage, self._witness, self._request, self._now, pause)
-        self._notes = [f"left out: {name}" for name in abilities_of(version).left_out]
+        self._steps.add(RegionSteps(self._stage, self._steps, settings.firewall, pause).changes())
+        self._notes = [f"left out: {name}" for name in abilities.left_out]
         if not has_start_delay(find_tool(Tool.ALERTMANAGER, settings.tools)):
             self._notes.append('Alertmanager is older than 0.30: after its restart it can send a false "resolved"')
         self._threads: list[threading.Thread] = []
@@ -70,15 +77,19 @@ class RandomDrill:
 
         Raises what `Stage.open` raises. No process is left in any case.
         """
+        for note in self._notes:
+            say(note)
         try:
             self._witness.start()
             self._stage.open()
             self._zero, self._began = self._clock.monotonic(), self._clock.wall()
             self._spawn(self._prober.run)
+            self._break_then_watch()
             self._spawn(self._start_steps)
+            end = self._watched + self._seconds
             with suppress(Stopped):
-                while self._now() < self._seconds:
-                    self._pause(min(_SAVE_SECONDS, self._seconds - self._now()))
+                while self._now() < end:
+                    self._pause(min(_SAVE_SECONDS, end - self._now()))
                     self._expect_checks()
                     record = self._save(file)
                     say(f"{record.seconds:5.0f} s: {len(record.acts)} steps, {len(record.messages)} notifications")
@@ -91,6 +102,16 @@ class RandomDrill:
                 thread.join(max(deadline - self._clock.monotonic(), 0.0))
             self._stage.close()
             self._witness.stop()
+
+    def _break_then_watch(self) -> None:
+        """Start the monitoring on a cluster that has a dead client and a broken job. The plan counts from then."""
+        old = self._plan.old_fault
+        self._stage.start_clients()
+        self._steps.perform(Step(at=0, kind=Kind.REGISTER, target=old.target))
+        self._steps.perform(Step(at=0, kind=Kind.OLD_DEAD_CLIENT))
+        self._spawn(self._perform, old)
+        self._stage.start_monitoring()
+        self._watched = self._now()
 
     def _expect_checks(self) -> None:
         """The judge takes it that checks pass, so the drill must not go on if Nomad does not run them."""
@@ -123,7 +144,7 @@ class RandomDrill:
 
     def _start_steps(self) -> None:
         for step in self._plan.steps:
-            self._pause(step.at - self._now())
+            self._pause(self._watched + step.at - self._now())
             self._spawn(self._perform, step)
 
     def _perform(self, step: Step) -> None:
@@ -144,8 +165,12 @@ class RandomDrill:
             acts=self._steps.acts(),
             lives=self._witness.lives(),
             marks=self._prober.marks(),
+            hosts=self._stage.hosts,
+            listings=self._prober.listings(),
+            watched=self._watched,
             writes=tuple(self._prober.writes),
             messages=self._witness.messages(),
+            notices=tuple(read_notices(self._stage.webhooks, self._began)),
             notes=tuple(self._notes),
             failure=self._failure,
         )
@@ -166,9 +191,10 @@ def of_stack(record: Record, stack: str, settings: RuleSettings) -> Record:
     receivers = {mailbox(stack, name): name for name in (OPERATORS, OWNERS)}
     own = (message for message in record.messages if message.receiver in receivers)
     messages = tuple(msgspec.structs.replace(each, receiver=receivers[each.receiver]) for each in own)
+    notices = tuple(notice for notice in record.notices if notice.stack == stack)
     default = RuleSettings(cluster=settings.cluster, regions=settings.regions)
     slower = _page_seconds(settings) - _page_seconds(default)
-    return msgspec.structs.replace(record, stack=stack, messages=messages, slower=max(slower, 0.0))
+    return msgspec.structs.replace(record, stack=stack, messages=messages, notices=notices, slower=max(slower, 0.0))
 
 
 def _page_seconds(settings: RuleSettings) -> float:

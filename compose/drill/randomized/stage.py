@@ -12,9 +12,10 @@ from typing import Any
 import psutil
 
 from compose.drill.pause import Pause
+from compose.drill.randomized.firewall import Firewall
 from compose.drill.randomized.jobspec import Ports
-from compose.drill.randomized.plan import CLIENTS, NAMESPACES
-from compose.drill.randomized.record import OPERATORS, OWNERS, TEAM
+from compose.drill.randomized.plan import NAMESPACES
+from compose.drill.randomized.record import CLIENTS, OPERATORS, OWNERS, TEAM
 from compose.drill.stacks.running import RunningStack, layouts, wait_watching, watched_by
 from compose.drill.stacks.table import Stack
 from compose.local.cluster import LocalCluster, LocalError, tasks_below
@@ -27,6 +28,7 @@ _WATCHERS = (LocalRole.PROMETHEUS.value, LocalRole.ALERTMANAGER.value)
 _POLICY = Path(__file__).parents[2] / "exporter" / "policy.hcl"
 _POLICY_NAME = "outrider-exporter"
 _READY_SECONDS = 180.0
+_DRAIN_NANOSECONDS = 60 * 10**9
 _ANSWER_SECONDS = 15.0
 _RETRY_SECONDS = 240.0
 """Longer than any loss of the quorum."""
@@ -59,6 +61,8 @@ class StageSettings:
     stacks: tuple[Stack, ...] = ()
     """If there are any, they watch the cluster instead of its own Prometheus."""
     stack_ports: int = 0
+    firewall: Firewall | None = None
+    """None if the drill has no network namespace."""
 
     @property
     def witness_ports(self) -> Ports:
@@ -124,19 +128,28 @@ class Stage:
 
     def open(self) -> None:
         """Start everything, and return once the exporter has its token. Raises LocalError, ApiFailure or Stopped."""
+        self._write_secrets()
+        self._cluster.start()
+        self._cluster.wait_ready(_READY_SECONDS)
+        self._configure()
+        self.restart(EXPORTER)
+        self._start_stacks()
+
+    def _write_secrets(self) -> None:
         self._secrets.mkdir(parents=True, exist_ok=True, mode=0o700)
         stacks = [stack.name for stack in self.stacks] or [""]
         for name in (mailbox(stack, receiver) for stack in stacks for receiver in (OPERATORS, OWNERS)):
             (self._secrets / name).write_text(f"http://{LOOPBACK}:{self._settings.witness_ports.http}/{name}", "utf-8")
         (self._secrets / "token").write_text(self._token, "utf-8")
-        self._cluster.start()
-        self._cluster.wait_ready(_READY_SECONDS)
+
+    def _configure(self) -> None:
         for namespace in NAMESPACES[1:]:
             self.create_namespace(namespace)
         self.ask(lambda api: api.put("/v1/operator/scheduler/configuration", {"SchedulerAlgorithm": "spread"}))
         self.set_policy(reads_jobs=True)
         self.issue_token()
-        self.restart(EXPORTER)
+
+    def _start_stacks(self) -> None:
         for stack in self.stacks:
             stack.start()
         wait_watching(self.stacks)
@@ -185,6 +198,20 @@ class Stage:
     def revoke_token(self) -> None:
         """Delete the exporter's token."""
         self.ask(lambda api: api.delete(f"/v1/acl/token/{self._accessor}"))
+
+    def drain(self, client: str) -> str:
+        """Start to drain a client, and return the path of its drain. Raises LocalError if Nomad does not list it."""
+
+        def find() -> list[str]:
+            return [node["ID"] for node in self.ask(lambda api: api.get("/v1/nodes")) if node["Name"] == client]
+
+        # A client that was purged while it was down needs a moment to register again.
+        found = self._pause.until(find, _READY_SECONDS)
+        if not found:
+            raise LocalError(f"Nomad does not list {client}: see {self._cluster.log(client)}")
+        path = f"/v1/node/{found[0]}/drain"
+        self.ask(lambda api: api.put(path, {"DrainSpec": {"Deadline": _DRAIN_NANOSECONDS}}))
+        return path
 
     def leader(self) -> str:
         """Return the name of the leader; raises LocalError if there is none for minutes."""

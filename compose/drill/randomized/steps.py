@@ -5,7 +5,7 @@ Each kind is a context manager: it makes the change, yields while the change las
 
 import signal
 import threading
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from dataclasses import replace
 from typing import Any
@@ -17,6 +17,7 @@ from compose.drill.pause import Pause
 from compose.drill.randomized.jobspec import Release
 from compose.drill.randomized.plan import LATE_NAMESPACE
 from compose.drill.randomized.record import PRESTART, Act, Job, Kind, Step
+from compose.drill.randomized.scenes import Claim, claims
 from compose.drill.randomized.stage import EXPORTER, Stage
 from compose.drill.randomized.witness import Witness
 from compose.local.settings import LocalRole
@@ -24,7 +25,6 @@ from telemetry.apis.nomad_api import ApiFailure
 
 NEVER = 1e9
 """The time of what has not happened yet."""
-_DRAIN_NANOSECONDS = 60 * 10**9
 _REPAIR_SECONDS = 25.0
 """After a fault, a person deploys a job that has not come back in this time."""
 _ALLOCATION_SECONDS = 10.0
@@ -55,7 +55,7 @@ class Steps:
         self._releases = dict.fromkeys(self._jobs, Release())
         self._numbers = iter(range(1, int(NEVER)))
         self._operating = {key: threading.Lock() for key in self._jobs}
-        self._monitoring = threading.Lock()
+        self._claims = {claim: threading.Lock() for claim in Claim}
         self._acts: dict[object, Act] = {}
         self._operations: dict[Kind, Change] = {
             Kind.REGISTER: self._register,
@@ -67,6 +67,7 @@ class Steps:
             Kind.ZERO: self._scale,
             Kind.REMOVE_GROUP: lambda step: self._changed(step.target, removed=step.group),
             Kind.ALERTS_OFF: lambda step: self._changed(step.target, alerts_off=True),
+            Kind.SEVERITY: lambda step: self._changed(step.target, severity=step.part),
             Kind.RESTART: self._end_allocation,
             Kind.ALLOC_STOP: self._end_allocation,
             Kind.STOP: self._stop,
@@ -74,6 +75,7 @@ class Steps:
         }
         self._of_tasks: dict[Kind, Change] = {
             Kind.CRASH_ONCE: self._crash,
+            Kind.OLD_BROKEN_JOB: self._crash,
             Kind.CRASH: self._crash,
             Kind.CRASH_BESIDE_SIDECAR: self._crash,
             Kind.SIDECAR_CRASH: self._crash,
@@ -87,9 +89,8 @@ class Steps:
             Kind.CLIENT_KILLED: self._kill_client,
             Kind.CLIENT_PAUSED: self._pause_client,
             Kind.LEADER_KILLED: self._kill_servers,
+            Kind.SERVER_KILLED: lambda step: self._without(step.target, signal.SIGKILL),
             Kind.QUORUM_LOST: self._kill_servers,
-        }
-        self._of_monitoring: dict[Kind, Change] = {
             Kind.TOKEN_REVOKED: self._revoke,
             Kind.TOKEN_STRIPPED: self._strip,
             Kind.EXPORTER_KILLED: lambda _: self._without(EXPORTER, signal.SIGKILL),
@@ -108,18 +109,32 @@ class Steps:
         if step.kind in self._operations:
             with self._operating[step.target]:
                 self._recorded(step, self._operations[step.kind])
-        elif step.kind in self._of_monitoring:
-            with self._monitoring:
-                self._recorded(step, self._of_monitoring[step.kind])
         elif step.kind in self._of_tasks:
             self._recorded(step, self._of_tasks[step.kind])
             self._repair([step.target])
         else:
-            self._recorded(step, self._of_cluster[step.kind])
+            # The plan keeps such steps apart, but a step can take longer than planned.
+            with ExitStack() as stack:
+                for claim in claims(step.kind):
+                    stack.enter_context(self._claims[claim])
+                self._recorded(step, self._of_cluster[step.kind])
             if step.kind is Kind.MASS_CRASH:
                 self._repair(list(self._jobs))
 
+    def add(self, changes: Mapping[Kind, Change]) -> None:
+        """Add kinds of steps on the cluster."""
+        self._of_cluster |= changes
+
+    def part(self, kind: Kind, target: str = "") -> AbstractContextManager[None]:
+        """Make and record a step on the cluster as a part of another step, until the context ends."""
+        return self._during(Step(at=self._now(), kind=kind, target=target), self._of_cluster[kind])
+
     def _recorded(self, step: Step, change: Change) -> None:
+        with self._during(step, change):
+            self._pause(step.seconds)
+
+    @contextmanager
+    def _during(self, step: Step, change: Change) -> Iterator[None]:
         key = object()
 
         def note(field: str) -> None:
@@ -132,7 +147,7 @@ class Steps:
         try:
             with change(step):
                 note("made")
-                self._pause(step.seconds)
+                yield
                 note("undoing")
         except ApiFailure:
             note("ended")
@@ -248,9 +263,7 @@ class Steps:
 
     @contextmanager
     def _drain(self, step: Step) -> Iterator[None]:
-        nodes = self._stage.ask(lambda api: api.get("/v1/nodes"))
-        path = next(f"/v1/node/{node['ID']}/drain" for node in nodes if node["Name"] == step.target)
-        self._stage.ask(lambda api: api.put(path, {"DrainSpec": {"Deadline": _DRAIN_NANOSECONDS}}))
+        path = self._stage.drain(step.target)
         yield
         self._stage.ask(lambda api: api.put(path, {"DrainSpec": None, "MarkEligible": True}))
 
@@ -272,7 +285,7 @@ class Steps:
         names = sorted(self._stage.servers, key=lambda name: name != leader)
         with ExitStack() as stack:
             for name in names[: 1 if step.kind is Kind.LEADER_KILLED else 2]:
-                stack.enter_context(self._without(name, signal.SIGKILL))
+                stack.enter_context(self.part(Kind.SERVER_KILLED, name))
             yield
 
     @contextmanager

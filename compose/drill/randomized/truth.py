@@ -12,8 +12,10 @@ from itertools import pairwise
 
 from compose.drill.randomized.record import (
     CHECK_SECONDS,
+    CLIENTS,
     PRIMARY,
     REPLICA,
+    SERVES,
     SIDECAR,
     Act,
     Group,
@@ -47,11 +49,12 @@ _ROLLING = 180.0
 """An operation may stop allocations this long after it was made."""
 
 _UNWANTED = {Kind.STOP, Kind.PURGE, Kind.ZERO, Kind.REMOVE_GROUP}
-_DEPLOYING = {Kind.DEPLOY, Kind.SLOW_DEPLOY, Kind.BAD_DEPLOY, Kind.REVERT, Kind.ALERTS_OFF}
+_DEPLOYING = {Kind.DEPLOY, Kind.SLOW_DEPLOY, Kind.BAD_DEPLOY, Kind.REVERT, Kind.ALERTS_OFF, Kind.SEVERITY}
 _OF_WHOLE_JOB = {*_DEPLOYING, Kind.STOP, Kind.PURGE}
 _REPLACING = {*_DEPLOYING, Kind.ALLOC_STOP, Kind.DRAIN}
 _CLIENT_AWAY = {Kind.CLIENT_KILLED, Kind.CLIENT_PAUSED}
 EXPORTER_BLIND = {Kind.TOKEN_REVOKED, Kind.TOKEN_STRIPPED, Kind.EXPORTER_KILLED, Kind.EXPORTER_RESTARTED}
+ONE_SERVE_AWAY = (Kind.ONE_SERVE_KILLED, Kind.STATE_LOST)
 
 
 @dataclass(frozen=True, slots=True)
@@ -67,18 +70,30 @@ class Outage:
     down: Spans
 
 
+def during(record: Record, *kinds: Kind, target: str | None = None) -> Spans:
+    """Return when steps of these kinds may have been in effect."""
+    return Spans((act.began, act.ended) for act in record.acts if act.kind in kinds and target in {None, act.target})
+
+
+def surely_during(record: Record, *kinds: Kind, target: str | None = None) -> Spans:
+    """Return when steps of these kinds were in effect for certain."""
+    return Spans((act.made, act.undoing) for act in record.acts if act.kind in kinds and target in {None, act.target})
+
+
 class Sight:
-    """When Outrider could not see or could not notify."""
+    """When Outrider could not see or could not notify. One serve process is enough to see."""
 
     def __init__(self, record: Record) -> None:
-        def during(*kinds: Kind) -> Spans:
-            return Spans((act.began, act.ended) for act in record.acts if act.kind in kinds)
-
         gaps = pairwise((0.0, *record.writes, record.seconds))
         self.leaderless = Spans((last, first) for last, first in gaps if first - last > _WRITE_GAP)
-        self.prometheus_away = during(Kind.PROMETHEUS_RESTARTED)
-        self.mute = self.prometheus_away.moved(0, RECOVERY) | during(Kind.ALERTMANAGER_RESTARTED).moved(0, RESEND)
-        self.unseen = (self.leaderless | during(*EXPORTER_BLIND)).moved(0, RECOVERY)
+        self.prometheus_away = during(record, Kind.PROMETHEUS_RESTARTED)
+        self.mute = (self.prometheus_away | Spans([(0.0, record.watched)])).moved(0, RECOVERY)
+        self.mute |= during(record, Kind.ALERTMANAGER_RESTARTED).moved(0, RESEND)
+        one, other = (during(record, *ONE_SERVE_AWAY, target=name).moved(0, RECOVERY) for name in SERVES)
+        self.no_serve = during(record, Kind.EXPORTER_KILLED, Kind.EXPORTER_RESTARTED) | (one & other)
+        self.cut = during(record, Kind.SERVERS_HIDDEN, Kind.MONITORING_CUT, Kind.PACKET_LOSS)
+        self.serves_blind = self.no_serve | self.cut | during(record, *EXPORTER_BLIND)
+        self.unseen = (self.leaderless | self.serves_blind).moved(0, RECOVERY)
         self.blind = self.mute | self.unseen
 
 
@@ -127,9 +142,9 @@ class GroupTruth:
         failing = self._failing(lambda act: (act.made + CHECK_SECONDS, act.undoing))
         serving = self._serving({alloc: self._maybe(alloc, lost_before) for alloc in self._allocs}, failing)
         serving = serving.moved(0, _HANDOVER).moved(0, -_HANDOVER)
-        return self._outages(
-            released, self._surely_serving(), SERVED + MARGIN, serving, STEADY - MARGIN, self._certain_grace
-        )
+        # A group that broke before the monitoring started need not page.
+        proof = self._surely_serving().within(self._record.watched, math.inf)
+        return self._outages(released, proof, SERVED + MARGIN, serving, STEADY - MARGIN, self._certain_grace)
 
     def _possible(self) -> list[Outage]:
         released = Spans((act.made, act.undoing) for act in self.acts if act.kind in _UNWANTED)
@@ -292,11 +307,11 @@ def _offers(index: int, service: str) -> bool:
 
 
 def _away(record: Record) -> dict[str, Spans]:
-    """Return when each client could not report: killed, paused, or too slow for its heartbeats."""
+    """Return when each client with jobs could not report: killed, paused, cut off, or too slow for its heartbeats."""
     away: dict[str, Spans] = defaultdict(Spans)
-    for act in record.acts:
-        if act.kind in _CLIENT_AWAY:
-            away[act.target] |= Spans([(act.began, act.ended + RECOVERY)])
+    for client in CLIENTS:
+        faults = during(record, *_CLIENT_AWAY, target=client) | during(record, Kind.CLIENTS_CUT)
+        away[client] = faults.moved(0, RECOVERY)
     for mark in record.marks:
         away[mark.client] |= Spans([(mark.start - LOST_BEFORE, mark.end + MARGIN)])
     return dict(away)

@@ -14,10 +14,11 @@ from compose.commands.drill import drill_command
 from compose.drill.fault import one
 from compose.drill.judge import Verdict
 from compose.drill.ports import BLOCK
-from compose.drill.randomized.judge import Promise, judge
+from compose.drill.randomized.judge import judge
 from compose.drill.randomized.record import OPERATORS
 from compose.drill.randomized.run import of_stack
 from compose.drill.randomized.stage import mailbox
+from compose.drill.randomized.violations import Promise
 from compose.drill.runner import FaultRunner
 from compose.drill.stacks.layout import MONITORING, PORTS, STORAGE, Layout, scraper_of
 from compose.drill.stacks.running import layouts, watched_by

@@ -3,7 +3,7 @@
 import pytest
 
 from compose.drill.randomized.plan import LATE_NAMESPACE, Abilities, draw
-from compose.drill.randomized.record import PRIMARY, TEAM, Kind
+from compose.drill.randomized.record import CUTS, PARTS, PRIMARY, TEAM, Kind
 from compose.drill.randomized.run import abilities_of
 
 HALF_AN_HOUR = 1_800
@@ -18,13 +18,13 @@ def test_a_seed_repeats_its_plan():
     assert first.steps != other.steps
 
 
-@pytest.mark.parametrize("seed", range(5))
+@pytest.mark.parametrize("seed", range(20))
 def test_half_an_hour_has_every_kind_and_shape(seed):
     """Each operation, fault and feature of a job is drawn."""
     plan = draw(seed, HALF_AN_HOUR, Abilities())
     groups = [group for job in plan.jobs for group in job.groups]
 
-    assert set(Kind) == {step.kind for step in plan.steps}
+    assert set(Kind) - PARTS - {Kind.OLD_DEAD_CLIENT} == {step.kind for step in (plan.old_fault, *plan.steps)}
     assert len(plan.jobs) == len({job.key for job in plan.jobs})
     assert {"prod", "prod-eu", LATE_NAMESPACE} <= {job.namespace for job in plan.jobs}
     assert all(
@@ -35,6 +35,14 @@ def test_half_an_hour_has_every_kind_and_shape(seed):
     assert any(len(group.tasks) > 1 for group in groups)
     assert len(groups) > len(plan.jobs)
     assert TEAM in {job.team for job in plan.jobs}
+
+
+def test_without_a_namespace_cuts_are_left_out_and_named():
+    """The note says what they need."""
+    abilities = Abilities(cuts=False)
+
+    assert not CUTS & {step.kind for step in draw(1, HALF_AN_HOUR, abilities).steps}
+    assert ["network cuts, which need root, nft, ip and setpriv"] == abilities.left_out
 
 
 def test_what_the_agents_lack_is_left_out_and_named():

@@ -8,7 +8,7 @@ from click.testing import CliRunner
 from msgspec.structs import replace
 
 from compose.commands.drill import drill_command
-from compose.drill.randomized.judge import Fate, Promise, judge
+from compose.drill.randomized.judge import Fate, judge
 from compose.drill.randomized.record import (
     OPERATORS,
     OWNERS,
@@ -25,6 +25,7 @@ from compose.drill.randomized.record import (
     Message,
     Record,
 )
+from compose.drill.randomized.violations import Promise
 
 END = 600
 WEB = Job(namespace="prod", name='a&"b', groups=(Group(name="frontend"),))
@@ -187,8 +188,8 @@ def test_nothing_else_ends_a_page(kind):
 
 
 def test_a_page_must_end():
-    """A page that stays open after minutes of service is false."""
-    assert [FALSE] == broken(OUTAGE, [page(142)])
+    """A page that stays open after minutes of service is a violation."""
+    assert [Promise.PAGES_END] == broken(OUTAGE, [page(142)])
 
 
 def test_blind_time_comes_on_top():
@@ -219,17 +220,6 @@ def test_blindness_is_reported_within_90_seconds(kind, warning):
 
     assert [] == broken([life(0)], [alert(189, f"WARNING: {warning}")], blind)
     assert [Promise.NEVER_BLIND] == broken([life(0)], [alert(191, f"WARNING: {warning}")], blind)
-
-
-def test_a_page_about_the_quorum_needs_writes_that_fail():
-    """It is true without a leader, where it also reports the blindness, and false while writes succeed."""
-    messages = [alert(120, "CRITICAL: NomadQuorumLost"), alert(260, "RESOLVED: NomadQuorumLost")]
-
-    assert [] == broken([life(0)], messages, leaderless=(100, 220))
-    assert [FALSE] == broken([life(0)], messages)
-    assert [FALSE] == broken([life(0)], messages[:1], leaderless=(100, 220))
-    assert [Promise.NEVER_BLIND] == broken([life(0)], leaderless=(100, 220))
-    assert [FALSE] == broken([life(0)], [alert(120, "CRITICAL: NomadTwoLeaders")], leaderless=(100, 110))
 
 
 @pytest.mark.parametrize(
