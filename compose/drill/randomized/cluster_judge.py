@@ -137,7 +137,7 @@ class ClusterJudge:
 
     def _paged(self, duty: Duty, start: float, end: float) -> float:
         """Return when an outage was first notified. A page that is left over from an earlier outage does not count."""
-        joined = (duty.possible | duty.certain | duty.cut_off).moved(0, _NEW_OUTAGE)
+        joined = (duty.possible | duty.certain | duty.cut_off.moved(0, RECOVERY)).moved(0, _NEW_OUTAGE)
         since = next(first for first, last in joined if first <= start <= last)
         until = duty.blind.after(end, _DELIVERY + self._slower)
         times = (notice.at for page in self._of(duty) if page.closed > start for notice in page.notices)

@@ -27,7 +27,7 @@ Scene = tuple[float, list[Step]]
 
 
 class Claim(Enum):
-    """Processes that only one step at a time may change. The value has the kinds that do."""
+    """Parts of the cluster that only one step at a time may change. The value has the kinds that do."""
 
     CLIENTS = (
         Kind.CLIENT_KILLED, Kind.CLIENT_PAUSED, Kind.DRAIN, Kind.CLIENTS_LOST, Kind.ZONE_LOST, Kind.CLIENTS_CUT,
@@ -39,6 +39,8 @@ class Claim(Enum):
         Kind.PROMETHEUS_RESTARTED, Kind.ALERTMANAGER_RESTARTED, Kind.ONE_SERVE_KILLED, Kind.STATE_LOST,
         Kind.MONITORING_RESTARTED, Kind.QUORUM_LOST_TWICE,
     )  # fmt: skip
+    HEARTBEATS = (Kind.LEADER_KILLED, Kind.CLIENTS_LOST, Kind.CLIENTS_CUT, Kind.CLIENTS_REPLACED)
+    """A new leader waits five minutes for missing clients, so it would not list them as down in time."""
     MANY_JOBS = (Kind.MASS_CRASH, Kind.CLIENTS_CUT)
 
 

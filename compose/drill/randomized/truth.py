@@ -42,6 +42,8 @@ _CHECK_LAG = 2 * CHECK_SECONDS
 """Until Nomad has run a check, and the exporter has read its result."""
 _HANDOVER = 0.5
 """A task reports its start a moment after Nomad does, so a shorter gap between two allocations may be none."""
+_RECONNECT = 20.0
+"""After a cut, a client of Nomad 1.11.3 took this long to report again."""
 _SAME_MOMENT = 1.5
 _PLACED = 20.0
 """A replacement that was placed starts a task within this time."""
@@ -310,7 +312,7 @@ def _away(record: Record) -> dict[str, Spans]:
     """Return when each client with jobs could not report: killed, paused, cut off, or too slow for its heartbeats."""
     away: dict[str, Spans] = defaultdict(Spans)
     for client in CLIENTS:
-        faults = during(record, *_CLIENT_AWAY, target=client) | during(record, Kind.CLIENTS_CUT)
+        faults = during(record, *_CLIENT_AWAY, target=client) | during(record, Kind.CLIENTS_CUT).moved(0, _RECONNECT)
         away[client] = faults.moved(0, RECOVERY)
     for mark in record.marks:
         away[mark.client] |= Spans([(mark.start - LOST_BEFORE, mark.end + MARGIN)])
