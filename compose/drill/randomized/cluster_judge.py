@@ -8,7 +8,7 @@ from itertools import pairwise
 from compose.drill.randomized.cluster_truth import ManyClients, zones_down
 from compose.drill.randomized.incidents import Incident
 from compose.drill.randomized.pages import JOB_DOWN
-from compose.drill.randomized.record import Kind, Record
+from compose.drill.randomized.record import CRITICAL, Kind, Record
 from compose.drill.randomized.spans import Spans
 from compose.drill.randomized.truth import MARGIN, RECOVERY, Sight, during
 from compose.drill.randomized.violations import Promise, Violation
@@ -49,7 +49,7 @@ class Duty:
 
 def _duties(record: Record, sight: Sight, pages: Sequence[Incident]) -> list[Duty]:
     hidden = during(record, Kind.SERVERS_HIDDEN, Kind.ANSWERS_DROPPED)
-    zone_pages = Spans((page.opened, page.closed) for page in pages if page.first.alert == ZONE_DOWN)
+    zone_pages = Spans((page.opened, page.closed) for page in pages if page.alert == ZONE_DOWN)
     return [
         Duty(
             alerts=ABOUT_LEADER,
@@ -85,21 +85,37 @@ def _duties(record: Record, sight: Sight, pages: Sequence[Incident]) -> list[Dut
     ]
 
 
+def _is_raised_warning(record: Record, sight: Sight, page: Incident) -> bool:
+    """Tell whether a job had trouble, and its `meta` made all its alerts critical, such as NomadJobCrashLooping."""
+    job = page.first.job
+    paged = next(notice.at for notice in page.notices if notice.severity == CRITICAL)
+    own = [act for act in record.acts if act.target == job]
+    raised = Spans(
+        (act.began, sight.blind.after(act.ended, _DELIVERY + record.slower))
+        for act in own
+        if act.kind is Kind.SEVERITY and act.part == CRITICAL
+    )
+    troubles = [life.end for life in record.lives if life.job == job]
+    troubles += [act.began for act in own if act.kind is Kind.CHECK_FAILS]
+    return raised.has(paged) and any(at < paged for at in troubles)
+
+
 class ClusterJudge:
     """The pages of one record."""
 
     def __init__(self, record: Record, sight: Sight, incidents: Sequence[Incident]) -> None:
         self._end, self._slower = record.seconds, record.slower
         self._sight = sight
-        self._pages = [each for each in incidents if each.is_page and each.first.alert != JOB_DOWN]
+        pages = (each for each in incidents if each.is_page and each.alert != JOB_DOWN)
+        self._pages = [each for each in pages if not _is_raised_warning(record, sight, each)]
         self._duties = _duties(record, sight, self._pages)
 
     def violations(self) -> Iterator[Violation]:
         """Return what broke a promise. A page that no duty knows is false."""
         for page in self._pages:
-            duty = next((duty for duty in self._duties if page.first.alert in duty.alerts), None)
+            duty = next((duty for duty in self._duties if page.alert in duty.alerts), None)
             if duty is None or not self._after(duty, self._causes(duty, page), _DELIVERY).has(page.opened):
-                what = f"{page.first.alert} came without its cause"
+                what = f"{page.alert} came without its cause"
                 yield Violation(Promise.NO_FALSE_PAGE, page.opened - _DELIVERY, page.opened, what, page.first.job)
             else:
                 yield from self._unresolved(duty, page)
@@ -118,10 +134,10 @@ class ClusterJudge:
         }
 
     def _of(self, duty: Duty) -> list[Incident]:
-        return [page for page in self._pages if page.first.alert in duty.alerts]
+        return [page for page in self._pages if page.alert in duty.alerts]
 
     def _causes(self, duty: Duty, page: Incident) -> Spans:
-        says_so = page.first.alert == duty.alerts[0] and _CUT_OFF in page.first.text
+        says_so = page.alert == duty.alerts[0] and _CUT_OFF in page.first.text
         return duty.possible | duty.cut_off if says_so else duty.possible
 
     def _after(self, duty: Duty, causes: Spans, seconds: float) -> Spans:
@@ -156,19 +172,19 @@ class ClusterJudge:
         until = min([end + self._slower, *(first for first, _ in duty.possible if first > end)])
         own = [page for page in self._of(duty) if start <= page.opened <= until]
         for before, page in pairwise(own):
-            what = f"{page.first.alert} came for the outage that {before.first.alert} reported at {before.opened:.0f} s"
+            what = f"{page.alert} came for the outage that {before.alert} reported at {before.opened:.0f} s"
             yield Violation(Promise.ONE_PAGE, start, page.opened, what)
         for page in self._of(duty):
             # The prober learns some seconds late that an outage is over.
             is_early = start <= page.notices[-1].at and page.closed < end - MARGIN
             is_reported = any(other.opened <= page.closed < other.closed for other in own)
             if is_early and not is_reported and not duty.covered.has(page.closed):
-                what = f"{page.first.alert} ended during the outage from {start:.0f} to {end:.0f} s"
+                what = f"{page.alert} ended during the outage from {start:.0f} to {end:.0f} s"
                 yield Violation(Promise.NO_FALSE_RESOLVED, start, page.closed, what)
 
     def _unresolved(self, duty: Duty, page: Incident) -> Iterator[Violation]:
         lingers = _LINGERS + EXPIRY * bool(self._sight.prometheus_away.within(page.opened, page.closed))
         explained = self._after(duty, duty.possible | duty.cut_off, lingers) | duty.covered
         for start, _ in list(Spans([(page.opened, min(page.closed, self._end))]) - explained)[:1]:
-            what = f"{page.first.alert} of {page.opened:.0f} s is still open long after its cause"
+            what = f"{page.alert} of {page.opened:.0f} s is still open long after its cause"
             yield Violation(Promise.PAGES_END, page.opened, start, what)

@@ -20,6 +20,11 @@ class Incident:
         return self.notices[0]
 
     @property
+    def alert(self) -> str:
+        """The name of its alert."""
+        return self.first.alert
+
+    @property
     def opened(self) -> float:
         """When that arrived."""
         return self.first.at

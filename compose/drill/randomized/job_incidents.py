@@ -16,7 +16,7 @@ _EARLIEST_PAGE = 30.0 - MARGIN
 def violations(record: Record, truth: GroupTruth, incidents: Sequence[Incident]) -> Iterator[Violation]:
     """Return the second pages and the wrong labels."""
     job, group = truth.job.key, truth.group.name
-    own = [each for each in incidents if (each.first.alert, each.first.job, each.first.group) == (JOB_DOWN, job, group)]
+    own = [each for each in incidents if (each.alert, each.first.job, each.first.group) == (JOB_DOWN, job, group)]
     for outage in truth.unresolvable:
         # An earlier page may be the delayed one of the outage before.
         first = truth.blind.after(outage.start, _EARLIEST_PAGE)

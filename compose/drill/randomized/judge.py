@@ -15,7 +15,7 @@ from compose.drill.randomized.cluster_judge import (
     WARNED_WITHIN,
     ClusterJudge,
 )
-from compose.drill.randomized.incidents import incidents_of
+from compose.drill.randomized.incidents import Incident, incidents_of
 from compose.drill.randomized.pages import JOB_DOWN, Page, Reader, names, silenced_labels, words
 from compose.drill.randomized.record import OPERATORS, OWNERS, TEAM, Job, Kind, Record
 from compose.drill.randomized.spans import Spans
@@ -89,7 +89,8 @@ def judge(record: Record) -> Judgement:
     incidents = incidents_of(record.notices)
     cluster = ClusterJudge(record, sight, incidents)
     violations = [
-        *_silent_blindness(record, sight, got[OPERATORS]),
+        # In Slack, the late "resolved" of an earlier incident looks like the end of the current one.
+        *_silent_blindness(record, sight, [*got[OPERATORS], *incidents]),
         *cluster.violations(),
         *_wrong_grouping(record, sight, readers),
     ]
@@ -281,7 +282,7 @@ def _wrong_grouping(record: Record, sight: Sight, readers: dict[str, Reader]) ->
             yield Violation(Promise.NAMES_WHAT_BROKE, act.began, until, what)
 
 
-def _silent_blindness(record: Record, sight: Sight, got: Sequence[Page]) -> Iterator[Violation]:
+def _silent_blindness(record: Record, sight: Sight, got: Sequence[Page | Incident]) -> Iterator[Violation]:
     unseen = sight.leaderless | surely_during(record, *EXPORTER_BLIND, Kind.SERVERS_HIDDEN, Kind.MONITORING_CUT)
     dead = surely_during(record, *ONE_SERVE_AWAY)
     demands = (

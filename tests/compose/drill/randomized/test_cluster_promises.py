@@ -210,6 +210,16 @@ def test_meta_applies_from_the_next_page(lowered, notices, expected):
     assert expected == broken(notices, change, lives=OUTAGE, messages=TRUE_PAGE)
 
 
+def test_meta_can_make_a_warning_critical():
+    """Without that `meta`, or for a job that never had trouble, the page is false."""
+    looping = paged("NomadJobCrashLooping", 180, 240, job=WEB.key)
+    raised = [of_web(Kind.SEVERITY, 150, END, part=CRITICAL)]
+
+    assert [] == broken(looping, raised, lives=OUTAGE, messages=TRUE_PAGE)
+    assert [FALSE] == broken(looping, lives=OUTAGE, messages=TRUE_PAGE)
+    assert [FALSE] == broken(looping, raised, lives=[life(0)])
+
+
 def test_a_job_that_broke_before_the_monitoring_may_page():
     """Its next outage must page."""
     again = [OUTAGE[0], life(200, 300, crashed=True)]
