@@ -63,7 +63,8 @@ class Clients:
         if nodes is not self._nodes:
             self._take(nodes, now)
         zones = self._zones(now)
-        self._ledger.judge({alerts.ZONE_DOWN: zones}, now)
+        # A token that may not read the agents shows no server's zone.
+        self._ledger.judge({alerts.ZONE_DOWN: zones if self._servers.known else None}, now)
         # A zone's page covers its clients, and an agent that is also a server is reported as a server.
         covered = self._ledger.notified(alerts.ZONE_DOWN)
         if self._ledger.thresholds.is_enabled(alerts.ZONE_DOWN):

@@ -4,6 +4,7 @@ Silence alone proves nothing, because this process may be cut off. An outage nee
 leader, or servers that refuse connections. One agent that reports a leader disproves it.
 """
 
+import math
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from enum import Enum
@@ -24,6 +25,8 @@ SMALL_SECONDS = 25.0
 """Without a leader in a region of one or two servers, which loses its quorum with each restart of 15 s."""
 FORMING_SECONDS = 120.0
 """Without a leader before this process has seen one: it may have started before the servers. The fall-back pages sooner."""
+STARTING_SECONDS = 15.0
+"""Until every server has been read twice after a start. Before that, a missing finding ends no stored record."""
 LEFT_SECONDS = 20.0
 """A server that Raft drops this soon after its last answer has left on purpose. Autopilot drops a dead one after 37 s."""
 
@@ -113,6 +116,7 @@ class Servers:
         self.tally = Tally()
         self.tolerated: int | None = None
         self._ledger = ledger
+        self._started_at = math.inf
         self._has_seen_leader = False
         self._voters = 0
         self._answered_at: dict[str, float] = {}
@@ -140,7 +144,11 @@ class Servers:
         }
         self.tally = Tally(answers, max(evidence.expected or len(answers), self._voters), evidence.clients)
         self.tolerated = self._tolerated(evidence) if self.tally.having(Answer.LEADER) else None
-        self._ledger.judge({**self._leader(), **self._two_leaders(evidence), **self._warnings(evidence, now)}, now)
+        self._started_at = min(self._started_at, now)
+        found = {**self._two_leaders(evidence), **self._warnings(evidence, now)}
+        if now - self._started_at < STARTING_SECONDS:
+            found |= {alert: [*self._ledger.kept(alert), *each] for alert, each in found.items() if each is not None}
+        self._ledger.judge({**self._leader(), **found}, now)
 
     def dark_zones(self) -> dict[str, list[str]]:
         """Return the datacenters in which no server answers, each with its servers."""
@@ -148,7 +156,8 @@ class Servers:
         for name, known in self.known.items():
             if not known.has_left:
                 zones.setdefault(known.zone, []).append(name)
-        return {zone: names for zone, names in zones.items() if self.tally.gone.issuperset(names)}
+        dark = self.tally.gone | self.tally.having(Answer.UNCLEAR)
+        return {zone: names for zone, names in zones.items() if dark.issuperset(names)}
 
     def _leader(self) -> Findings:
         """Both alerts wait from the loss of the leader and end with its return. Only one opens, so an outage is one page."""

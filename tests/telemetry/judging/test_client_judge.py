@@ -114,7 +114,7 @@ def test_a_zone_is_one_page_until_its_server_is_back(region):
     """Clients that do not follow within the time of a restart then page for themselves."""
     region.see("LrL", 10).listed("c d", "down")
 
-    assert (["z2"], False, []) == alerts_of(region.see("LrL", 700).restart().see("L-L", 5))
+    assert (["z2"], False, []) == alerts_of(region.see("LrL", 700).restart().see("L?L", 2))
     assert ([], False, []) == alerts_of(region.wait(15))
     assert ([], True, []) == alerts_of(region.wait(10))
 

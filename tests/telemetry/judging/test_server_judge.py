@@ -142,6 +142,14 @@ def test_a_follower_that_applies_nothing_puts_the_quorum_at_risk():
     assert {"": "Server s3 applies no new log entries. Failures tolerated: 0."} == region.open(alerts.AT_RISK)
 
 
+def test_a_restart_ends_no_warning_before_every_server_is_read():
+    """The first probe of a server that hangs takes two seconds."""
+    region = Region().see("LLL").see("LL-", 60, healthy=2)
+    before = region.ledger.open(alerts.AT_RISK)
+
+    assert {} != before == region.restart().see("LL?", 2).see("LL-", 20).ledger.open(alerts.AT_RISK)
+
+
 def test_a_region_of_five_with_three_voters_has_shrunk():
     """With four, its majority is the same."""
     region = Region(5).see("LLLLL")
