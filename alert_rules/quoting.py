@@ -11,7 +11,8 @@ _VALUE = re.compile(r"(-namespace |-task )?\{\{ ((?:\$labels|\.Labels)\.(\w+)|\.
 """A value that a template prints, with the option before it if that option takes a value."""
 
 _WORD = (
-    r"""{{ define "word" }}{{ if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'"""
+    r"""{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}"""
+    r"""{{ else if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'"""
     r"""{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}"""
 )
 """Writes one word of a shell command, with a backslash before each special character.
@@ -19,6 +20,8 @@ _WORD = (
 A backslash does not help with a backtick, which ends the command's mark-up, with spaces, which HTML collapses, or with
 a control character, which the terminal obeys before the shell reads it. Such a name is written in hexadecimal. A shell
 without `$'...'`, such as dash, passes a wrong name and runs nothing else.
+
+Prometheus compiles each pattern for each alert, and a Unicode class is slow to compile. So plain names skip it.
 """
 
 
@@ -30,7 +33,9 @@ def with_quoted_values(description: str, trusted: Collection[str]) -> str:
 
     def as_text(found: re.Match[str]) -> str:
         option, value, label = found.groups("")
-        return found[0] if label in trusted else rf'{option}{{{{ {value} | reReplaceAll "[`\\pC]" "?" }}}}'
+        replaced = rf'{{{{ {value} | reReplaceAll "[`\\pC]" "?" }}}}'
+        text = f'{{{{ if match "[^ -_a-~]" {value} }}}}{replaced}{{{{ else }}}}{{{{ {value} }}}}{{{{ end }}}}'
+        return found[0] if label in trusted else option + text
 
     parts = description.split("`")
     parts[::2] = [_VALUE.sub(as_text, text) for text in parts[::2]]

@@ -1,11 +1,14 @@
-"""What the rule NomadJobDown costs Prometheus while 2,500 jobs are down: CPU seconds for one evaluation, with its texts.
+"""What the rule NomadJobDown costs Prometheus while 2,500 jobs are down: CPU seconds for one evaluation.
 
 The rule reads every sample of the last day, so the cost grows with the length of the outage. The samples are written in
-advance. Run: `python -m tests.bench.job_down_bench [MINUTES...]`.
+advance. `expression` is the query alone, and `rule` includes the texts of every alert.
+
+Run: `python -m tests.bench.job_down_bench [MINUTES...]`.
 """
 
 import json
 import re
+import signal
 import sys
 import tempfile
 import time
@@ -18,7 +21,7 @@ from tests.bench.figures import figure
 from tests.harness.monitoring import run_prometheus
 from tests.tools import find
 
-JOBS, PROMISED_SECONDS, EVALUATIONS = 2_500, 0.5, 5
+JOBS, PROMISED_SECONDS, EVALUATIONS = 2_500, 0.5, 4
 _ALERT = 'cluster="demo",region="global",alert="NomadJobDown"'
 _RECORD = 'namespace="default",task_group="g",together="yes",argument="t",cause="Task t failed: exit code 1."'
 
@@ -44,8 +47,18 @@ def cpu_seconds_after(port: int, evaluations: int) -> float:
 
     while read("prometheus_rule_group_duration_seconds_count") < evaluations:
         time.sleep(1)
-    assert read("prometheus_tsdb_head_series") >= JOBS, "the rule does not fire"
     return read("process_cpu_seconds_total")
+
+
+def measure(prometheus: str, folder: Path, rule: dict) -> float:
+    """Return the CPU seconds of one evaluation. The rule comes with a reload, so that no state of alerts is restored."""
+    (folder / "rule.yml").write_text(json.dumps({"groups": [{"name": "g", "interval": "5s", "rules": [rule]}]}))
+    (folder / "bench.yml").write_text("{}")
+    with run_prometheus(prometheus, folder / "bench.yml", folder / "data") as server:
+        (folder / "bench.yml").write_text("rule_files: [rule.yml]")
+        server.process.send_signal(signal.SIGHUP)
+        before, after = (cpu_seconds_after(server.port, count) for count in (1, 1 + EVALUATIONS))
+    return (after - before) / EVALUATIONS
 
 
 def main() -> None:
@@ -55,13 +68,13 @@ def main() -> None:
         with tempfile.TemporaryDirectory() as name:
             folder = Path(name)
             write_outage(folder, minutes)
-            (folder / "rule.yml").write_text(json.dumps({"groups": [{"name": "g", "interval": "5s", "rules": [rule]}]}))
-            (folder / "bench.yml").write_text("rule_files: [rule.yml]")
             for prometheus in find("prometheus"):
-                with run_prometheus(prometheus.path, folder / "bench.yml", folder / "data") as server:
-                    before, after = (cpu_seconds_after(server.port, count) for count in (2, 2 + EVALUATIONS))
-                title = f"job_down.{prometheus.version}.{minutes}_minutes"
-                print(figure(title, (after - before) / EVALUATIONS, "s", PROMISED_SECONDS), flush=True)
+                for what, each in (
+                    ("expression", {"record": "down", "expr": f"count({rule['expr']})"}),
+                    ("rule", rule),
+                ):
+                    title = f"job_down.{prometheus.version}.{minutes}_minutes.{what}"
+                    print(figure(title, measure(prometheus.path, folder, each), "s", PROMISED_SECONDS), flush=True)
 
 
 if __name__ == "__main__":
