@@ -104,7 +104,7 @@ REPLICATION_STALLED = AlertSpec(
     unless (
       $outage_in_cluster == 1
       unless on (cluster, region) present_over_time(
-        (outrider_acl_replication_age_seconds > $age + 180 and on (cluster, region) $outage_in_cluster == 0)[1d:1m]
+        (outrider_acl_replication_age_seconds > $age + 180 and on (cluster, region) $outage_in_cluster == 0)[1h:1m]
       )
     )
     """,

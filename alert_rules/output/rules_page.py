@@ -53,6 +53,10 @@ To measure your cost, run `OUTRIDER_PROMETHEUS_DIR=FOLDER make bench ONLY=rules`
 |---|---|---|---|---|
 | 1,000 | 20,000 | 0.21 | 0.95 | 0.28 |
 
+With 2,500 jobs down for an hour, the expression of NomadJobDown takes 0.3 s of CPU on Prometheus 3.5, and 0.5 s on 2.42.
+That grows with the length of the outage, up to a day. With the texts of all 2,500 alerts, an evaluation takes 2.9 s and
+4.9 s. `make bench ONLY=job-down` measures both; these figures are from two overloaded cores.
+
 The second column of [Recorded series](#recorded-series) shows how many series each rule adds.
 
 ## Alerts that `serve` decides

@@ -278,7 +278,7 @@ def test_a_heartbeat_offers_no_silence(text, name):
     assert "ilence" not in text(name, notification(alert(labels=switch)))
 
 
-@pytest.mark.parametrize("name", ["text", "slack", "markdown", "telegram", "html"])
+@pytest.mark.parametrize("name", ["text", "slack.text", "markdown", "telegram", "html"])
 def test_a_subject_that_fires_under_another_number_is_not_over(text, name):
     """Chat and e-mail get the end of one incident and the start of the next in one notification."""
     again = (alert(1, "resolved"), alert(1, labels={"incident": "2"}))

@@ -39,7 +39,7 @@ def test_a_lost_quorum_is_notified_once(tmp_path):
         assert {recording.name} == set(outcome.heard)
         assert ("NomadQuorumLost", "critical") == (page.alert, page.labels["severity"])
         assert f"Nomad cluster replay has lost its quorum in region {recording.name}." == page.labels["summary"]
-        assert 2 == len(set(re.findall(r"Server (\S+) does not answer\.", page.labels["description"])))
+        assert "Most servers do not answer Prometheus." in page.labels["description"]
         [verdict] = judged(recording, stage, outcome, EXPECTED[QUORUM_LOST])
         assert Verdict.IN_TIME is verdict.verdict
 

@@ -2610,7 +2610,7 @@ groups:
           (
             outrider_acl_replication_age_seconds{cluster="demo"} > 30 + 180
             and on (cluster, region) outrider:outage_in_cluster{cluster="demo"} == 0
-          )[1d:1m]
+          )[1h:1m]
         )
       )
     for: 3m
