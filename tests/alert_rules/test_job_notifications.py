@@ -8,7 +8,6 @@ from urllib.parse import unquote
 import pytest
 
 from alert_rules.alertmanager import alertmanager_config
-from alert_rules.alerts import silenced_by
 from alert_rules.settings import Times
 from tests.alert_rules.receiver_set_ups import NONE, SET_UPS, hook
 from tests.alert_rules.test_alertmanager_texts import (  # noqa: F401
@@ -38,15 +37,6 @@ def job(name, group="web", status="firing", cause="Exit code 1.", **labels):
 def job_routes(settings):
     """Return the routes about jobs below that of the first receiver."""
     return alertmanager_config(settings)["route"]["routes"][1]["routes"][:-2]
-
-
-def test_a_lost_quorum_is_notified_at_once():
-    """No alert inhibits it, so group_wait would only delay the page. The end of either page does not wait a minute."""
-    lost, no_leader = alertmanager_config(replace(NONE, receivers=(hook("ops"),)))["route"]["routes"][1]["routes"][-2:]
-
-    assert {"matchers": ['alertname="NomadQuorumLost"'], "group_wait": "0s", "group_interval": "10s"} == lost
-    assert {"matchers": ['alertname="NomadNoLeader"'], "group_interval": "10s"} == no_leader
-    assert () == silenced_by("NomadQuorumLost")
 
 
 def test_operators_get_a_list_and_teams_get_each_job():

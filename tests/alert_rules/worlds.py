@@ -41,9 +41,9 @@ def wrong(case: WorldCase, course: Timeline, times: Times = SHIPPED) -> str | No
     end = max(course.firing)
     for alert in heard:
         for cause in set(silenced_by(alert)) & heard.keys():
-            # The end of what is inhibited is never told: a consequence that was told must outlast its cause.
-            if heard[alert] < heard[cause] and course.last(alert) <= course.last(cause) < end:
-                return f"{alert} ends at {course.last(alert):g} s, no later than its cause {cause}"
+            # Alertmanager drops an inhibited end, and Prometheus repeats it for only 15 minutes.
+            if heard[alert] < heard[cause] and course.last(alert) + 15 * 60 <= course.last(cause) < end:
+                return f"{alert} ends at {course.last(alert):g} s, long before its cause {cause}"
     return None
 
 

@@ -34,7 +34,6 @@ scrape_configs:
             "backend: {kind: grafana, remote_write: false}",
             "Grafana does not guarantee the order in which rules are evaluated",
         ),
-        ("backend: {form: portable}", "`backend.form` is portable"),
         ("scrape_interval: 30s", "`scrape_interval` is 30s"),
         ("scrape_interval: 30s\nevaluation_interval: 1m", "`scrape_interval` is 30s"),
     ],

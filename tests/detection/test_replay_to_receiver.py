@@ -1,6 +1,5 @@
 """A recorded fault, replayed to real Prometheus and Alertmanager with the generated files: what a receiver gets."""
 
-import re
 from pathlib import Path
 
 import pytest

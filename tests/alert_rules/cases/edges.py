@@ -432,14 +432,19 @@ EMPTY_SIDES = (
         Case(
             alert=alert,
             name="exactly as much as it may be",
-            series={**up(400), series: flat(limit, 400), **unexplained(alert)},
+            series={
+                **up(400),
+                f"{series}_sum": growing(5 * limit, 400),
+                f"{series}_count": growing(5, 400),
+                **unexplained(alert),
+            },
             silent=(250.0, 390.0),
         )
         for alert, series, limit in (
-            ("NomadCommitSlow", "outrider:commit_milliseconds", 100),
-            ("NomadFollowersSlow", "outrider:contact_milliseconds", 250),
-            ("NomadSchedulingSlow", 'outrider:scheduling_milliseconds{scheduler="batch"}', 2_000),
-            ("NomadRaftSaturated", 'outrider:raft_busy_ratio{instance="s1"}', 0.8),
+            ("NomadCommitSlow", "nomad_raft_commitTime", 100),
+            ("NomadFollowersSlow", "nomad_raft_leader_lastContact", 250),
+            ("NomadSchedulingSlow", "nomad_nomad_worker_invoke_scheduler_batch", 2_000),
+            ("NomadRaftSaturated", "nomad_raft_thread_main_saturation", 0.8),
         )
     ),
     *(
