@@ -22,11 +22,12 @@ _SEPARATOR = " / "
 """No argument contains it: Nomad allows no space in the ID of a job, and no slash in the name of a task."""
 _NAME = '(index $labels "__name__")'
 
-WITH_CAUSE = f'{{{{ with reReplaceAll "(?s)^.*?{_SEPARATOR}" "" {_NAME} }}}}'
+WITH_CAUSE = f'{{{{ with reReplaceAll "(?s)^.*?{_SEPARATOR}" "" {_NAME} | reReplaceAll "[^.]$" "$0." }}}}'
 WITH_ARGUMENT = f'{{{{ with reReplaceAll "(?s){_SEPARATOR}.*" "" {_NAME} }}}}'
 """Begin a block of a description in which `.` is the cause or the argument of the record.
 
 Both travel in `__name__`. It is the only label that a template sees and that both Prometheus and vmalert drop from the alert.
+A cause that was cut off gets its full stop, because notifications find the first command behind one.
 """
 CAUSE = WITH_CAUSE + "{{ . }}{{ end }}"
 

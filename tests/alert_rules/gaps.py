@@ -39,9 +39,12 @@ class Course:
     firing: dict[int, set[str]]
 
     def problems(self) -> Iterator[str]:
-        """Yield each alert that fires and should not, fires too late, or resolves too early."""
+        """Yield each alert that is notified and should not be, fires too late, or resolves too early."""
         gap = self.gap
-        for alert in sorted(set().union(*self.firing.values()) - set(gap.due) - set(gap.allowed)):
+        notified = {
+            each for alerts in self.firing.values() for each in alerts if alerts.isdisjoint(BY_NAME[each].silenced_by)
+        }
+        for alert in sorted(notified - set(gap.due) - set(gap.allowed)):
             kind = "page" if BY_NAME[alert].severity is Severity.CRITICAL else "warning"
             times = self._times(alert)
             yield f"false {kind} {alert} from {times[0] - BACK} s to {times[-1] - BACK} s"

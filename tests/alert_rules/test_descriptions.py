@@ -31,7 +31,7 @@ TEXTS = {
         *recorded("NomadJobDown", "Task shop failed: a / b.", "shop"),
         "serving. Task shop failed: a / b. `outrider why -namespace default web` … -stderr -task shop -namespace default -job web`",
     ),
-    "a cause cannot make a command": (*recorded("NomadJobDown", "a\n`rm` {{ b }}"), "a??rm? {{ b }} `outrider why"),
+    "a cause cannot make a command": (*recorded("NomadJobDown", "a\n`rm` {{ b }}"), "a??rm? {{ b }}. `outrider why"),
     "an odd name in a command, and no task": (
         *recorded("NomadJobDown", "Lost.", subject=GROUP.replace("web", "a;b$(c)/d-1")),
         r"`outrider why -namespace default a\;b\$\(c\)/d-1` … `nomad alloc logs -stderr -namespace default -job a\;b\$\(c\)/d-1`",

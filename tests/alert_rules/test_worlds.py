@@ -15,7 +15,7 @@ def told(*notified, **later):
 
 def course(**spans):
     """Return a timeline in which alerts fire from one time to another."""
-    moments = [5.0 * number for number in range(100)]
+    moments = [5.0 * number for number in range(300)]
     return Timeline(
         {at: frozenset(a for a, (start, end) in spans.items() if start <= at <= end) for at in moments}, 5.0
     )
@@ -38,11 +38,11 @@ def test_what_is_heard_at_the_wrong_time_or_not_at_all_is_told(spans, problem):
     assert problem is said if problem is None else problem in said
 
 
-@pytest.mark.parametrize(("end", "problem"), [(350.0, None), (290.0, "ends at 290 s, no later than its cause")])
-def test_a_consequence_that_was_heard_must_outlast_its_cause(end, problem):
-    """Alertmanager never tells the end of what is inhibited."""
+@pytest.mark.parametrize(("end", "problem"), [(350.0, None), (290.0, "ends at 290 s, long before its cause")])
+def test_a_consequence_that_was_heard_must_not_end_long_before_its_cause(end, problem):
+    """Alertmanager drops an inhibited end, and Prometheus repeats it for only 15 minutes."""
     case = told("NomadQuorumAtRisk", "NomadQuorumLost", NomadQuorumLost=100.0)
-    spans = {"NomadQuorumAtRisk": (195.0, end), "NomadQuorumLost": (265.0, 300.0)}
+    spans = {"NomadQuorumAtRisk": (195.0, end), "NomadQuorumLost": (265.0, 1_200.0)}
 
     said = wrong(case, course(**spans))
 

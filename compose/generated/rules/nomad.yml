@@ -412,10 +412,10 @@ groups:
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has lost its quorum in region {{ $labels.region }}.
       description: Start the servers that are down, or restore the network to them. {{ with reReplaceAll "(?s)^.*? / " ""
-        (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end
-        }}{{ else }}Most servers do not answer Prometheus. Either the region is down, or the monitoring is cut off from it.{{
-        end }} Running tasks keep running. Until a majority of servers is back, Nomad cannot schedule work, replace lost clients
-        or accept changes. `outrider why` shows an overview of the cluster's problems.
+        (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]"
+        "?" }}{{ else }}{{ . }}{{ end }}{{ else }}Most servers do not answer Prometheus. Either the region is down, or the
+        monitoring is cut off from it.{{ end }} Running tasks keep running. Until a majority of servers is back, Nomad cannot
+        schedule work, replace lost clients or accept changes. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumLost.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -451,9 +451,10 @@ groups:
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has no leader in region {{ $labels.region }}.
       description: Check the servers' disks and the network between the servers. The region has had no leader for longer than
-        a normal failover takes. {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]"
-        . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Running tasks keep running. Until there
-        is a leader, Nomad cannot schedule work or accept changes. `outrider why` shows an overview of the cluster's problems.
+        a normal failover takes. {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0."
+        }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Running tasks
+        keep running. Until there is a leader, Nomad cannot schedule work or accept changes. `outrider why` shows an overview
+        of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadNoLeader.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -490,10 +491,11 @@ groups:
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.
       description: Run `nomad operator raft list-peers` on each server, and compare the output. {{ with reReplaceAll "(?s)^.*?
-        / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ .
-        }}{{ end }}{{ else }}Several servers act as leader at the same time.{{ end }} This has lasted longer than a normal
-        failover. Either the servers have formed two separate clusters, or an old leader has not stepped down. Both leaders
-        accept changes, and one leader's changes will be lost. `outrider why` shows an overview of the cluster's problems.
+        / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]"
+        "?" }}{{ else }}{{ . }}{{ end }}{{ else }}Several servers act as leader at the same time.{{ end }} This has lasted
+        longer than a normal failover. Either the servers have formed two separate clusters, or an old leader has not stepped
+        down. Both leaders accept changes, and one leader's changes will be lost. `outrider why` shows an overview of the
+        cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadTwoLeaders.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -821,10 +823,10 @@ groups:
     annotations:
       summary: Zone {{ $labels.datacenter }} of Nomad cluster {{ $labels.cluster }} is down in region {{ $labels.region }}.
       description: Check your provider's status page, or check the zone's power and network. {{ with reReplaceAll "(?s)^.*?
-        / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ .
-        }}{{ end }}{{ else }}Prometheus reaches no server and no client in the zone.{{ end }} Nomad reschedules the zone's
-        allocations in the other zones if there is capacity. If another server fails, the cluster may lose its quorum. `outrider
-        why` shows an overview of the cluster's problems.
+        / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]"
+        "?" }}{{ else }}{{ . }}{{ end }}{{ else }}Prometheus reaches no server and no client in the zone.{{ end }} Nomad reschedules
+        the zone's allocations in the other zones if there is capacity. If another server fails, the cluster may lose its
+        quorum. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadZoneDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&datacenter={{ $labels.datacenter | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -860,10 +862,10 @@ groups:
     annotations:
       summary: Many clients of Nomad cluster {{ $labels.cluster }} are down in region {{ $labels.region }}.
       description: Look for a common cause, such as a failed rack, a network outage or a recent update. {{ with reReplaceAll
-        "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else
-        }}{{ . }}{{ end }}{{ else }}At least 20 % of the clients failed within 5m. `nomad node status` lists them.{{ end }}
-        Nomad reschedules their allocations on other clients if there is capacity. `outrider why` shows an overview of the
-        cluster's problems.
+        "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll
+        "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}At least 20 % of the clients failed within 5m. `nomad node status`
+        lists them.{{ end }} Nomad reschedules their allocations on other clients if there is capacity. `outrider why` shows
+        an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadManyClientsDown.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1006,13 +1008,13 @@ groups:
     annotations:
       summary: Nomad client {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
       description: Check this client's host, its Nomad agent and its network. {{ with reReplaceAll "(?s)^.*? / " "" (index
-        $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{
-        else }}Prometheus cannot scrape the client.{{ end }} Without heartbeats, the servers of region {{ $labels.region }}
-        reschedule the client's allocations. The old tasks may still be running. {{ with reReplaceAll "(?s) / .*" "" (index
-        $labels "__name__") }}`nomad node status {{ if match "^-" . }}-- {{ end }}{{ template "word" . }}` shows the client's
-        events.{{ end }} `outrider why` shows an overview of the cluster's problems.{{ define "word" }}{{ if not (match "[^\\w./-]"
-        .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll
-        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+        $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{
+        else }}{{ . }}{{ end }}{{ else }}Prometheus cannot scrape the client.{{ end }} Without heartbeats, the servers of
+        region {{ $labels.region }} reschedule the client's allocations. The old tasks may still be running. {{ with reReplaceAll
+        "(?s) / .*" "" (index $labels "__name__") }}`nomad node status {{ if match "^-" . }}-- {{ end }}{{ template "word"
+        . }}` shows the client's events.{{ end }} `outrider why` shows an overview of the cluster's problems.{{ define "word"
+        }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".."
+        "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClientDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1052,12 +1054,12 @@ groups:
       summary: The drain of {{ with $labels.client }}Nomad client {{ . }}{{ else }}a Nomad client{{ end }} is stuck (cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
       description: Check why the remaining allocations are not moving to other clients. The drain has taken longer than 1h.
-        {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll
-        "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} {{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__")
-        }}`nomad node status {{ if match "^-" . }}-- {{ end }}{{ template "word" . }}` shows their status.{{ end }} `outrider
-        why` shows an overview of the cluster's problems.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else
-        if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]"
-        "\\$0" . }}{{ end }}{{ end }}
+        {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]"
+        . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} {{ with reReplaceAll "(?s) / .*" "" (index
+        $labels "__name__") }}`nomad node status {{ if match "^-" . }}-- {{ end }}{{ template "word" . }}` shows their status.{{
+        end }} `outrider why` shows an overview of the cluster's problems.{{ define "word" }}{{ if not (match "[^\\w./-]"
+        .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll
+        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadDrainStuck.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1443,9 +1445,9 @@ groups:
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} cannot lose another server in region {{ $labels.region }}.
       description: Bring the missing server back. If you removed the server on purpose, lower `expected_servers` instead.
-        {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll
-        "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} If one more server fails, the quorum is lost, and Nomad cannot
-        schedule work or accept changes. `outrider why` shows an overview of the cluster's problems.
+        {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]"
+        . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} If one more server fails, the quorum is
+        lost, and Nomad cannot schedule work or accept changes. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadQuorumAtRisk.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1483,9 +1485,9 @@ groups:
     annotations:
       summary: Nomad cluster {{ $labels.cluster }} has fewer servers than expected in region {{ $labels.region }}.
       description: Bring the dead servers back. If you shut them down on purpose, lower `expected_servers` instead. {{ with
-        reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]"
-        "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Autopilot has removed the dead servers from the cluster, so the cluster
-        tolerates fewer failures. `outrider why` shows an overview of the cluster's problems.
+        reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" .
+        }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Autopilot has removed the dead servers from
+        the cluster, so the cluster tolerates fewer failures. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadClusterShrunk.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1524,9 +1526,9 @@ groups:
     annotations:
       summary: A Nomad server is unhealthy or is not a voter (cluster {{ $labels.cluster }}, region {{ $labels.region }}).
       description: Run `nomad operator api /v1/operator/autopilot/health` to find the server. {{ with reReplaceAll "(?s)^.*?
-        / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ .
-        }}{{ end }}{{ else }}That server answers too slowly, lags behind or is not a voter.{{ end }} The region tolerates
-        fewer failures than it should. `outrider why` shows an overview of the cluster's problems.
+        / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]"
+        "?" }}{{ else }}{{ . }}{{ end }}{{ else }}That server answers too slowly, lags behind or is not a voter.{{ end }}
+        The region tolerates fewer failures than it should. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-raft?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -1760,9 +1762,9 @@ groups:
     annotations:
       summary: Nomad server {{ $labels.instance }} of cluster {{ $labels.cluster }} is down.
       description: Bring this server back before another one fails. {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__")
-        }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}Prometheus cannot
-        scrape the server.{{ end }} The other servers of region {{ $labels.region }} still have a quorum. `outrider why` shows
-        an overview of the cluster's problems.
+        | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{
+        end }}{{ else }}Prometheus cannot scrape the server.{{ end }} The other servers of region {{ $labels.region }} still
+        have a quorum. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadServerDown.md?cluster={{ $labels.cluster | urlquery }}&region={{ $labels.region
         | urlquery }}&instance={{ $labels.instance | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-cluster?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2097,10 +2099,10 @@ groups:
       summary: A root key is missing from the keyring of Nomad server {{ $labels.server }} (cluster {{ $labels.cluster }},
         region {{ $labels.region }}).
       description: Look for `keyring` in the server's log. If the keyring is protected by a KMS or Vault, check that the server
-        has access to that service. {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]"
-        . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Without the key, the server cannot sign
-        workload identities or decrypt variables. If this server is the leader, new tasks do not start, and clients may be
-        marked down. `outrider why` shows an overview of the cluster's problems.
+        has access to that service. {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$"
+        "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Without
+        the key, the server cannot sign workload identities or decrypt variables. If this server is the leader, new tasks
+        do not start, and clients may be marked down. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadKeyringBroken.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2133,9 +2135,9 @@ groups:
       summary: Nomad has stopped scheduling because the evaluation broker is paused (cluster {{ $labels.cluster }}, region
         {{ $labels.region }}).
       description: Run `nomad operator scheduler set-config -pause-eval-broker=false`, unless the pause is intended. {{ with
-        reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]"
-        "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Nomad does not place new allocations or replace failed allocations. Running
-        tasks keep running. `outrider why` shows an overview of the cluster's problems.
+        reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" .
+        }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Nomad does not place new allocations or
+        replace failed allocations. Running tasks keep running. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadEvalBrokerPaused.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-scheduler?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2191,12 +2193,12 @@ groups:
       summary: The {{ $labels.driver }} driver is unhealthy on Nomad client {{ $labels.client }} (cluster {{ $labels.cluster
         }}, region {{ $labels.region }}).
       description: Check the driver's daemon on the client. {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__")
-        }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} If a task needs
-        this driver, Nomad does not place the task on this client. `nomad node status -verbose {{ if match "^-" $labels.node_id
-        }}-- {{ end }}{{ template "word" $labels.node_id }}` shows the client's drivers and events. `outrider why` shows an
-        overview of the cluster's problems.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]"
-        . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
-        end }}
+        | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{
+        end }}{{ end }} If a task needs this driver, Nomad does not place the task on this client. `nomad node status -verbose
+        {{ if match "^-" $labels.node_id }}-- {{ end }}{{ template "word" $labels.node_id }}` shows the client's drivers and
+        events. `outrider why` shows an overview of the cluster's problems.{{ define "word" }}{{ if not (match "[^\\w./-]"
+        .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll
+        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadDriverUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&node_id={{ $labels.node_id | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-clients?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -2228,9 +2230,9 @@ groups:
       summary: Several Nomad jobs cannot get their secrets from Vault (cluster {{ $labels.cluster }}, region {{ $labels.region
         }}).
       description: Run `vault status`, and check that the Nomad clients can reach Vault. {{ with reReplaceAll "(?s)^.*? /
-        " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{
-        end }}{{ end }} The tasks cannot start, because they cannot log in to Vault or cannot read a secret. The runbook lists
-        all affected jobs. `outrider why` shows an overview of the cluster's problems.
+        " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]"
+        "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The tasks cannot start, because they cannot log in to Vault or cannot read
+        a secret. The runbook lists all affected jobs. `outrider why` shows an overview of the cluster's problems.
       runbook_url: http://127.0.0.1:4650/runbooks/NomadVaultSecretsUnavailable.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
@@ -3327,12 +3329,12 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} keeps failing (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . |
-        reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Restarts and reschedules both count as failures.
-        `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end
-        }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ with reReplaceAll
-        "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end }} -namespace {{ template "word"
-        $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
+        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Restarts and reschedules
+        both count as failures. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ with
+        reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end }} -namespace {{ template
+        "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` shows the logs.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{
         printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobCrashLooping.md?cluster={{
@@ -3374,15 +3376,15 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} ran out of memory (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . |
-        reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}In the last hour, the kernel killed a task that reached
-        its memory limit.{{ end }} `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ with
-        reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end }} -namespace {{ template
-        "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the logs. Raise `memory` in the task''s `resources`, or fix the leak.{{ define "word" }}{{ if not (match
-        "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{
-        else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
+        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ else }}In the last hour, the
+        kernel killed a task that reached its memory limit.{{ end }} `outrider why -namespace {{ template "word" $labels.namespace
+        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely
+        cause. `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template
+        "word" . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs. Raise `memory` in the task''s `resources`,
+        or fix the leak.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{
+        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobOutOfMemory.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3417,14 +3419,14 @@ groups:
     annotations:
       summary: The last deployment of Nomad job {{ $labels.exported_job }} failed (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . |
-        reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Without `auto_revert`, old and new allocations run
-        side by side until the next deployment. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match
-        "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad
-        alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{
-        end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{
-        template "word" $labels.exported_job }}` shows the logs.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ .
-        }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
+      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
+        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Without `auto_revert`,
+        old and new allocations run side by side until the next deployment. `outrider why -namespace {{ template "word" $labels.namespace
+        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely
+        cause. `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template
+        "word" . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ define "word" }}{{ if not (match "[^\\w./-]"
+        .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
         "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadDeploymentFailed.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
@@ -3460,14 +3462,14 @@ groups:
     annotations:
       summary: The deployment of Nomad job {{ $labels.exported_job }} is stuck (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . |
-        reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace {{ template "word" $labels.namespace
-        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely
-        cause. `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template
-        "word" . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ define "word" }}{{ if not (match "[^\\w./-]"
-        .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
-        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
+        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
+        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` shows the likely cause. `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__")
+        }} -task {{ template "word" . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-"
+        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ define "word" }}{{
+        if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
+        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadDeploymentStuck.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -3502,13 +3504,13 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is not starting (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . |
-        reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace {{ template "word" $labels.namespace
-        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely
-        cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations.{{ define "word" }}{{ if not (match
-        "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{
-        else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
+        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
+        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` shows the likely cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-"
+        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the allocations.{{ define "word"
+        }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".."
+        "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadAllocationNotStarting.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3543,14 +3545,14 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has too few running allocations (namespace
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . |
-        reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace {{ template "word" $labels.namespace
-        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely
-        cause. `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template
-        "word" . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ define "word" }}{{ if not (match "[^\\w./-]"
-        .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
-        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
+        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
+        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` shows the likely cause. `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__")
+        }} -task {{ template "word" . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-"
+        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ define "word" }}{{
+        if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
+        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAllocationsMissing.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3585,12 +3587,12 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is missing on some clients (namespace
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . |
-        reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Nomad does not reschedule failed system allocations.
-        `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end
-        }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ with reReplaceAll
-        "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end }} -namespace {{ template "word"
-        $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
+        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Nomad does not reschedule
+        failed system allocations. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ with
+        reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end }} -namespace {{ template
+        "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
         }}` shows the logs.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{
         printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadSystemJobMissing.md?cluster={{
@@ -3651,14 +3653,14 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is down (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: The group stopped serving. {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match
-        "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace {{
-        template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the likely cause. `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__")
-        }} -task {{ template "word" . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-"
-        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ define "word" }}{{
-        if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0"
-        }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+      description: The group stopped serving. {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll
+        "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }}
+        `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end
+        }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ with reReplaceAll
+        "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end }} -namespace {{ template "word"
+        $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` shows the logs.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$'{{
+        printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobDown.md?cluster={{ $labels.cluster
         | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3693,14 +3695,14 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has a sidecar that is down (namespace
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . |
-        reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The main tasks are still running. `outrider why -namespace
-        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the likely cause. `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__")
-        }} -task {{ template "word" . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-"
-        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the logs.{{ define "word" }}{{
-        if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
-        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
+        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The main tasks are still
+        running. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}--
+        {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ with reReplaceAll
+        "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end }} -namespace {{ template "word"
+        $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` shows the logs.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{
+        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobSidecarDown.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3735,15 +3737,16 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} is failing its health checks (namespace
         {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . |
-        reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The checks have been failing for 5m. Outrider has
-        never seen them pass. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad alloc logs -stderr{{ with
-        reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word" . }}{{ end }} -namespace {{ template
-        "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` shows the logs. Make sure that the health check uses the right port and path for the task.{{ define "word" }}{{
-        if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
-        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
+        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The checks have been
+        failing for 5m. Outrider has never seen them pass. `outrider why -namespace {{ template "word" $labels.namespace }}
+        {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause.
+        `nomad alloc logs -stderr{{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }} -task {{ template "word"
+        . }}{{ end }} -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" $labels.exported_job }}-- {{
+        end }}{{ template "word" $labels.exported_job }}` shows the logs. Make sure that the health check uses the right port
+        and path for the task.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" .
+        }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{
+        end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobServiceFailing.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3778,14 +3781,14 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has allocations in an unknown state
         (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . |
-        reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Nomad cannot tell whether these allocations are still
-        running, so they do not trigger NomadJobDown. `outrider why -namespace {{ template "word" $labels.namespace }} {{
-        if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause.
-        `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{
-        end }}{{ template "word" $labels.exported_job }}` shows their clients.{{ define "word" }}{{ if not (match "[^\\w./-]"
-        .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
-        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
+        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Nomad cannot tell whether
+        these allocations are still running, so they do not trigger NomadJobDown. `outrider why -namespace {{ template "word"
+        $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}`
+        shows the likely cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows their clients.{{ define "word" }}{{ if not (match
+        "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{
+        else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAllocationsUnknown.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -3825,14 +3828,14 @@ groups:
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} failed (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster
         }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . |
-        reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Nomad will not retry a failed run. `outrider why
-        -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
-        "word" $labels.exported_job }}` shows the likely cause. {{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__")
-        }}`nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace }} -job {{ if match "^-" . }}-- {{ end
-        }}{{ template "word" . }}` shows the logs of that run.{{ end }}{{ define "word" }}{{ if not (match "[^\\w./-]" .)
-        }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
-        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
+        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} Nomad will not retry
+        a failed run. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. {{ with reReplaceAll "(?s) / .*"
+        "" (index $labels "__name__") }}`nomad alloc logs -stderr -namespace {{ template "word" $labels.namespace }} -job
+        {{ if match "^-" . }}-- {{ end }}{{ template "word" . }}` shows the logs of that run.{{ end }}{{ define "word" }}{{
+        if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
+        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobFailed.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -3867,13 +3870,13 @@ groups:
     annotations:
       summary: Nomad job {{ $labels.exported_job }} did not start when it was due (namespace {{ $labels.namespace }}, cluster
         {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . |
-        reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace {{ template "word" $labels.namespace
-        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely
-        cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the runs.{{ define "word" }}{{ if not (match "[^\\w./-]"
-        .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
-        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
+        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
+        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` shows the likely cause. `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-"
+        $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` lists the runs.{{ define "word" }}{{
+        if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0"
+        }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadPeriodicJobMissed.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -3908,13 +3911,14 @@ groups:
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} is taking far longer than usual (namespace {{ $labels.namespace
         }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . |
-        reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The alert fires at 3 times the longest of the last
-        ten successful runs. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad job status -namespace {{
-        template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` lists the runs.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{
-        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
+        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The alert fires at 3
+        times the longest of the last ten successful runs. `outrider why -namespace {{ template "word" $labels.namespace }}
+        {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause.
+        `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{
+        end }}{{ template "word" $labels.exported_job }}` lists the runs.{{ define "word" }}{{ if not (match "[^\\w./-]" .)
+        }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
+        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobSlow.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -3949,13 +3953,13 @@ groups:
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} has not started (namespace {{ $labels.namespace }}, cluster {{
         $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . |
-        reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace {{ template "word" $labels.namespace
-        }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely
-        cause. {{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}`nomad job status -namespace {{ template "word"
-        $labels.namespace }} {{ if match "^-" . }}-- {{ end }}{{ template "word" . }}` shows the details.{{ end }}{{ define
-        "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll
-        ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
+        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} `outrider why -namespace
+        {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
+        }}` shows the likely cause. {{ with reReplaceAll "(?s) / .*" "" (index $labels "__name__") }}`nomad job status -namespace
+        {{ template "word" $labels.namespace }} {{ if match "^-" . }}-- {{ end }}{{ template "word" . }}` shows the details.{{
+        end }}{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf
+        "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadBatchJobNotStarting.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -3990,13 +3994,14 @@ groups:
     annotations:
       summary: A run of Nomad job {{ $labels.exported_job }} is blocking all later runs (namespace {{ $labels.namespace }},
         cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . |
-        reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} An earlier run has not finished, and the job sets
-        `prohibit_overlap`. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
-        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause. `nomad job status -namespace {{
-        template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job
-        }}` lists the runs.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{
-        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
+        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} An earlier run has not
+        finished, and the job sets `prohibit_overlap`. `outrider why -namespace {{ template "word" $labels.namespace }} {{
+        if match "^-" $labels.exported_job }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the likely cause.
+        `nomad job status -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{
+        end }}{{ template "word" $labels.exported_job }}` lists the runs.{{ define "word" }}{{ if not (match "[^\\w./-]" .)
+        }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll
+        "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadPeriodicJobBlocked.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}{{ end }}'
@@ -4295,12 +4300,13 @@ groups:
     annotations:
       summary: Group {{ $labels.task_group }} of Nomad job {{ $labels.exported_job }} has reached its autoscaling maximum
         (namespace {{ $labels.namespace }}, cluster {{ $labels.cluster }}, region {{ $labels.region }}).
-      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") }}{{ if match "[^ -_a-~]" . }}{{ . |
-        reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The autoscaler cannot add allocations. `outrider
-        why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job }}-- {{ end }}{{ template
-        "word" $labels.exported_job }}` shows the state of the job. Raise `max` in the group''s `scaling` block if the cluster
-        has capacity.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$''{{
-        printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}'
+      description: '{{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__") | reReplaceAll "[^.]$" "$0." }}{{ if
+        match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} The autoscaler cannot
+        add allocations. `outrider why -namespace {{ template "word" $labels.namespace }} {{ if match "^-" $labels.exported_job
+        }}-- {{ end }}{{ template "word" $labels.exported_job }}` shows the state of the job. Raise `max` in the group''s
+        `scaling` block if the cluster has capacity.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if
+        match "[`\\pC\\pZ]" . }}$''{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}''{{ else }}{{ reReplaceAll "[^\\w./-]"
+        "\\$0" . }}{{ end }}{{ end }}'
       runbook_url: '{{ with $labels.runbook }}{{ . }}{{ else }}http://127.0.0.1:4650/runbooks/NomadJobAtMaximum.md?cluster={{
         $labels.cluster | urlquery }}&region={{ $labels.region | urlquery }}&namespace={{ $labels.namespace | urlquery }}&exported_job={{
         $labels.exported_job | urlquery }}&task_group={{ $labels.task_group | urlquery }}{{ end }}'
@@ -4334,10 +4340,11 @@ groups:
         }}.
       description: Run `nomad plugin status {{ if match "^-" $labels.plugin }}-- {{ end }}{{ template "word" $labels.plugin
         }}`, and read the logs of the allocations that it lists. {{ with reReplaceAll "(?s)^.*? / " "" (index $labels "__name__")
-        }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{ end }}{{ end }} This has lasted
-        longer than 10m. Tasks that need the plugin's volumes may not start. `outrider why` shows an overview of the cluster's
-        problems.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if match "[`\\pC\\pZ]" . }}$'{{ printf
-        "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0" . }}{{ end }}{{ end }}
+        | reReplaceAll "[^.]$" "$0." }}{{ if match "[^ -_a-~]" . }}{{ . | reReplaceAll "[`\\pC]" "?" }}{{ else }}{{ . }}{{
+        end }}{{ end }} This has lasted longer than 10m. Tasks that need the plugin's volumes may not start. `outrider why`
+        shows an overview of the cluster's problems.{{ define "word" }}{{ if not (match "[^\\w./-]" .) }}{{ . }}{{ else if
+        match "[`\\pC\\pZ]" . }}$'{{ printf "%x" . | reReplaceAll ".." "\\x$0" }}'{{ else }}{{ reReplaceAll "[^\\w./-]" "\\$0"
+        . }}{{ end }}{{ end }}
       runbook_url: http://127.0.0.1:4650/runbooks/NomadCsiUnhealthy.md?cluster={{ $labels.cluster | urlquery }}&region={{
         $labels.region | urlquery }}&plugin={{ $labels.plugin | urlquery }}
       dashboard: http://127.0.0.1:3000/d/outrider-jobs?var-cluster={{ $labels.cluster | urlquery }}&var-region={{ $labels.region
