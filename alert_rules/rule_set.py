@@ -126,6 +126,8 @@ def _slowed(spec: AlertSpec, rule: AlertRule, recording: Sequence[RecordingRule]
         # A window is empty until the first samples are older than the delay.
         start = times.delay_seconds if spec.onset is budget.WINDOW else 0.0
         hold = max(hold, _HOLD_SCRAPES * times.scrape_interval_seconds + start)
+    if "[$mean]" in spec.expr:
+        hold = max(hold, window + 2 * interval)  # One slow event stays in the widened mean for the whole window.
     if settings.backend.is_plain_prometheus:
         lag = interval * _crossings(rule, recording) * spec.waits_for_other_groups
     else:

@@ -179,7 +179,7 @@ def test_a_threshold_reads_only_scraped_series(name):
     rule = rules(GRAFANA).alert(name)
 
     assert "outrider:" not in rule.named()[1]
-    assert rule.hold_seconds
+    assert rule.hold_seconds > max((seconds for _, _, seconds in ranges(pp.parse(rule.expr))), default=0)
 
 
 def test_a_hold_outlasts_three_scrapes():
