@@ -33,9 +33,6 @@ FORMING_SECONDS = 120.0
 LINGER_SECONDS = 60.0
 """How long a real Nomad goes on exporting a series that is no longer updated."""
 
-APART_SECONDS = 15.0
-"""How far apart the samples of one scrape can arrive: remote write sends them in shards, each of which waits up to 5 s."""
-
 LEASE_SECONDS = 1.0
 """How long a leader without a quorum may go on counting, its lease of 0.5 s at raft_multiplier 1 and a margin."""
 
@@ -148,11 +145,9 @@ def bridge_seconds(times: Times) -> float:
 def overlap_seconds(times: Times) -> float:
     """Return how old a judgement must be to end a record.
 
-    By then every process has been scraped, and the rules have seen the record once. With remote write, the samples of
-    one scrape can arrive apart, and one shard can stall alone.
+    By then every process has been scraped, and the rules have seen the record once.
     """
-    apart = APART_SECONDS + times.gap_seconds if times.gap_seconds else 0.0
-    return (BRIDGE_SCRAPES - 1) * times.scrape_interval_seconds + times.evaluation_interval_seconds + apart
+    return (BRIDGE_SCRAPES - 1) * times.scrape_interval_seconds + times.evaluation_interval_seconds
 
 
 def turn_seconds(times: Times) -> float:

@@ -48,13 +48,19 @@ def judged(alert: Alert, within: str) -> str:
 
 
 def open_records(alert: Alert) -> str:
-    """Return PromQL for the open records of *alert*, with all their labels."""
+    """Return PromQL for the open records of *alert*, with all their labels.
+
+    The last line keeps a record that its process still confirms. Its samples may be held up in remote write, or the
+    clock of another process may be ahead.
+    """
+    record = f'outrider_alert{{alert="{alert.name}"}}'
     last = f'last_over_time(outrider_alert_judged_seconds{{alert="{alert.name}"}}[$memory] offset $overlap)'
     if alert in DISPROVED:
         last += f" or last_over_time({DISPROVED[alert].name}[$memory])"
     return f"""(
-      last_over_time(outrider_alert{{alert="{alert.name}"}}[$memory])
+      last_over_time({record}[$memory])
       >= on (cluster, region) group_left () (max by (cluster, region) ({last}) or 0 * outrider:servers_expected)
+      or ({record} and idelta({record}[$window]) > 0)
     )"""
 
 
@@ -66,9 +72,13 @@ def record_rule(alert: Alert, defaults: Mapping[str, str]) -> str:
     records, identity = open_records(alert), [*subject_of(alert), INCIDENT]
     for theirs, ours in (("agent", "instance"), ("zone", "datacenter")):
         if theirs in alert.subject:
+            # Two processes differ only in `instance`, so they are merged before a label is overwritten.
+            records = f"max by (cluster, region, {theirs}, {INCIDENT}, argument, cause) {records}"
             records = f'label_replace({records}, "{ours}", "$1", "{theirs}", "(.*)")'
     if "job" in alert.subject:
         identity += ["together", *OWNER]
+        # This copy keeps two records of one process apart until `max`, if only one of them names a default.
+        records = f'label_join({records}, "chosen", "/", "team", "severity", "runbook")'
         for name in OWNER:
             if name in defaults and "{{" not in defaults[name]:  # only the ruler can fill in a template
                 value = quoted(defaults[name]).replace("$", r"\x24\x24")
@@ -144,4 +154,8 @@ class Fallback:
 
     def _judged(self, alert: Alert) -> str:
         """The pages take over at once, because `serve` may die in the same outage. The others wait for its restart."""
-        return judged(alert, "$bridge" if self.stays else "90s")
+        if not self.stays:
+            return judged(alert, "90s")
+        # While remote write stalls, the series has neither new samples nor a staleness marker.
+        series = f'outrider_alert_judged_seconds{{alert="{alert.name}"}}'
+        return f"(count_over_time({series}[$bridge]) or ({series} and {judged(alert, '$bridge')}))"

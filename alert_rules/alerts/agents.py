@@ -64,7 +64,9 @@ MISSING = AlertSpec(
               and on (cluster, region) (
                 outrider:client_target_down and outrider:client_target_down offset 1m
                 unless on (cluster, region, instance)
-                  label_replace(outrider_verdict_client_down == 1, "instance", "$1", "client", "(.+)")
+                  label_replace(
+                    max by (cluster, region, client) (outrider_verdict_client_down) == 1, "instance", "$1", "client", "(.+)"
+                  )
               )
               and outrider:clients_down > 0
               unless (outrider:servers_gone > 0 and outrider:elections > 0)

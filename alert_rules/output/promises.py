@@ -31,8 +31,8 @@ Each page names what broke, and keeps its team and severity. It stays open throu
 
 1. **Blindness delays a page.** Add the time without Prometheus or Alertmanager, and up to 65 s. For jobs, also add the
    time without `serve`, its token or a leader, and 15 s. Only the dead man's switch reports a dead Prometheus or Alertmanager.
-2. **Alertmanager can resolve a page by itself:** after 3 minutes without Prometheus, and for a minute after a restart
-   without `{START_DELAY}`.
+2. **Alertmanager keeps alerts only in memory.** It can resolve a page after 3 minutes without Prometheus, and for a minute after a restart
+   without `{START_DELAY}`. A "resolved" is lost if it is under way when both programs stop.
 3. **Outrider knows what Nomad reports.** Nomad marks a lost client after 10 to 30 s, later with over 500 clients, and
    after 5 minutes if a leader is elected meanwhile. Allocations on a disconnected client neither open nor end a page.
 4. **Nomad keeps no history of checks.** A check that changes during blindness counts from the next read. With more than

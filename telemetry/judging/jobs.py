@@ -145,7 +145,8 @@ def _changes(job: JobSeries, limits: Thresholds) -> _Found:
     for row in job.rows(series.DEPLOYMENT_SECONDS):
         status = row.labels["status"]
         if status == "failed":
-            yield job.found(alerts.DEPLOYMENT_FAILED, row, job.failure(row), job.unplaced(row), job.reverted)
+            text = "Nomad has marked the deployment as failed."
+            yield job.found(alerts.DEPLOYMENT_FAILED, row, text, job.failure(row), job.unplaced(row), job.reverted)
         elif row.value > limits.number(alerts.DEPLOYMENT_STUCK, "promotion" if status == "promotion" else "patience"):
             text = f"The deployment has made no progress for {_over(row)}."
             yield job.found(alerts.DEPLOYMENT_STUCK, row, text, _STUCK.get(status, ""), job.unplaced(row))

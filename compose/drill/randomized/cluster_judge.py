@@ -29,6 +29,8 @@ _NEW_OUTAGE = 20.0
 _PROBE = 1.0
 """An outage begins up to this long after the last write that succeeded."""
 _CUT_OFF = "cut off"
+_RULES_FAIL = "OutriderRulesFailing"
+"""Only a warning, but no fault of the drill may make a rule fail."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -88,7 +90,7 @@ def _duties(record: Record, sight: Sight, pages: Sequence[Incident]) -> list[Dut
 def _is_raised_warning(record: Record, sight: Sight, page: Incident) -> bool:
     """Tell whether a job had trouble, and its `meta` made all its alerts critical, such as NomadJobCrashLooping."""
     job = page.first.job
-    paged = next(notice.at for notice in page.notices if notice.severity == CRITICAL)
+    paged = next((notice.at for notice in page.notices if notice.severity == CRITICAL), page.opened)
     own = [act for act in record.acts if act.target == job]
     raised = Spans(
         (act.began, sight.blind.after(act.ended, _DELIVERY + record.slower))
@@ -106,7 +108,7 @@ class ClusterJudge:
     def __init__(self, record: Record, sight: Sight, incidents: Sequence[Incident]) -> None:
         self._end, self._slower = record.seconds, record.slower
         self._sight = sight
-        pages = (each for each in incidents if each.is_page and each.alert != JOB_DOWN)
+        pages = (each for each in incidents if (each.is_page or each.alert == _RULES_FAIL) and each.alert != JOB_DOWN)
         self._pages = [each for each in pages if not _is_raised_warning(record, sight, each)]
         self._duties = _duties(record, sight, self._pages)
 
@@ -185,6 +187,7 @@ class ClusterJudge:
     def _unresolved(self, duty: Duty, page: Incident) -> Iterator[Violation]:
         lingers = _LINGERS + EXPIRY * bool(self._sight.prometheus_away.within(page.opened, page.closed))
         explained = self._after(duty, duty.possible | duty.cut_off, lingers) | duty.covered
-        for start, _ in list(Spans([(page.opened, min(page.closed, self._end))]) - explained)[:1]:
+        until = min(page.closed, self._end, self._sight.end_is_lost_at(page.opened, duty.certain))
+        for start, _ in list(Spans([(page.opened, until)]) - explained)[:1]:
             what = f"{page.alert} of {page.opened:.0f} s is still open long after its cause"
             yield Violation(Promise.PAGES_END, page.opened, start, what)

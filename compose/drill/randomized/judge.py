@@ -220,7 +220,8 @@ class _Case:
         )
         outages = (each for truth in (self.of_job if page.is_listed else [self.truth]) for each in truth.possible)
         explained = Spans((each.start, self.truth.blind.after(each.end, lingers + self.slower)) for each in outages)
-        for start, _ in list(Spans([(page.opened, min(page.closed, self.end))]) - explained)[:1]:
+        lost_at = self.sight.end_is_lost_at(page.opened, Spans((each.start, each.end) for each in self.truth.certain))
+        for start, _ in list(Spans([(page.opened, min(page.closed, self.end, lost_at))]) - explained)[:1]:
             what = f"the page of {page.opened:.0f} s is still open long after the outage"
             yield self._violation(Promise.PAGES_END, page.opened, start, what)
 

@@ -97,6 +97,11 @@ class Sight:
         self.serves_blind = self.no_serve | self.cut | during(record, *EXPORTER_BLIND)
         self.unseen = (self.leaderless | self.serves_blind).moved(0, RECOVERY)
         self.blind = self.mute | self.unseen
+        self._both_forget = self.prometheus_away & during(record, Kind.ALERTMANAGER_RESTARTED).moved(0, RESEND)
+
+    def end_is_lost_at(self, opened: float, outages: Spans) -> float:
+        """Return when a page's "resolved" may be lost: its outage was over when Prometheus and Alertmanager both stopped."""
+        return next((start for start, _ in self._both_forget if start > opened and not outages.has(start)), math.inf)
 
 
 class GroupTruth:

@@ -250,14 +250,20 @@ groups:
             outrider:quorum_lost_by_metrics{cluster="demo"} == 1
             and outrider:quorum_lost_by_metrics{cluster="demo"} offset 5s == 1
             unless min_over_time(outrider:quorum_lost_by_metrics{cluster="demo"}[5s]) == 0
-            unless on (cluster, region) last_over_time(outrider_alert{cluster="demo", alert="NomadNoLeader"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[1d] offset 12s)
-                  or last_over_time(outrider:no_leader_disproved_seconds{cluster="demo"}[1d])
+            unless on (cluster, region) (
+              last_over_time(outrider_alert{cluster="demo", alert="NomadNoLeader"}[1d])
+                >= on (cluster, region) group_left () (
+                  max by (cluster, region) (
+                    last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[1d] offset 12s)
+                    or last_over_time(outrider:no_leader_disproved_seconds{cluster="demo"}[1d])
+                  )
+                  or 0 * outrider:servers_expected{cluster="demo"}
                 )
-                or 0 * outrider:servers_expected{cluster="demo"}
+              or (
+                outrider_alert{cluster="demo", alert="NomadNoLeader"}
+                and idelta(outrider_alert{cluster="demo", alert="NomadNoLeader"}[22s]) > 0
               )
+            )
           )
           or (
             last_over_time(outrider:quorum_lost_fallback{cluster="demo"}[1h]) == 1
@@ -281,7 +287,13 @@ groups:
             )
           )
         )
-        unless on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[12s])
+        unless on (cluster, region) (
+          count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[12s])
+          or (
+            outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}
+            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[12s])
+          )
+        )
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
@@ -343,14 +355,20 @@ groups:
             unless on (cluster, region) (
               outrider:servers_up{cluster="demo"} < outrider:servers_quorum{cluster="demo"}
               or outrider:quorum_lost_fallback{cluster="demo"} == 1
-              or last_over_time(outrider_alert{cluster="demo", alert="NomadQuorumLost"}[1d])
-                >= on (cluster, region) group_left () (
-                  max by (cluster, region) (
-                    last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[1d] offset 12s)
-                    or last_over_time(outrider:quorum_lost_disproved_seconds{cluster="demo"}[1d])
+              or (
+                last_over_time(outrider_alert{cluster="demo", alert="NomadQuorumLost"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[1d] offset 12s)
+                      or last_over_time(outrider:quorum_lost_disproved_seconds{cluster="demo"}[1d])
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
                   )
-                  or 0 * outrider:servers_expected{cluster="demo"}
+                or (
+                  outrider_alert{cluster="demo", alert="NomadQuorumLost"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadQuorumLost"}[22s]) > 0
                 )
+              )
             )
           )
           or (
@@ -368,7 +386,13 @@ groups:
             )
           )
         )
-        unless on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[12s])
+        unless on (cluster, region) (
+          count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[12s])
+          or (
+            outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}
+            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[12s])
+          )
+        )
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
@@ -392,12 +416,16 @@ groups:
         max by (cluster, region, incident, __name__) (
           label_join(
             last_over_time(outrider_alert{cluster="demo", alert="NomadQuorumLost"}[1d])
-            >= on (cluster, region) group_left () (
-              max by (cluster, region) (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[1d] offset 12s)
-                or last_over_time(outrider:quorum_lost_disproved_seconds{cluster="demo"}[1d])
+              >= on (cluster, region) group_left () (
+                max by (cluster, region) (
+                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[1d] offset 12s)
+                  or last_over_time(outrider:quorum_lost_disproved_seconds{cluster="demo"}[1d])
+                )
+                or 0 * outrider:servers_expected{cluster="demo"}
               )
-              or 0 * outrider:servers_expected{cluster="demo"}
+            or (
+              outrider_alert{cluster="demo", alert="NomadQuorumLost"}
+              and idelta(outrider_alert{cluster="demo", alert="NomadQuorumLost"}[22s]) > 0
             ),
             "__name__", " / ", "argument", "cause"
           )
@@ -405,7 +433,13 @@ groups:
       )
       or on (cluster, region) group by (cluster, region) (
         outrider:quorum_lost_fallback{cluster="demo"} == 1
-        unless on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[12s])
+        unless on (cluster, region) (
+          count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[12s])
+          or (
+            outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}
+            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[12s])
+          )
+        )
       )
     labels:
       severity: critical
@@ -431,12 +465,16 @@ groups:
         max by (cluster, region, incident, __name__) (
           label_join(
             last_over_time(outrider_alert{cluster="demo", alert="NomadNoLeader"}[1d])
-            >= on (cluster, region) group_left () (
-              max by (cluster, region) (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[1d] offset 12s)
-                or last_over_time(outrider:no_leader_disproved_seconds{cluster="demo"}[1d])
+              >= on (cluster, region) group_left () (
+                max by (cluster, region) (
+                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[1d] offset 12s)
+                  or last_over_time(outrider:no_leader_disproved_seconds{cluster="demo"}[1d])
+                )
+                or 0 * outrider:servers_expected{cluster="demo"}
               )
-              or 0 * outrider:servers_expected{cluster="demo"}
+            or (
+              outrider_alert{cluster="demo", alert="NomadNoLeader"}
+              and idelta(outrider_alert{cluster="demo", alert="NomadNoLeader"}[22s]) > 0
             ),
             "__name__", " / ", "argument", "cause"
           )
@@ -444,7 +482,13 @@ groups:
       )
       or on (cluster, region) group by (cluster, region) (
         outrider:no_leader_fallback{cluster="demo"} == 1
-        unless on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[12s])
+        unless on (cluster, region) (
+          count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[12s])
+          or (
+            outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}
+            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[12s])
+          )
+        )
       )
     labels:
       severity: critical
@@ -470,11 +514,15 @@ groups:
         max by (cluster, region, incident, __name__) (
           label_join(
             last_over_time(outrider_alert{cluster="demo", alert="NomadTwoLeaders"}[1d])
-            >= on (cluster, region) group_left () (
-              max by (cluster, region) (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadTwoLeaders"}[1d] offset 12s)
+              >= on (cluster, region) group_left () (
+                max by (cluster, region) (
+                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadTwoLeaders"}[1d] offset 12s)
+                )
+                or 0 * outrider:servers_expected{cluster="demo"}
               )
-              or 0 * outrider:servers_expected{cluster="demo"}
+            or (
+              outrider_alert{cluster="demo", alert="NomadTwoLeaders"}
+              and idelta(outrider_alert{cluster="demo", alert="NomadTwoLeaders"}[22s]) > 0
             ),
             "__name__", " / ", "argument", "cause"
           )
@@ -617,13 +665,19 @@ groups:
               outrider:zone_down_by_metrics{cluster="demo"} offset 50s == 1
               and on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}[5m])
             )
-            unless on (cluster, region) last_over_time(outrider_alert{cluster="demo", alert="NomadManyClientsDown"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}[1d] offset 12s)
+            unless on (cluster, region) (
+              last_over_time(outrider_alert{cluster="demo", alert="NomadManyClientsDown"}[1d])
+                >= on (cluster, region) group_left () (
+                  max by (cluster, region) (
+                    last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}[1d] offset 12s)
+                  )
+                  or 0 * outrider:servers_expected{cluster="demo"}
                 )
-                or 0 * outrider:servers_expected{cluster="demo"}
+              or (
+                outrider_alert{cluster="demo", alert="NomadManyClientsDown"}
+                and idelta(outrider_alert{cluster="demo", alert="NomadManyClientsDown"}[22s]) > 0
               )
+            )
           )
           or (
             last_over_time(outrider:zone_down_fallback{cluster="demo"}[1h]) == 1
@@ -640,7 +694,13 @@ groups:
             )
           )
         )
-        unless on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}[12s])
+        unless on (cluster, region) (
+          count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}[12s])
+          or (
+            outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}
+            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}[12s])
+          )
+        )
       )
       or 0 * (outrider:zone_down_fallback{cluster="demo"} == 1)
 
@@ -768,13 +828,19 @@ groups:
             )
             unless on (cluster, region) (
               outrider:zone_down_by_metrics{cluster="demo"} == 1
-              or last_over_time(outrider_alert{cluster="demo", alert="NomadZoneDown"}[1d])
-                >= on (cluster, region) group_left () (
-                  max by (cluster, region) (
-                    last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}[1d] offset 12s)
+              or (
+                last_over_time(outrider_alert{cluster="demo", alert="NomadZoneDown"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}[1d] offset 12s)
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
                   )
-                  or 0 * outrider:servers_expected{cluster="demo"}
+                or (
+                  outrider_alert{cluster="demo", alert="NomadZoneDown"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadZoneDown"}[22s]) > 0
                 )
+              )
             )
           )
           or (
@@ -788,7 +854,13 @@ groups:
             )
           )
         )
-        unless on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}[12s])
+        unless on (cluster, region) (
+          count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}[12s])
+          or (
+            outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}
+            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}[12s])
+          )
+        )
       )
       or 0 * outrider:servers_expected{cluster="demo"}
 
@@ -800,12 +872,18 @@ groups:
         max by (cluster, region, datacenter, incident, __name__) (
           label_join(
             label_replace(
-              last_over_time(outrider_alert{cluster="demo", alert="NomadZoneDown"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}[1d] offset 12s)
+              max by (cluster, region, zone, incident, argument, cause) (
+                last_over_time(outrider_alert{cluster="demo", alert="NomadZoneDown"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}[1d] offset 12s)
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
+                  )
+                or (
+                  outrider_alert{cluster="demo", alert="NomadZoneDown"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadZoneDown"}[22s]) > 0
                 )
-                or 0 * outrider:servers_expected{cluster="demo"}
               ),
               "datacenter", "$1", "zone", "(.*)"
             ),
@@ -815,7 +893,13 @@ groups:
       )
       or on (cluster, region, datacenter) group by (cluster, region, datacenter) (
         outrider:zone_down_fallback{cluster="demo"} == 1
-        unless on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}[12s])
+        unless on (cluster, region) (
+          count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}[12s])
+          or (
+            outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}
+            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadZoneDown"}[12s])
+          )
+        )
       )
     keep_firing_for: 1m
     labels:
@@ -842,11 +926,15 @@ groups:
         max by (cluster, region, incident, __name__) (
           label_join(
             last_over_time(outrider_alert{cluster="demo", alert="NomadManyClientsDown"}[1d])
-            >= on (cluster, region) group_left () (
-              max by (cluster, region) (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}[1d] offset 12s)
+              >= on (cluster, region) group_left () (
+                max by (cluster, region) (
+                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}[1d] offset 12s)
+                )
+                or 0 * outrider:servers_expected{cluster="demo"}
               )
-              or 0 * outrider:servers_expected{cluster="demo"}
+            or (
+              outrider_alert{cluster="demo", alert="NomadManyClientsDown"}
+              and idelta(outrider_alert{cluster="demo", alert="NomadManyClientsDown"}[22s]) > 0
             ),
             "__name__", " / ", "argument", "cause"
           )
@@ -854,7 +942,13 @@ groups:
       )
       or on (cluster, region) group by (cluster, region) (
         outrider:many_clients_down_fallback{cluster="demo"} == 1
-        unless on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}[12s])
+        unless on (cluster, region) (
+          count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}[12s])
+          or (
+            outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}
+            and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadManyClientsDown"}[12s])
+          )
+        )
       )
     keep_firing_for: 20s
     labels:
@@ -967,13 +1061,19 @@ groups:
     expr: |-
       group by (cluster, region, client) (
         label_replace(max_over_time(outrider:nodes_draining{cluster="demo"}[22s]) > 0, "client", "", "", "")
-        unless on (cluster, region) last_over_time(outrider_alert{cluster="demo", alert="NomadDrainStuck"}[1d])
-          >= on (cluster, region) group_left () (
-            max by (cluster, region) (
-              last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadDrainStuck"}[1d] offset 12s)
+        unless on (cluster, region) (
+          last_over_time(outrider_alert{cluster="demo", alert="NomadDrainStuck"}[1d])
+            >= on (cluster, region) group_left () (
+              max by (cluster, region) (
+                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadDrainStuck"}[1d] offset 12s)
+              )
+              or 0 * outrider:servers_expected{cluster="demo"}
             )
-            or 0 * outrider:servers_expected{cluster="demo"}
+          or (
+            outrider_alert{cluster="demo", alert="NomadDrainStuck"}
+            and idelta(outrider_alert{cluster="demo", alert="NomadDrainStuck"}[22s]) > 0
           )
+        )
       )
       or 0 * (outrider:drain_stuck_by_metrics{cluster="demo"} == 1)
 
@@ -985,12 +1085,18 @@ groups:
         max by (cluster, region, instance, incident, __name__) (
           label_join(
             label_replace(
-              last_over_time(outrider_alert{cluster="demo", alert="NomadClientDown"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadClientDown"}[1d] offset 12s)
+              max by (cluster, region, agent, incident, argument, cause) (
+                last_over_time(outrider_alert{cluster="demo", alert="NomadClientDown"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadClientDown"}[1d] offset 12s)
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
+                  )
+                or (
+                  outrider_alert{cluster="demo", alert="NomadClientDown"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadClientDown"}[22s]) > 0
                 )
-                or 0 * outrider:servers_expected{cluster="demo"}
               ),
               "instance", "$1", "agent", "(.*)"
             ),
@@ -1030,11 +1136,15 @@ groups:
         max by (cluster, region, client, incident, __name__) (
           label_join(
             last_over_time(outrider_alert{cluster="demo", alert="NomadDrainStuck"}[1d])
-            >= on (cluster, region) group_left () (
-              max by (cluster, region) (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadDrainStuck"}[1d] offset 12s)
+              >= on (cluster, region) group_left () (
+                max by (cluster, region) (
+                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadDrainStuck"}[1d] offset 12s)
+                )
+                or 0 * outrider:servers_expected{cluster="demo"}
               )
-              or 0 * outrider:servers_expected{cluster="demo"}
+            or (
+              outrider_alert{cluster="demo", alert="NomadDrainStuck"}
+              and idelta(outrider_alert{cluster="demo", alert="NomadDrainStuck"}[22s]) > 0
             ),
             "__name__", " / ", "argument", "cause"
           )
@@ -1423,11 +1533,15 @@ groups:
         max by (cluster, region, incident, __name__) (
           label_join(
             last_over_time(outrider_alert{cluster="demo", alert="NomadQuorumAtRisk"}[1d])
-            >= on (cluster, region) group_left () (
-              max by (cluster, region) (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumAtRisk"}[1d] offset 12s)
+              >= on (cluster, region) group_left () (
+                max by (cluster, region) (
+                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumAtRisk"}[1d] offset 12s)
+                )
+                or 0 * outrider:servers_expected{cluster="demo"}
               )
-              or 0 * outrider:servers_expected{cluster="demo"}
+            or (
+              outrider_alert{cluster="demo", alert="NomadQuorumAtRisk"}
+              and idelta(outrider_alert{cluster="demo", alert="NomadQuorumAtRisk"}[22s]) > 0
             ),
             "__name__", " / ", "argument", "cause"
           )
@@ -1463,11 +1577,15 @@ groups:
         max by (cluster, region, incident, __name__) (
           label_join(
             last_over_time(outrider_alert{cluster="demo", alert="NomadClusterShrunk"}[1d])
-            >= on (cluster, region) group_left () (
-              max by (cluster, region) (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadClusterShrunk"}[1d] offset 12s)
+              >= on (cluster, region) group_left () (
+                max by (cluster, region) (
+                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadClusterShrunk"}[1d] offset 12s)
+                )
+                or 0 * outrider:servers_expected{cluster="demo"}
               )
-              or 0 * outrider:servers_expected{cluster="demo"}
+            or (
+              outrider_alert{cluster="demo", alert="NomadClusterShrunk"}
+              and idelta(outrider_alert{cluster="demo", alert="NomadClusterShrunk"}[22s]) > 0
             ),
             "__name__", " / ", "argument", "cause"
           )
@@ -1503,11 +1621,15 @@ groups:
         max by (cluster, region, incident, __name__) (
           label_join(
             last_over_time(outrider_alert{cluster="demo", alert="NomadServerUnhealthy"}[1d])
-            >= on (cluster, region) group_left () (
-              max by (cluster, region) (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadServerUnhealthy"}[1d] offset 12s)
+              >= on (cluster, region) group_left () (
+                max by (cluster, region) (
+                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadServerUnhealthy"}[1d] offset 12s)
+                )
+                or 0 * outrider:servers_expected{cluster="demo"}
               )
-              or 0 * outrider:servers_expected{cluster="demo"}
+            or (
+              outrider_alert{cluster="demo", alert="NomadServerUnhealthy"}
+              and idelta(outrider_alert{cluster="demo", alert="NomadServerUnhealthy"}[22s]) > 0
             ),
             "__name__", " / ", "argument", "cause"
           )
@@ -1566,7 +1688,9 @@ groups:
           outrider:client_target_down{cluster="demo"}
           and outrider:client_target_down{cluster="demo"} offset 1m
           unless on (cluster, region, instance) label_replace(
-            outrider_verdict_client_down{cluster="demo"} == 1,
+            max by (cluster, region, client) (
+              outrider_verdict_client_down{cluster="demo"}
+            ) == 1,
             "instance", "$1", "client", "(.+)"
           )
         )
@@ -1736,12 +1860,18 @@ groups:
         max by (cluster, region, instance, incident, __name__) (
           label_join(
             label_replace(
-              last_over_time(outrider_alert{cluster="demo", alert="NomadServerDown"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadServerDown"}[1d] offset 12s)
+              max by (cluster, region, agent, incident, argument, cause) (
+                last_over_time(outrider_alert{cluster="demo", alert="NomadServerDown"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadServerDown"}[1d] offset 12s)
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
+                  )
+                or (
+                  outrider_alert{cluster="demo", alert="NomadServerDown"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadServerDown"}[22s]) > 0
                 )
-                or 0 * outrider:servers_expected{cluster="demo"}
               ),
               "instance", "$1", "agent", "(.*)"
             ),
@@ -1815,14 +1945,26 @@ groups:
     expr: |-
       timestamp(outrider:leader_signals{cluster="demo"}) - 22
       and outrider:leader_signals{cluster="demo"} > 0
-      unless on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[12s])
+      unless on (cluster, region) (
+        count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[12s])
+        or (
+          outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}
+          and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadQuorumLost"}[12s])
+        )
+      )
 
   # A time after which Nomad's metrics showed a leader, while no process judges NomadNoLeader. It ends older records.
   - record: outrider:no_leader_disproved_seconds
     expr: |-
       timestamp(outrider:leader_signals{cluster="demo"}) - 22
       and outrider:leader_signals{cluster="demo"} > 0
-      unless on (cluster, region) present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[12s])
+      unless on (cluster, region) (
+        count_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[12s])
+        or (
+          outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}
+          and present_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadNoLeader"}[12s])
+        )
+      )
 
   # A leader steps down when it does not reach a majority within its lease.
   - alert: NomadLeaseLost
@@ -2082,11 +2224,15 @@ groups:
         max by (cluster, region, server, incident, __name__) (
           label_join(
             last_over_time(outrider_alert{cluster="demo", alert="NomadKeyringBroken"}[1d])
-            >= on (cluster, region) group_left () (
-              max by (cluster, region) (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadKeyringBroken"}[1d] offset 12s)
+              >= on (cluster, region) group_left () (
+                max by (cluster, region) (
+                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadKeyringBroken"}[1d] offset 12s)
+                )
+                or 0 * outrider:servers_expected{cluster="demo"}
               )
-              or 0 * outrider:servers_expected{cluster="demo"}
+            or (
+              outrider_alert{cluster="demo", alert="NomadKeyringBroken"}
+              and idelta(outrider_alert{cluster="demo", alert="NomadKeyringBroken"}[22s]) > 0
             ),
             "__name__", " / ", "argument", "cause"
           )
@@ -2118,11 +2264,15 @@ groups:
         max by (cluster, region, incident, __name__) (
           label_join(
             last_over_time(outrider_alert{cluster="demo", alert="NomadEvalBrokerPaused"}[1d])
-            >= on (cluster, region) group_left () (
-              max by (cluster, region) (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadEvalBrokerPaused"}[1d] offset 12s)
+              >= on (cluster, region) group_left () (
+                max by (cluster, region) (
+                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadEvalBrokerPaused"}[1d] offset 12s)
+                )
+                or 0 * outrider:servers_expected{cluster="demo"}
               )
-              or 0 * outrider:servers_expected{cluster="demo"}
+            or (
+              outrider_alert{cluster="demo", alert="NomadEvalBrokerPaused"}
+              and idelta(outrider_alert{cluster="demo", alert="NomadEvalBrokerPaused"}[22s]) > 0
             ),
             "__name__", " / ", "argument", "cause"
           )
@@ -2177,11 +2327,15 @@ groups:
         max by (cluster, region, client, node_id, driver, incident, __name__) (
           label_join(
             last_over_time(outrider_alert{cluster="demo", alert="NomadDriverUnhealthy"}[1d])
-            >= on (cluster, region) group_left () (
-              max by (cluster, region) (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadDriverUnhealthy"}[1d] offset 12s)
+              >= on (cluster, region) group_left () (
+                max by (cluster, region) (
+                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadDriverUnhealthy"}[1d] offset 12s)
+                )
+                or 0 * outrider:servers_expected{cluster="demo"}
               )
-              or 0 * outrider:servers_expected{cluster="demo"}
+            or (
+              outrider_alert{cluster="demo", alert="NomadDriverUnhealthy"}
+              and idelta(outrider_alert{cluster="demo", alert="NomadDriverUnhealthy"}[22s]) > 0
             ),
             "__name__", " / ", "argument", "cause"
           )
@@ -2214,11 +2368,15 @@ groups:
         max by (cluster, region, incident, __name__) (
           label_join(
             last_over_time(outrider_alert{cluster="demo", alert="NomadVaultSecretsUnavailable"}[1d])
-            >= on (cluster, region) group_left () (
-              max by (cluster, region) (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadVaultSecretsUnavailable"}[1d] offset 12s)
+              >= on (cluster, region) group_left () (
+                max by (cluster, region) (
+                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadVaultSecretsUnavailable"}[1d] offset 12s)
+                )
+                or 0 * outrider:servers_expected{cluster="demo"}
               )
-              or 0 * outrider:servers_expected{cluster="demo"}
+            or (
+              outrider_alert{cluster="demo", alert="NomadVaultSecretsUnavailable"}
+              and idelta(outrider_alert{cluster="demo", alert="NomadVaultSecretsUnavailable"}[22s]) > 0
             ),
             "__name__", " / ", "argument", "cause"
           )
@@ -3311,12 +3469,19 @@ groups:
         max by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook, __name__) (
           label_join(
             label_replace(
-              last_over_time(outrider_alert{cluster="demo", alert="NomadJobCrashLooping"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobCrashLooping"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
+              label_join(
+                last_over_time(outrider_alert{cluster="demo", alert="NomadJobCrashLooping"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobCrashLooping"}[1d] offset 12s)
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
+                  )
+                or (
+                  outrider_alert{cluster="demo", alert="NomadJobCrashLooping"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadJobCrashLooping"}[22s]) > 0
+                ),
+                "chosen", "/", "team", "severity", "runbook"
               ),
               "severity", "warning", "severity", ""
             ),
@@ -3353,12 +3518,19 @@ groups:
         max by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook, __name__) (
           label_join(
             label_replace(
-              last_over_time(outrider_alert{cluster="demo", alert="NomadJobOutOfMemory"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobOutOfMemory"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
+              label_join(
+                last_over_time(outrider_alert{cluster="demo", alert="NomadJobOutOfMemory"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobOutOfMemory"}[1d] offset 12s)
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
+                  )
+                or (
+                  outrider_alert{cluster="demo", alert="NomadJobOutOfMemory"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadJobOutOfMemory"}[22s]) > 0
+                ),
+                "chosen", "/", "team", "severity", "runbook"
               ),
               "severity", "warning", "severity", ""
             ),
@@ -3401,12 +3573,19 @@ groups:
         max by (cluster, region, namespace, exported_job, incident, together, team, severity, runbook, __name__) (
           label_join(
             label_replace(
-              last_over_time(outrider_alert{cluster="demo", alert="NomadDeploymentFailed"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadDeploymentFailed"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
+              label_join(
+                last_over_time(outrider_alert{cluster="demo", alert="NomadDeploymentFailed"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadDeploymentFailed"}[1d] offset 12s)
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
+                  )
+                or (
+                  outrider_alert{cluster="demo", alert="NomadDeploymentFailed"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadDeploymentFailed"}[22s]) > 0
+                ),
+                "chosen", "/", "team", "severity", "runbook"
               ),
               "severity", "warning", "severity", ""
             ),
@@ -3444,12 +3623,19 @@ groups:
         max by (cluster, region, namespace, exported_job, incident, together, team, severity, runbook, __name__) (
           label_join(
             label_replace(
-              last_over_time(outrider_alert{cluster="demo", alert="NomadDeploymentStuck"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadDeploymentStuck"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
+              label_join(
+                last_over_time(outrider_alert{cluster="demo", alert="NomadDeploymentStuck"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadDeploymentStuck"}[1d] offset 12s)
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
+                  )
+                or (
+                  outrider_alert{cluster="demo", alert="NomadDeploymentStuck"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadDeploymentStuck"}[22s]) > 0
+                ),
+                "chosen", "/", "team", "severity", "runbook"
               ),
               "severity", "warning", "severity", ""
             ),
@@ -3486,12 +3672,19 @@ groups:
         max by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook, __name__) (
           label_join(
             label_replace(
-              last_over_time(outrider_alert{cluster="demo", alert="NomadAllocationNotStarting"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadAllocationNotStarting"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
+              label_join(
+                last_over_time(outrider_alert{cluster="demo", alert="NomadAllocationNotStarting"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadAllocationNotStarting"}[1d] offset 12s)
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
+                  )
+                or (
+                  outrider_alert{cluster="demo", alert="NomadAllocationNotStarting"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadAllocationNotStarting"}[22s]) > 0
+                ),
+                "chosen", "/", "team", "severity", "runbook"
               ),
               "severity", "warning", "severity", ""
             ),
@@ -3527,12 +3720,19 @@ groups:
         max by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook, __name__) (
           label_join(
             label_replace(
-              last_over_time(outrider_alert{cluster="demo", alert="NomadJobAllocationsMissing"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobAllocationsMissing"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
+              label_join(
+                last_over_time(outrider_alert{cluster="demo", alert="NomadJobAllocationsMissing"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobAllocationsMissing"}[1d] offset 12s)
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
+                  )
+                or (
+                  outrider_alert{cluster="demo", alert="NomadJobAllocationsMissing"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadJobAllocationsMissing"}[22s]) > 0
+                ),
+                "chosen", "/", "team", "severity", "runbook"
               ),
               "severity", "warning", "severity", ""
             ),
@@ -3569,12 +3769,19 @@ groups:
         max by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook, __name__) (
           label_join(
             label_replace(
-              last_over_time(outrider_alert{cluster="demo", alert="NomadSystemJobMissing"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadSystemJobMissing"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
+              label_join(
+                last_over_time(outrider_alert{cluster="demo", alert="NomadSystemJobMissing"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadSystemJobMissing"}[1d] offset 12s)
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
+                  )
+                or (
+                  outrider_alert{cluster="demo", alert="NomadSystemJobMissing"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadSystemJobMissing"}[22s]) > 0
+                ),
+                "chosen", "/", "team", "severity", "runbook"
               ),
               "severity", "warning", "severity", ""
             ),
@@ -3635,12 +3842,19 @@ groups:
         max by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook, __name__) (
           label_join(
             label_replace(
-              last_over_time(outrider_alert{cluster="demo", alert="NomadJobDown"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobDown"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
+              label_join(
+                last_over_time(outrider_alert{cluster="demo", alert="NomadJobDown"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobDown"}[1d] offset 12s)
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
+                  )
+                or (
+                  outrider_alert{cluster="demo", alert="NomadJobDown"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadJobDown"}[22s]) > 0
+                ),
+                "chosen", "/", "team", "severity", "runbook"
               ),
               "severity", "critical", "severity", ""
             ),
@@ -3677,12 +3891,19 @@ groups:
         max by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook, __name__) (
           label_join(
             label_replace(
-              last_over_time(outrider_alert{cluster="demo", alert="NomadJobSidecarDown"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobSidecarDown"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
+              label_join(
+                last_over_time(outrider_alert{cluster="demo", alert="NomadJobSidecarDown"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobSidecarDown"}[1d] offset 12s)
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
+                  )
+                or (
+                  outrider_alert{cluster="demo", alert="NomadJobSidecarDown"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadJobSidecarDown"}[22s]) > 0
+                ),
+                "chosen", "/", "team", "severity", "runbook"
               ),
               "severity", "warning", "severity", ""
             ),
@@ -3719,12 +3940,19 @@ groups:
         max by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook, __name__) (
           label_join(
             label_replace(
-              last_over_time(outrider_alert{cluster="demo", alert="NomadJobServiceFailing"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobServiceFailing"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
+              label_join(
+                last_over_time(outrider_alert{cluster="demo", alert="NomadJobServiceFailing"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobServiceFailing"}[1d] offset 12s)
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
+                  )
+                or (
+                  outrider_alert{cluster="demo", alert="NomadJobServiceFailing"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadJobServiceFailing"}[22s]) > 0
+                ),
+                "chosen", "/", "team", "severity", "runbook"
               ),
               "severity", "warning", "severity", ""
             ),
@@ -3763,12 +3991,19 @@ groups:
         max by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook, __name__) (
           label_join(
             label_replace(
-              last_over_time(outrider_alert{cluster="demo", alert="NomadJobAllocationsUnknown"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobAllocationsUnknown"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
+              label_join(
+                last_over_time(outrider_alert{cluster="demo", alert="NomadJobAllocationsUnknown"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobAllocationsUnknown"}[1d] offset 12s)
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
+                  )
+                or (
+                  outrider_alert{cluster="demo", alert="NomadJobAllocationsUnknown"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadJobAllocationsUnknown"}[22s]) > 0
+                ),
+                "chosen", "/", "team", "severity", "runbook"
               ),
               "severity", "warning", "severity", ""
             ),
@@ -3810,12 +4045,19 @@ groups:
         max by (cluster, region, namespace, exported_job, incident, together, team, severity, runbook, __name__) (
           label_join(
             label_replace(
-              last_over_time(outrider_alert{cluster="demo", alert="NomadBatchJobFailed"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadBatchJobFailed"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
+              label_join(
+                last_over_time(outrider_alert{cluster="demo", alert="NomadBatchJobFailed"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadBatchJobFailed"}[1d] offset 12s)
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
+                  )
+                or (
+                  outrider_alert{cluster="demo", alert="NomadBatchJobFailed"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadBatchJobFailed"}[22s]) > 0
+                ),
+                "chosen", "/", "team", "severity", "runbook"
               ),
               "severity", "warning", "severity", ""
             ),
@@ -3852,12 +4094,19 @@ groups:
         max by (cluster, region, namespace, exported_job, incident, together, team, severity, runbook, __name__) (
           label_join(
             label_replace(
-              last_over_time(outrider_alert{cluster="demo", alert="NomadPeriodicJobMissed"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadPeriodicJobMissed"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
+              label_join(
+                last_over_time(outrider_alert{cluster="demo", alert="NomadPeriodicJobMissed"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadPeriodicJobMissed"}[1d] offset 12s)
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
+                  )
+                or (
+                  outrider_alert{cluster="demo", alert="NomadPeriodicJobMissed"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadPeriodicJobMissed"}[22s]) > 0
+                ),
+                "chosen", "/", "team", "severity", "runbook"
               ),
               "severity", "warning", "severity", ""
             ),
@@ -3893,12 +4142,19 @@ groups:
         max by (cluster, region, namespace, exported_job, incident, together, team, severity, runbook, __name__) (
           label_join(
             label_replace(
-              last_over_time(outrider_alert{cluster="demo", alert="NomadBatchJobSlow"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadBatchJobSlow"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
+              label_join(
+                last_over_time(outrider_alert{cluster="demo", alert="NomadBatchJobSlow"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadBatchJobSlow"}[1d] offset 12s)
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
+                  )
+                or (
+                  outrider_alert{cluster="demo", alert="NomadBatchJobSlow"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadBatchJobSlow"}[22s]) > 0
+                ),
+                "chosen", "/", "team", "severity", "runbook"
               ),
               "severity", "warning", "severity", ""
             ),
@@ -3935,12 +4191,19 @@ groups:
         max by (cluster, region, namespace, exported_job, incident, together, team, severity, runbook, __name__) (
           label_join(
             label_replace(
-              last_over_time(outrider_alert{cluster="demo", alert="NomadBatchJobNotStarting"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadBatchJobNotStarting"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
+              label_join(
+                last_over_time(outrider_alert{cluster="demo", alert="NomadBatchJobNotStarting"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadBatchJobNotStarting"}[1d] offset 12s)
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
+                  )
+                or (
+                  outrider_alert{cluster="demo", alert="NomadBatchJobNotStarting"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadBatchJobNotStarting"}[22s]) > 0
+                ),
+                "chosen", "/", "team", "severity", "runbook"
               ),
               "severity", "warning", "severity", ""
             ),
@@ -3976,12 +4239,19 @@ groups:
         max by (cluster, region, namespace, exported_job, incident, together, team, severity, runbook, __name__) (
           label_join(
             label_replace(
-              last_over_time(outrider_alert{cluster="demo", alert="NomadPeriodicJobBlocked"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadPeriodicJobBlocked"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
+              label_join(
+                last_over_time(outrider_alert{cluster="demo", alert="NomadPeriodicJobBlocked"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadPeriodicJobBlocked"}[1d] offset 12s)
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
+                  )
+                or (
+                  outrider_alert{cluster="demo", alert="NomadPeriodicJobBlocked"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadPeriodicJobBlocked"}[22s]) > 0
+                ),
+                "chosen", "/", "team", "severity", "runbook"
               ),
               "severity", "warning", "severity", ""
             ),
@@ -4282,12 +4552,19 @@ groups:
         max by (cluster, region, namespace, exported_job, task_group, incident, together, team, severity, runbook, __name__) (
           label_join(
             label_replace(
-              last_over_time(outrider_alert{cluster="demo", alert="NomadJobAtMaximum"}[1d])
-              >= on (cluster, region) group_left () (
-                max by (cluster, region) (
-                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobAtMaximum"}[1d] offset 12s)
-                )
-                or 0 * outrider:servers_expected{cluster="demo"}
+              label_join(
+                last_over_time(outrider_alert{cluster="demo", alert="NomadJobAtMaximum"}[1d])
+                  >= on (cluster, region) group_left () (
+                    max by (cluster, region) (
+                      last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadJobAtMaximum"}[1d] offset 12s)
+                    )
+                    or 0 * outrider:servers_expected{cluster="demo"}
+                  )
+                or (
+                  outrider_alert{cluster="demo", alert="NomadJobAtMaximum"}
+                  and idelta(outrider_alert{cluster="demo", alert="NomadJobAtMaximum"}[22s]) > 0
+                ),
+                "chosen", "/", "team", "severity", "runbook"
               ),
               "severity", "warning", "severity", ""
             ),
@@ -4323,11 +4600,15 @@ groups:
         max by (cluster, region, plugin, incident, __name__) (
           label_join(
             last_over_time(outrider_alert{cluster="demo", alert="NomadCsiUnhealthy"}[1d])
-            >= on (cluster, region) group_left () (
-              max by (cluster, region) (
-                last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadCsiUnhealthy"}[1d] offset 12s)
+              >= on (cluster, region) group_left () (
+                max by (cluster, region) (
+                  last_over_time(outrider_alert_judged_seconds{cluster="demo", alert="NomadCsiUnhealthy"}[1d] offset 12s)
+                )
+                or 0 * outrider:servers_expected{cluster="demo"}
               )
-              or 0 * outrider:servers_expected{cluster="demo"}
+            or (
+              outrider_alert{cluster="demo", alert="NomadCsiUnhealthy"}
+              and idelta(outrider_alert{cluster="demo", alert="NomadCsiUnhealthy"}[22s]) > 0
             ),
             "__name__", " / ", "argument", "cause"
           )

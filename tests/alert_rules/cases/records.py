@@ -36,6 +36,10 @@ def _of_records(alert):
     first = judges(alert, 0, 50) | record(alert, 20, 50)
     second = judges(alert, 0, 40, "f", behind=2) | record(alert, 25, 40, "f", behind=2)
     yield _case(alert, "two processes report it, and both die", first | second, (20, 30, 45, 150), (15,))
+    same = record(alert, 20, 50, "f", cause="Seen by e.")
+    yield _case(alert, "two processes have the same record", first | same, (30,))
+    ahead = judges(alert, 0, 10, "f", behind=-600) | judges(alert) | record(alert, 20)
+    yield _case(alert, "a process died whose clock was ahead", ahead, (30, 150))
     yield _case(alert, "a process returns without the record", first | judges(alert, 70, process="f"), (80,), (150,))
     yield _case(alert, "it ended before serve died", judges(alert, 0, 50) | record(alert, 20, 25), (20,), (100, 150))
     yield _case(alert, "serve has no complete judgement yet", record(alert, 20, incident="2"), (20,), incident="2")
@@ -46,6 +50,8 @@ def _of_records(alert):
     if "job" in alert.subject:
         chosen = record(alert, 20, process="f", severity=BY_NAME[alert.name].severity.value)
         yield _case(alert, "one process knows that the owner chose the default severity", first | chosen, (30,))
+        chosen = record(alert, 55, severity=BY_NAME[alert.name].severity.value)
+        yield _case(alert, "the same process learns that in a restart without state", first | chosen, (60,))
 
 
 def _shown(alert, values="1x60"):

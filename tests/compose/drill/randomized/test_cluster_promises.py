@@ -60,12 +60,21 @@ def lost(*names, start=100, end=200, **fields):
         (paged("NomadNoLeader", 120, 200) + paged(QUORUM, 150, 200), [TWICE]),
         (paged(QUORUM, 120, 200) + paged(QUORUM, 400, 420), [FALSE]),
         (paged(QUORUM, 120, 200) + paged("NomadKeyringBroken", 120, 200), [FALSE]),
+        (paged(QUORUM, 120, 200) + paged("OutriderRulesFailing", 120, 200, severity=WARNING), [FALSE]),
         (paged(QUORUM, 120, 150) + paged(QUORUM, 150, 200), []),
     ],
 )
 def test_a_lost_quorum_is_one_page(notices, expected):
     """Writes fail from 100 to 180 s. In the last case, one webhook swaps two alerts of the same incident."""
     assert expected == broken(notices, leaderless=[(100, 180)])
+
+
+@pytest.mark.parametrize(("at", "expected"), [(190, []), (175, [ENDLESS])])
+def test_only_a_resolved_that_is_under_way_may_be_lost_in_a_restart(at, expected):
+    """An outage that ends during the restart must be resolved."""
+    acts = [act(kind, at, at + 6) for kind in (Kind.PROMETHEUS_RESTARTED, Kind.ALERTMANAGER_RESTARTED)]
+
+    assert expected == broken(paged(QUORUM, 120), acts, leaderless=[(100, 180)])
 
 
 def test_a_slower_stack_and_a_restart_move_the_deadline():
