@@ -124,7 +124,8 @@ def _agents(region: FoundRegion, scraping: Scraping | None) -> dict[str, Any]:
     listed = []
     for server in region.servers:
         name, address = (scraping.names if scraping else {}).get(server.address, (server.name, server.address))
-        listed.append({"name": name, "address": address})
+        zone = {"datacenter": server.datacenter} if server.datacenter else {}
+        listed.append({"name": name, "address": address, **zone})
     both = [entry for entry, server in zip(listed, region.servers, strict=True) if server.is_client]
     return {"servers": listed, **({"clients": [dict(entry) for entry in both]} if both else {})}
 
