@@ -8,12 +8,12 @@ from typing import Any
 from alert_rules.alerts import BY_NAME
 from compose.why.alerts import AlertSources, Firing
 from compose.why.answer import Answer, command, moment
-from compose.why.evidence import Node
 from compose.why.gather import CannotExplain, Reader
 from compose.why.job import explain
 from telemetry.apis.nomad_api import ApiError, ApiFailure
 from telemetry.exporting.job_lists import ANY_NAMESPACE
-from telemetry.history.faults import Kind
+from telemetry.nomad.bodies import Node, node_counts
+from telemetry.nomad.diagnosis import Kind
 from telemetry.nomad.job_bodies import NANOSECONDS, JobStub
 
 JOBS_MAX = 4
@@ -150,26 +150,13 @@ def _of_servers(
 
 
 def _of_clients(nodes: Sequence[Node], place: tuple[str, ...]) -> Iterator[Problem]:
-    def status(node: Node) -> tuple[str, ...]:
-        return (command("nomad", "node", "status", *place, node.ID),)
-
-    # A client that was drained first was shut down on purpose, and one that has registered again is back.
-    ready = {node.Name for node in nodes if node.Status == "ready"}
-    lost = [
-        node for node in nodes if node.is_lost and node.SchedulingEligibility == "eligible" and node.Name not in ready
-    ]
-    if lost:
-        text = f"Clients that have stopped sending heartbeats: {_some([node.Name for node in lost])}."
-        yield Problem(kind=Kind.LOST_CLIENT.value, text=text, next=status(lost[0]))
-    unhealthy = [
-        (node, name)
-        for node in nodes
-        for name, driver in (node.Drivers or {}).items()
-        if node.takes_work and driver.Detected and not driver.Healthy
-    ]
-    if unhealthy:
-        text = f"Drivers that cannot run tasks: {_some([f'{name} on {node.Name}' for node, name in unhealthy])}."
-        yield Problem(kind="unhealthy driver", text=text, next=status(unhealthy[0][0]))
+    counts, status = node_counts(nodes), ("nomad", "node", "status", *place)
+    if lost := sorted(counts.down):
+        text = f"Clients that have stopped sending heartbeats: {_some([name for name, _ in lost])}."
+        yield Problem(kind=Kind.LOST_CLIENT.value, text=text, next=(command(*status, lost[0][1]),))
+    if unhealthy := counts.unhealthy_drivers:
+        text = f"Drivers that cannot run tasks: {_some([f'{driver} on {name}' for name, _, driver, _ in unhealthy])}."
+        yield Problem(kind="unhealthy driver", text=text, next=(command(*status, unhealthy[0][1]),))
 
 
 def _ranked(

@@ -4,47 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Any
 
-import msgspec
-
-from telemetry.nomad.job_bodies import Allocation, Deployment, Evaluation, Job, PlacementFailure
-
-
-class CheckResult(msgspec.Struct, frozen=True):
-    """The last result of one of Nomad's own checks on one allocation."""
-
-    Service: str
-    Status: str
-    Check: str = ""
-    Output: str = ""
-    StatusCode: int = 0
-
-
-class Driver(msgspec.Struct, frozen=True):
-    """A task driver of a client."""
-
-    Detected: bool = False
-    Healthy: bool = True
-
-
-class Node(msgspec.Struct, frozen=True):
-    """A client as the list has it."""
-
-    ID: str
-    Name: str
-    Status: str
-    SchedulingEligibility: str = "eligible"
-    Drain: bool = False
-    Drivers: dict[str, Driver] | None = None
-
-    @property
-    def is_lost(self) -> bool:
-        """Whether it has stopped sending heartbeats."""
-        return self.Status in {"down", "disconnected"}
-
-    @property
-    def takes_work(self) -> bool:
-        """Whether the scheduler may place allocations on it."""
-        return self.Status == "ready" and self.SchedulingEligibility == "eligible"
+from telemetry.nomad.bodies import Node
+from telemetry.nomad.job_bodies import Allocation, CheckResult, Deployment, Evaluation, Job, PlacementFailure
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,6 +30,8 @@ class Evidence:
     deployment: Deployment | None = None
     queued: Mapping[str, int] = field(default_factory=dict)
     """For each group, the allocations that wait for a client."""
+    was_placed: bool = True
+    """Whether the job has ever had an allocation."""
     planned: Mapping[str, PlacementFailure | None] = field(default_factory=dict)
     """For each waiting group that a plan has just tried to place, why it fits nowhere; None if it fits."""
     nodes: Mapping[str, Node] | None = None

@@ -14,20 +14,23 @@ from urllib.parse import quote
 import msgspec
 
 from compose.why.answer import moment
-from compose.why.evidence import CheckResult, Evidence, Node
+from compose.why.evidence import Evidence
 from compose.why.history import HistorySource, noted
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
-from telemetry.history.faults import Kind, faults_of
 from telemetry.history.keeper import is_refusal
 from telemetry.history.logs import stderr_of
 from telemetry.history.records import History, merged
+from telemetry.nomad.bodies import Node
+from telemetry.nomad.diagnosis import Kind, faults_of
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Allocation,
+    CheckResult,
     Deployment,
     Evaluation,
-    Job,
+    GroupSummary,
     JobStub,
+    JobVersions,
     PlacementFailure,
     Summaries,
 )
@@ -47,11 +50,6 @@ T = TypeVar("T")
 
 class CannotExplain(Exception):
     """There is nothing to explain from; the message says why, with the remedy."""
-
-
-class _Versions(msgspec.Struct, frozen=True):
-    Versions: list[Job] | None = None
-    Diffs: list[dict[str, Any]] | None = None
 
 
 class _Updates(msgspec.Struct, frozen=True):
@@ -144,7 +142,7 @@ class Reader:
 
     def _evidence(self, namespace: str, name: str, threads: ThreadPoolExecutor) -> Evidence:
         # First, so that a token that Nomad refuses goes nowhere else.
-        found = self._of_job(namespace, name, "versions", _Versions, diffs="true") or _Versions()
+        found = self._of_job(namespace, name, "versions", JobVersions, diffs="true") or JobVersions()
         asked = threads.submit(self._kept, namespace, name)
         job = found.Versions[0] if found.Versions else None
         is_parent = job is None or job.Periodic is not None or job.ParameterizedJob is not None
@@ -181,6 +179,7 @@ class Reader:
             ),
             deployment=deployment.result(),
             queued=queued,
+            was_placed=any(each != GroupSummary() for each in (summary.Summary or {}).values()),
             logs={(each.allocation, each.task): each.text for each in history.logs},
         )
         nodes = threads.submit(self._nodes, evidence, notes)
@@ -240,7 +239,9 @@ class Reader:
     def _nodes(self, evidence: Evidence, notes: list[str]) -> dict[str, Node] | None:
         """Return the clients, if the state of one can explain the job."""
         faults = (fault for each in evidence.allocations for fault in faults_of(each))
-        if not any(fault.kind in {Kind.LOST_CLIENT, Kind.DRAIN} for fault in faults):
+        is_system = evidence.job is not None and evidence.job.Type in {"system", "sysbatch"}
+        runs_nowhere = is_system and not any(each.is_wanted for each in evidence.allocations)
+        if not runs_nowhere and not any(fault.kind in {Kind.LOST_CLIENT, Kind.DRAIN} for fault in faults):
             return None
         nodes = self.optional("the clients", "`node:read`", notes, lambda: self.get("/v1/nodes", list[Node]))
         return None if nodes is None else {each.ID: each for each in nodes}

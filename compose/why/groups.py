@@ -1,25 +1,25 @@
-"""Decides for one task group whether it works, and which failure explains it best. Pure."""
+"""Finds the failure that best explains one task group. The exporter's `Group` decides whether the group serves. Pure."""
 
-import re
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
+from fnmatch import fnmatchcase
 from itertools import pairwise
 
 from compose.why.changes import changes_of
-from compose.why.evidence import CheckResult, Evidence
-from telemetry.history.faults import Fault, Kind, faults_of
+from compose.why.evidence import Evidence
+from telemetry.exporting.groups import Group
+from telemetry.exporting.members import RECOVERED_SECONDS
+from telemetry.exporting.outages import State
+from telemetry.nomad.diagnosis import Fault, Kind, diagnose, faults_of, unplaced, waiting
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Allocation,
+    CheckResult,
     Job,
     PlacementFailure,
-    Role,
-    TaskGroup,
     seconds_of,
 )
 
-STEADY_SECONDS = 30.0
-"""A task that has run this long has worked, as for the alert NomadJobDown."""
 WAIT_SECONDS = 15.0
 """A task that has waited this long for its start is worth a mention."""
 SOON_SECONDS = 900.0
@@ -27,7 +27,7 @@ SOON_SECONDS = 900.0
 STREAK_GAP_SECONDS = 3_900.0
 """Failures further apart are two incidents: Nomad's longest default delay before it reschedules is an hour."""
 
-_OF_CLIENTS = frozenset({Kind.LOST_CLIENT, Kind.DRAIN})
+_EVICTIONS = frozenset({Kind.LOST_CLIENT, Kind.DRAIN, Kind.PREEMPTED})
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -37,6 +37,7 @@ class Verdict:
     group: str
     wanted: int
     working: int
+    state: State = State.STARTING
     fault: Fault | None = None
     is_current: bool = False
     since: float = 0.0
@@ -50,23 +51,25 @@ class Verdict:
     @property
     def rank(self) -> tuple[bool, bool, bool, float]:
         """Higher for the group that a person should hear of first."""
-        return self.is_current, self.working < self.wanted, self.working == 0, self.fault.at if self.fault else 0.0
+        is_urgent = self.is_current or self.state.is_paged
+        return is_urgent, self.working < self.wanted, self.working == 0, self.fault.at if self.fault else 0.0
 
 
 class GroupCase:
     """The evidence about one group of the current version of a job."""
 
-    def __init__(self, evidence: Evidence, job: Job, group: TaskGroup) -> None:
+    def __init__(self, evidence: Evidence, job: Job, judged: Group) -> None:
         self._evidence = evidence
         self._job = job
-        self._group = group
+        self._judged = judged
+        self._group = group = judged.spec
         self._all = sorted(
             (each for each in evidence.allocations if each.TaskGroup == group.Name), key=lambda each: each.CreateIndex
         )
         self._live = [each for each in self._all if each.is_wanted and each.ID not in evidence.collected]
         self._on_every_client = job.Type in {"system", "sysbatch"}
         self._steady = {
-            each.ID for each in self._all if self._works(each) and evidence.now - each.started_at >= STEADY_SECONDS
+            each.ID for each in self._all if self._works(each) and evidence.now - each.started_at >= RECOVERED_SECONDS
         }
         self._settled = sum(each.ID in self._steady and self._is_up_to_date(each) for each in self._all)
         self._places: dict[str, list[Allocation]] = {}
@@ -78,7 +81,8 @@ class GroupCase:
         failing = list(self._failing_checks())
         unhealthy = {fault.allocation.ID for fault in failing if fault.allocation}
         working = [each for each in self._all if self._works(each) and each.ID not in unhealthy]
-        past = sorted((fault for each in self._all for fault in faults_of(each)), key=lambda fault: fault.at)
+        faults = (fault for each in self._all for fault in diagnose(each) if not self._is_routine(fault))
+        past = sorted(faults, key=lambda fault: fault.at)
         placement, is_waiting = self._placement(past)
         past = [fault for fault in past if fault.kind is not Kind.DRAIN]
         current = [*(fault for fault in past if self._goes_on(fault)), *self._waits()]
@@ -92,19 +96,28 @@ class GroupCase:
         blamed = self._blamed(streak[0]) if streak else None
         first = streak[0].allocation if streak else None
         is_cut_off = first is not None and self._evidence.follows_a_gap(first)
-        is_start = bool(streak) and (not streak[0].task or streak[0].ran >= STEADY_SECONDS)
+        is_start = bool(streak) and (not streak[0].task or streak[0].ran >= RECOVERED_SECONDS)
+        judged = self._judged.verdict
+        has_page_time = judged.state.is_paged and judged.served_from > 0
         return Verdict(
+            state=judged.state,
             group=self._group.Name,
             wanted=self._wanted(is_waiting=is_waiting),
             working=len(working),
             fault=fault,
             is_current=bool(current or failing),
-            since=streak[0].at if streak else 0.0,
+            since=judged.since if has_page_time else streak[0].at if streak else 0.0,
             is_since_exact=is_start or (bool(blamed) and not is_cut_off),
             blamed=blamed,
             working_since=max((each.started_at or each.ended_at for each in working), default=0.0),
             notes=() if failing else tuple(self._partial_checks()),
         )
+
+    def _is_routine(self, fault: Fault) -> bool:
+        """Tell whether *fault* is a requested restart that neither cut a run short nor is part of an outage."""
+        judged = self._judged.verdict
+        is_in_outage = judged.state.is_paged and fault.at >= judged.since
+        return fault.kind is Kind.RESTART and not is_in_outage and not 0 < fault.ran < RECOVERED_SECONDS
 
     def _wanted(self, *, is_waiting: bool) -> int:
         if not self._on_every_client:
@@ -118,9 +131,7 @@ class GroupCase:
             return False
         if allocation.ClientStatus == "complete":
             return self._job.Type.endswith("batch")
-        states = allocation.TaskStates or {}
-        main = [state for task, state in states.items() if task in self._group.main_tasks] or list(states.values())
-        return allocation.ClientStatus == "running" and bool(main) and all(each.State == "running" for each in main)
+        return self._judged.members[allocation.ID].serves
 
     def _place(self, allocation: Allocation) -> str:
         return allocation.NodeID if self._on_every_client else allocation.Name
@@ -136,7 +147,7 @@ class GroupCase:
         if fault.task and allocation.is_wanted and allocation.ID not in self._evidence.collected:
             state = (allocation.TaskStates or {})[fault.task]
             if state.State == "running":
-                return self._evidence.now - seconds_of(state.StartedAt) < STEADY_SECONDS
+                return self._evidence.now - seconds_of(state.StartedAt) < RECOVERED_SECONDS
             # A prestart task can succeed at its second try.
             return state.State == "pending" or seconds_of(state.StartedAt) <= fault.at
         if allocation.CreateIndex < self._job.CreateIndex and not self._evidence.run:
@@ -156,15 +167,10 @@ class GroupCase:
     def _waits(self) -> Iterator[Fault]:
         """Yield the tasks that do not start, although nothing has failed."""
         for allocation in self._live:
-            states = allocation.TaskStates or {}
-            if allocation.ClientStatus == "unknown" or self._works(allocation):
-                continue
-            for task, state in states.items():
-                started = seconds_of(state.StartedAt)
-                is_first = self._group.roles.get(task) is Role.PRESTART and state.State == "running"
-                if is_first and self._evidence.now - started >= WAIT_SECONDS:
-                    text = f'The main tasks cannot start, because prestart task "{task}" is still running.'
-                    yield Fault(kind=Kind.PRESTART, text=text, at=started, allocation=allocation, task=task)
+            wait = waiting(allocation, self._judged.roles) if allocation.ClientStatus != "unknown" else None
+            if wait and wait.kind is Kind.PRESTART and 0 < wait.at <= self._evidence.now - WAIT_SECONDS:
+                text = f'The main tasks cannot start, because prestart task "{wait.task}" is still running.'
+                yield replace(wait, text=text)
 
     def _results(self) -> dict[str, list[tuple[Allocation, CheckResult | None]]]:
         """Return for each service the allocations whose checks were read, each with a check that fails there."""
@@ -187,9 +193,8 @@ class GroupCase:
                     yield Fault(kind=Kind.CHECK, text=f"{text.removesuffix('.')}.", allocation=allocation)
 
     def _awaits_checks(self, allocation: Allocation) -> bool:
-        is_deployed = self._group.Update is not None and self._group.Update.MaxParallel > 0
         is_healthy = allocation.DeploymentStatus is not None and allocation.DeploymentStatus.Healthy
-        return is_deployed and self._group.is_judged_by_checks and not self._job.Stable and not is_healthy
+        return self._group.is_deployed and self._group.is_judged_by_checks and not self._job.Stable and not is_healthy
 
     def _partial_checks(self) -> Iterator[str]:
         for service, results in sorted(self._results().items()):
@@ -208,8 +213,10 @@ class GroupCase:
         # Nomad does not update the reason in an evaluation while the group waits, so a plan has the last word.
         failure = self._evidence.planned.get(name, recorded)
         if failure is None:
-            return None, is_waiting
-        if self._on_every_client and not failure.DimensionExhausted:
+            if not self._has_no_client():
+                return None, is_waiting
+            failure, is_waiting = PlacementFailure(), True
+        elif self._on_every_client and not failure.DimensionExhausted:
             # Constraints choose the clients of a system job.
             if self._all:
                 return None, is_waiting
@@ -217,12 +224,25 @@ class GroupCase:
         placed = max((each.CreateIndex for each in self._all), default=0)
         unanswered = [each for each in evaluations if each.CreateIndex > max(placed, self._job.JobModifyIndex - 1)]
         began = next((each.CreateTime for each in unanswered or evaluations[-1:]), 0)
-        fault = replace(unplaced(name, failure), at=began / NANOSECONDS)
-        evicted = next((each for each in reversed(past) if each.kind in _OF_CLIENTS and self._is_away(each)), None)
+        fault = replace(unplaced(name, failure, self._job), at=began / NANOSECONDS)
+        evicted = next((each for each in reversed(past) if each.kind in _EVICTIONS and self._is_away(each)), None)
         if evicted is not None and is_waiting:
             text = f"{self._eviction(evicted)} {fault.text.replace('No client', 'No other client')}"
             return replace(evicted, text=text, at=max(evicted.at, fault.at)), True
         return fault, is_waiting
+
+    def _has_no_client(self) -> bool:
+        """Tell whether a system job has nowhere to run. The scheduler records no failure for that."""
+        evidence, job = self._evidence, self._job
+        if not self._on_every_client or self._live or any(map(self._works, self._all)):
+            return False
+        if evidence.nodes is None:
+            return not evidence.was_placed and {each.Status for each in evidence.evaluations} == {"complete"}
+        return not any(
+            node.takes_work and job.NodePool in {"", "all", node.NodePool} and fnmatchcase(node.Datacenter, pattern)
+            for node in evidence.nodes.values()
+            for pattern in job.Datacenters or ("*",)
+        )
 
     def _is_away(self, fault: Fault) -> bool:
         """Tell whether the client of a lost or drained allocation is still away, and nothing has taken over."""
@@ -230,7 +250,7 @@ class GroupCase:
         assert allocation is not None
         if self._successors(allocation):
             return False
-        if nodes is None:
+        if nodes is None or fault.kind is Kind.PREEMPTED:
             return fault.at >= self._job.SubmitTime / NANOSECONDS
         # Garbage collection removes a client that is down.
         return allocation.NodeID not in nodes or not nodes[allocation.NodeID].takes_work
@@ -245,7 +265,7 @@ class GroupCase:
         """Return the consecutive failures that end with *fault*, oldest first."""
         chain = [*(each for each in past if each.task and each.at < fault.at), fault] if fault.task else [fault]
         for place, (earlier, later) in reversed(list(enumerate(pairwise(chain), start=1))):
-            if later.ran >= STEADY_SECONDS or not self._continues(earlier, later):
+            if later.ran >= RECOVERED_SECONDS or not self._continues(earlier, later):
                 return chain[place:]
         return chain
 
@@ -258,50 +278,39 @@ class GroupCase:
         if old is None or new is None or old is new:
             return old is new
         # A new version that was submitted during the failures, and fails alike, is an attempt to fix them.
-        is_during = new.SubmitTime / NANOSECONDS - earlier.at < 4 * STEADY_SECONDS
+        is_during = new.SubmitTime / NANOSECONDS - earlier.at < 4 * RECOVERED_SECONDS
         return new.Version - old.Version == 1 and is_during and earlier.text == later.text
 
     def _blamed(self, first: Fault) -> Job | None:
         """Return the version that brought *first*, the first of consecutive failures, if that version has never worked."""
         evidence = self._evidence
-        if evidence.run or first.kind in _OF_CLIENTS or first.ran >= STEADY_SECONDS:
+        if evidence.run or first.kind in _EVICTIONS or first.ran >= RECOVERED_SECONDS:
             return None
         version = evidence.version_of(first.allocation) if first.allocation else self._job
         if version is None or not self._has_changed(version):
             return None
         own = [each for each in self._all if evidence.version_of(each) is version]
-        has_worked = any(fault.ran >= STEADY_SECONDS for each in own for fault in faults_of(each))
+        has_worked = any(fault.ran >= RECOVERED_SECONDS for each in own for fault in faults_of(each))
         if has_worked or (first.kind is not Kind.CHECK and any(each.ID in self._steady for each in own)):
             return None
         submitted = version.SubmitTime / NANOSECONDS
         if first.allocation is None:
-            return version if 0 <= first.at - submitted <= STEADY_SECONDS and not version.Stable else None
-        is_deployed = self._group.Update is not None and self._group.Update.MaxParallel > 0
+            return version if 0 <= first.at - submitted <= RECOVERED_SECONDS and not version.Stable else None
         was_healthy = any(each.DeploymentStatus and each.DeploymentStatus.Healthy for each in own)
-        if is_deployed and not version.Stable and not was_healthy and any(each.Stable for each in evidence.versions):
+        if (
+            self._group.is_deployed
+            and not version.Stable
+            and not was_healthy
+            and any(each.Stable for each in evidence.versions)
+        ):
             return version
         # Nomad has no verdict, or one after only ten seconds. The events must reach back to the version's first start.
         state = (own[0].TaskStates or {}).get(first.task)
         is_from_start = state is not None and [each.Type for each in state.Events or ()][:1] == ["Received"]
-        is_first = own[0].CreateTime / NANOSECONDS - submitted <= STEADY_SECONDS
+        is_first = own[0].CreateTime / NANOSECONDS - submitted <= RECOVERED_SECONDS
         return version if is_from_start and is_first and first.at - submitted <= SOON_SECONDS else None
 
     def _has_changed(self, version: Job) -> bool:
         place = self._evidence.versions.index(version)
         diffs = self._evidence.diffs[place : place + 1]
         return any(change.can_break(self._group.Name) for diff in diffs for change in changes_of(diff))
-
-
-def unplaced(group: str, failure: PlacementFailure) -> Fault:
-    """Return the scheduler's reason for finding no client for *group*, without a time."""
-    exhausted = [*sorted(failure.DimensionExhausted or ()), *(f"quota {each}" for each in failure.QuotaExhausted or ())]
-    if exhausted:
-        lacking = ", ".join(re.sub(r"^(network|devices): ", "", each) for each in exhausted)
-        return Fault(kind=Kind.NO_ROOM, text=f'No client has room for group "{group}". Exhausted resources: {lacking}.')
-    if filtered := sorted(failure.ConstraintFiltered or failure.ClassFiltered or ()):
-        return Fault(
-            kind=Kind.CONSTRAINT,
-            text=f'No client matches group "{group}". Clients were filtered out by: {"; ".join(filtered)}.',
-        )
-    text = f'Group "{group}" has no ready and eligible client in its datacenters and node pool.'
-    return Fault(kind=Kind.CONSTRAINT, text=text)

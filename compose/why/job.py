@@ -6,10 +6,13 @@ from dataclasses import replace
 from compose.why.answer import Answer, clock_time, command, moment, span
 from compose.why.changes import changes_of
 from compose.why.evidence import Evidence
-from compose.why.groups import GroupCase, Verdict, unplaced
+from compose.why.groups import GroupCase, Verdict
 from telemetry.exporting.deployments import versions_as_intended
-from telemetry.history.faults import Fault, Kind, faults_of
-from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Job
+from telemetry.exporting.groups import Group
+from telemetry.exporting.outages import State
+from telemetry.exporting.owner import owner_of
+from telemetry.nomad.diagnosis import Fault, Kind, faults_of, unplaced
+from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Job, TaskGroup
 
 EVENTS_MAX = STDERR_LINES_MAX = 5
 CHANGES_MAX = 4
@@ -17,7 +20,7 @@ GROUPS_MAX = 2
 """Beside the group that is explained. With these limits, an answer fits into about 24 lines."""
 
 _HAS_NOT_RUN = frozenset(
-    {Kind.MISSING, Kind.TEMPLATE, Kind.PULL, Kind.ARTIFACT, Kind.START, Kind.LOST_CLIENT, Kind.DRAIN}
+    {Kind.MISSING, Kind.TEMPLATE, Kind.PULL, Kind.ARTIFACT, Kind.START, Kind.LOST_CLIENT, Kind.DRAIN, Kind.PREEMPTED}
 )
 
 _AT_ONCE = frozenset({"job-register", "job-scaling", "periodic-job", "node-update"})
@@ -58,8 +61,25 @@ def explain(evidence: Evidence, read_stderr: ReadStderr | None = None, region: s
 
 def _verdicts(evidence: Evidence, job: Job) -> list[Verdict]:
     """Return the verdicts of the groups that should run, the most urgent first."""
-    found = (GroupCase(evidence, job, group).verdict() for group in job.TaskGroups or () if group.Count)
+    groups = (_judged(evidence, job, spec) for spec in job.TaskGroups or () if spec.Count)
+    found = (GroupCase(evidence, job, group).verdict() for group in groups)
     return sorted(found, key=lambda verdict: verdict.rank, reverse=True)
+
+
+def _judged(evidence: Evidence, job: Job, spec: TaskGroup) -> Group:
+    """Return the group as `outrider serve` judges it from the same evidence."""
+    owner = owner_of(job.Namespace, job.ID, job.Meta or {})
+    group = Group(job.Type, spec.Count, down_after_seconds=owner.down_after_seconds, floor=job.CreateIndex)
+    group.specify(spec, job.JobModifyIndex)
+    group.versions(versions_as_intended(evidence.versions))
+    for each in evidence.allocations:
+        if each.TaskGroup == spec.Name:
+            group.allocation(each, evidence.now)
+            if each.ID in evidence.collected:
+                group.members[each.ID].collect(each.ModifyTime / NANOSECONDS)
+    if job.Type == "service":
+        group.look(evidence.now)
+    return group
 
 
 def _of_absent_job(evidence: Evidence) -> Verdict:
@@ -97,17 +117,20 @@ def _state(evidence: Evidence, verdicts: list[Verdict]) -> Answer:
         return Answer(state=state, is_well=True)
     first = verdicts[0]
     working, wanted = (sum(getattr(each, count) for each in verdicts) for count in ("working", "wanted"))
-    is_well = not first.is_current and first.working >= first.wanted
+    is_well = not first.is_current and not first.state.is_paged and first.working >= first.wanted
     if evidence.run:
         name = f'Run "{evidence.run}" in namespace "{evidence.namespace}"'
     if is_well:
         since = f" since {moment(max(each.working_since for each in verdicts), now)}"
         word = "healthy" if any(each.is_wanted for each in evidence.allocations) else "complete"
     else:
-        since = f" since {moment(first.since, now)}" if first.is_current and first.since else ""
+        since = (
+            f" since {moment(first.since, now)}" if (first.is_current or first.state.is_paged) and first.since else ""
+        )
         since += " or earlier" if since and not first.is_since_exact else ""
-        word = "down" if not working else "degraded" if working < wanted else "unstable"
-        if not first.is_current and (starting := _starting(evidence)):
+        is_down = not working or any(each.state is State.DOWN for each in verdicts)
+        word = "down" if is_down else "degraded" if working < wanted else "unstable"
+        if not first.is_current and not first.state.is_paged and (starting := _starting(evidence)):
             word, since = "starting", f" since {moment(starting[0].CreateTime / NANOSECONDS, now)}"
     verb = f"has been {word}{since}" if since else f"is {word}"
     counts = f"Working allocations: {working} of {wanted}."
@@ -159,6 +182,8 @@ def _with_cause(answer: Answer, evidence: Evidence, verdict: Verdict) -> Answer:
     if evidence.queued.get(verdict.group):
         known = "although a client has room now" if verdict.group in evidence.planned else "but Nomad reports no reason"
         cause = f"An allocation is waiting to be placed, {known}. {_NOT_SCHEDULING}"
+    elif verdict.state is State.RECOVERING:
+        cause = "The group has been running again for less than 30 s."
     elif _starting(evidence):
         cause = "An allocation has not started yet, and none of its tasks has failed."
     elif any(each.Status == "pending" and each.TriggeredBy in _AT_ONCE for each in evidence.evaluations):

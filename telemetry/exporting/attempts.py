@@ -5,7 +5,8 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 from typing import NamedTuple
 
-from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Evaluation, Job, JobStub, TaskState, failures
+from telemetry.nomad.diagnosis import failures
+from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Evaluation, Job, JobStub, TaskState
 
 SETTLED_SECONDS = 10.0
 """How long after its last allocation ended a run is over: Nomad places another after 5 s, or says that it will."""

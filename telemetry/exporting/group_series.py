@@ -5,11 +5,11 @@ from collections.abc import Iterator
 
 from telemetry.catalogue import workload as series
 from telemetry.exporting.groups import Group, GroupKey
-from telemetry.exporting.members import WAITS_FOR_SECRET
 from telemetry.exporting.outages import State
 from telemetry.exporting.owner import Owner
 from telemetry.metrics.registry import Sampled
-from telemetry.nomad.job_bodies import NANOSECONDS, NO_SECRET
+from telemetry.nomad.diagnosis import NO_SECRET, WAITS_FOR_SECRET
+from telemetry.nomad.job_bodies import NANOSECONDS
 
 LETTERS_MAX = 300
 NAMES_MAX = 3
@@ -55,7 +55,7 @@ def group_samples(key: GroupKey, group: Group, owner: Owner, now: float) -> Iter
 
 def lacks_secrets(group: Group) -> bool:
     """Say whether a task waits for Vault, or an allocation is missing that failed because of Vault."""
-    if any(each.is_wanted and each.waiting.endswith(WAITS_FOR_SECRET) for each in group.members.values()):
+    if any(each.is_wanted and WAITS_FOR_SECRET in each.waiting for each in group.members.values()):
         return True
     return group.running < group.asked and any(each.last.reason == NO_SECRET for each in group.streaks.values())
 
@@ -91,12 +91,9 @@ def _last_end(group: Group) -> str:
             # The main tasks end a moment after the sidecar that failed their allocation.
             at = max(causes[-1].at / NANOSECONDS, member.spans[-1].end if is_fatal and member.spans else 0.0)
             ends.append((at, f"Task {causes[-1].task} failed: {causes[-1].reason}."))
-        if member.client_status == "lost":
-            ends.append((member.since, "Its client was lost."))
-        elif is_fatal and not member.failures:
-            ends.append((member.since, "Its allocation failed."))
-        elif member.desired == "evict":
-            ends.append((member.since, "A job with a higher priority took its place."))
+        ends += member.restarts
+        if member.ended_by:
+            ends.append((member.since, member.ended_by))
         elif member.was_stopped_at(group.verdict.since):
             why = "for a drain or on request" if member.is_migrated else "for an update"
             ends.append((group.verdict.since, f"Nomad stopped it {why}."))

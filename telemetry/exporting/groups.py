@@ -14,12 +14,12 @@ from telemetry.exporting.outages import REPLACED_SECONDS, History, State, Verdic
 from telemetry.exporting.owner import DOWN_AFTER_SECONDS
 from telemetry.exporting.service_checks import Checks, Passes
 from telemetry.exporting.spans import OPEN, Span, union, without
+from telemetry.nomad.diagnosis import Failure
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Allocation,
     DeploymentGroup,
     Evaluation,
-    Failure,
     Job,
     Role,
     Strategy,

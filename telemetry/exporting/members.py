@@ -9,14 +9,12 @@ from dataclasses import dataclass, field
 from functools import reduce
 
 from telemetry.exporting.spans import OPEN, Span, overlap
+from telemetry.nomad.diagnosis import Failure, Kind, diagnose, waiting
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
     Allocation,
-    Failure,
     Role,
     TaskState,
-    failures,
-    is_about_vault,
     seconds_of,
 )
 
@@ -30,7 +28,6 @@ RECOVERED_SECONDS = 30.0
 """How long a group has to serve to end an outage: a task that lives for seconds serves nobody."""
 HISTORY_MAX = 30
 """Runs of a task, and failures of an allocation, that are remembered."""
-WAITS_FOR_SECRET = "waits for a secret from Vault."  # noqa: S105
 
 _ENDS = frozenset({"Terminated", "Killed", "Restarting", "Not Restarting", "Failed Restoring Task"})
 _OVER = frozenset({"complete", "failed", "lost"})
@@ -73,6 +70,10 @@ class Member:
     spans: list[Span] = field(default_factory=list)
     """When all its main tasks ran."""
     failures: list[Failure] = field(default_factory=list)
+    ended_by: str = ""
+    """What ended it as a whole, as a sentence."""
+    restarts: tuple[tuple[float, str], ...] = ()
+    """The restarts of main tasks that a person or a template asked for: when, and a sentence."""
     waiting: str = ""
     """Which main task does not run, as a sentence."""
     dead_sidecars: tuple[str, ...] = ()
@@ -137,7 +138,7 @@ class Member:
             self.healthy_at = min(self.healthy_at, judged_at if health.Healthy else OPEN)
             if self.desired == "run":  # Nomad also calls one unhealthy that it stops during its start.
                 self.unhealthy_at = OPEN if health.Healthy else judged_at
-        self.failures = sorted({*self.failures, *failures(allocation)})[-HISTORY_MAX:]
+        self._take_faults(allocation, roles)
         states = allocation.TaskStates or {}
         main = {name: state for name, state in states.items() if name not in roles}
         self._take_runs(main, allocation.CreateTime / NANOSECONDS)
@@ -146,7 +147,7 @@ class Member:
         standing.status = "pending" if self.client_status == "running" and not is_running else self.client_status
         standing.started_at = self.spans[-1].start if is_running and self.spans else 0.0
         standing.has_started = bool(main) and all(seconds_of(state.StartedAt) for state in main.values())
-        self.waiting = "" if is_running else _waiting(states, roles)
+        self.waiting = wait.reason if not is_running and (wait := waiting(allocation, roles)) else ""
         self.dead_sidecars = tuple(
             name for name, state in states.items() if roles.get(name) is Role.SIDECAR and state.State != "running"
         )
@@ -165,6 +166,15 @@ class Member:
             self.client_status = self.standing.status = "complete"
             self.since = now
             self.spans = [Span(start, min(end, now)) for start, end in self.spans]
+
+    def _take_faults(self, allocation: Allocation, roles: Mapping[str, Role]) -> None:
+        faults = diagnose(allocation)
+        counted = (Failure(each.counted_at, each.task, each.reason) for each in faults if each.counted_at)
+        # The first diagnosis of a failure stays: Nomad drops the event with the cause before that of the restart.
+        self.failures = sorted({each[:2]: each for each in (*counted, *self.failures)}.values())[-HISTORY_MAX:]
+        self.ended_by = next((each.reason for each in faults if not each.task), "")
+        restarts = (each for each in faults if each.kind is Kind.RESTART and each.task not in roles)
+        self.restarts = tuple((each.at, f"Task {each.task} was {each.reason}.") for each in restarts)
 
     def _take_runs(self, main: Mapping[str, TaskState], created_at: float) -> None:
         for name, state in main.items():
@@ -222,19 +232,3 @@ def _runs(known: list[Span], state: TaskState, changed_at: float, created_at: fl
     # An outage counts from the last long run, however many short ones follow.
     last_long = max(runs[:-HISTORY_MAX], key=lambda run: (min(run.end - run.start, RECOVERED_SECONDS), run.start))
     return [last_long, *runs[-HISTORY_MAX:]]
-
-
-def _waiting(states: Mapping[str, TaskState], roles: Mapping[str, Role]) -> str:
-    """Return which main task has never started and what it waits for; nothing if all have."""
-    for name, state in sorted(states.items()):
-        if state.State == "pending" and state.Events and is_about_vault(state.Events[-1].DisplayMessage):
-            return f"Task {name} {WAITS_FOR_SECRET}"
-    for name, state in sorted(states.items()):
-        if name not in roles and state.State == "pending" and not seconds_of(state.StartedAt):
-            first = [
-                other for other, each in states.items() if roles.get(other) is Role.PRESTART and each.State != "dead"
-            ]
-            return (
-                f"Task {name} waits for the prestart task {min(first)}." if first else f"Task {name} has not started."
-            )
-    return ""

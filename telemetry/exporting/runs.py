@@ -11,15 +11,14 @@ from telemetry.catalogue import workload as series
 from telemetry.exporting.attempts import SETTLED_SECONDS, FailedRun, Result, Run, Wait
 from telemetry.exporting.owner import Owner
 from telemetry.metrics.registry import Sampled
+from telemetry.nomad.diagnosis import NO_SECRET, is_about_vault
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
-    NO_SECRET,
     Allocation,
     Evaluation,
     Job,
     JobStub,
     Schedule,
-    is_about_vault,
 )
 from telemetry.shared.cron import Cron, CronError
 

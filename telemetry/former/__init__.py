@@ -24,6 +24,8 @@ FORMER_NAMES = {
     "exporting.bodies": "nomad.bodies",
     "exporting.cron": "shared.cron",
     "exporting.job_bodies": "nomad.job_bodies",
+    "exporting.job_bodies:Failure": "nomad.diagnosis",
+    "exporting.job_bodies:failures": "nomad.diagnosis",
     "exporting.groups:Group.__init__(is_followed, ran, lost_client, is_told_down, up_at, drained_until, standing)": (
         "former.records:make_group"
     ),

@@ -11,11 +11,11 @@ from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiUnreachable, Nomad
 from telemetry.catalogue import workload
 from telemetry.exporting.jobs import line_of
 from telemetry.exporting.settings import ExporterSettings
-from telemetry.history.faults import faults_of
 from telemetry.history.logs import stderr_of
 from telemetry.history.records import History, Log, merged
 from telemetry.history.store import Damaged, Store, StoreError
 from telemetry.metrics import exposition
+from telemetry.nomad.diagnosis import faults_of
 from telemetry.nomad.job_bodies import Allocation, Evaluation
 from telemetry.shared.clock import Clock
 

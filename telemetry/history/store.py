@@ -11,8 +11,8 @@ from typing import TypeVar
 
 import msgspec
 
-from telemetry.history.faults import faults_of
 from telemetry.history.records import KEPT_SECONDS, History, Log, family_of, merged
+from telemetry.nomad.diagnosis import faults_of
 from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, Evaluation
 from telemetry.shared.whole_files import File, Way, write_files
 

@@ -139,14 +139,14 @@ class Troubles:
 
 def leader_address(body: Any) -> str:
     """Return the leader's address, empty for none."""
-    return _convert(body, str)
+    return typed(body, str)
 
 
 def own_view(body: Any) -> OwnView:
     """Return what /v1/agent/self says of a server. Raises NotAServer when it is a client's."""
-    if (_convert(body, _AnySelf).stats.get("nomad") or {}).get("server") != "true":
+    if (typed(body, _AnySelf).stats.get("nomad") or {}).get("server") != "true":
         raise NotAServer("this agent is not a server; name the address of a server's HTTP API")
-    found = _convert(body, _Self)
+    found = typed(body, _Self)
     raft, serf = found.stats.raft, found.stats.serf
     return OwnView(
         member=found.member.Name,
@@ -160,15 +160,15 @@ def own_view(body: Any) -> OwnView:
         last_contact_seconds=contact_seconds(raft.last_contact),
         voters=raft.latest_configuration.count("Suffrage:Voter"),
         members={"alive": max(0, serf.members - serf.failed - serf.left), "failed": serf.failed, "left": serf.left},
-        expect=int(expect) if (expect := found.member.Tags.get("expect", "")).isdecimal() else 0,
-        version=found.member.Tags.get("build", "")[:VERSION_LETTERS_MAX],
-        datacenter=found.member.Tags.get("dc", "")[:NAME_LETTERS_MAX],
+        expect=found.member.expect,
+        version=found.member.tag("build")[:VERSION_LETTERS_MAX],
+        datacenter=found.member.tag("dc")[:NAME_LETTERS_MAX],
     )
 
 
 def autopilot(body: Any) -> Autopilot:
     """Return what /v1/operator/autopilot/health says, healthy or not."""
-    found = _convert(body, _Autopilot)
+    found = typed(body, Health)
     servers = found.Servers or []
     return Autopilot(
         leader=next((server.Name for server in servers if server.Leader), ""),
@@ -186,7 +186,7 @@ def node_counts(items: Iterable[Any]) -> NodeCounts:
     """Return how many clients there are of each kind, from the items of /v1/nodes."""
     counts: Counter[tuple[str, str]] = Counter()
     draining = 0
-    nodes = [_convert(item, _Node) for item in items]
+    nodes = [typed(item, Node) for item in items]
     for node in nodes:
         counts[_known(node.Status, NODE_STATUSES), _known(node.SchedulingEligibility, ELIGIBILITIES)] += 1
         draining += node.Drain
@@ -211,20 +211,20 @@ def node_counts(items: Iterable[Any]) -> NodeCounts:
 
 def http_address(body: Any) -> str:
     """Return where a client's agent listens, from the body of /v1/node/ID."""
-    return _convert(body, _WithAddress).HTTPAddr
+    return typed(body, _WithAddress).HTTPAddr
 
 
-def _drains(nodes: "list[_Node]") -> tuple[Client, ...]:
+def _drains(nodes: "list[Node]") -> tuple[Client, ...]:
     draining = (((node.LastDrain or _Drain()).StartedAt, node.client) for node in nodes if node.Drain)
     return tuple(client for _, client in sorted(draining))
 
 
-def _unhealthy_drivers(nodes: "list[_Node]") -> tuple[tuple[str, str, str, str], ...]:
+def _unhealthy_drivers(nodes: "list[Node]") -> tuple[tuple[str, str, str, str], ...]:
     """Clients that are out of service do not count: operators drain a client before they upgrade its Docker."""
     found = (
         (*node.client, name[:NAME_LETTERS_MAX], driver.HealthDescription[:NAME_LETTERS_MAX])
         for node in nodes
-        if node.listed.takes_work
+        if node.takes_work
         for name, driver in (node.Drivers or {}).items()
         if driver is not None and driver.Detected and not driver.Healthy
     )
@@ -241,14 +241,14 @@ def decode_statuses(body: bytes) -> Any:
 
 def statuses(items: Iterable[Any], known: tuple[str, ...]) -> dict[str, int]:
     """Return how many *items* of a list have each of the *known* statuses, or another."""
-    counts = Counter(_known(_convert(item, _WithStatus).Status, known) for item in items)
+    counts = Counter(_known(typed(item, _WithStatus).Status, known) for item in items)
     return {status: counts.get(status, 0) for status in (*known, OTHER)}
 
 
 def plugins_missing(items: Iterable[Any]) -> Troubles:
     """Return how many controllers and nodes are expected and not healthy, by (plugin, component)."""
     missing: dict[tuple[str, ...], int] = {}
-    for plugin in sorted((_convert(item, _Plugin) for item in items), key=lambda plugin: plugin.ID):
+    for plugin in sorted((typed(item, _Plugin) for item in items), key=lambda plugin: plugin.ID):
         short = {
             (plugin.ID, "controller"): plugin.ControllersExpected - plugin.ControllersHealthy,
             (plugin.ID, "node"): plugin.NodesExpected - plugin.NodesHealthy,
@@ -266,7 +266,7 @@ def volumes_unschedulable(items: Iterable[Any]) -> Troubles:
     first: dict[str, tuple[str, str]] = {}
     counts: Counter[str] = Counter()
     for item in items:
-        volume = _convert(item, _Volume)
+        volume = typed(item, _Volume)
         if not volume.Schedulable:
             name = volume.Namespace, volume.ID
             counts[volume.PluginID] += 1
@@ -276,17 +276,22 @@ def volumes_unschedulable(items: Iterable[Any]) -> Troubles:
 
 def counted(body: Any) -> int:
     """Return the number that /v1/evaluations/count answers with."""
-    return _convert(body, _Count).Count
+    return typed(body, _Count).Count
 
 
 def contact_seconds(text: str) -> float:
     """Return the seconds of Raft's `last_contact`: a Go duration, "0" on a leader, "never" for infinitely long."""
     if text == "never":
         return math.inf
-    if text in {"", "0"}:
-        return 0.0
-    if not _DURATION.match(text):
+    if (seconds := go_seconds(text or "0")) is None:
         raise BodyError(f"last_contact is {text!r}, which is not a duration")
+    return seconds
+
+
+def go_seconds(text: object) -> float | None:
+    """Return the seconds of a duration as Go prints it, such as "1m0s" or "21.4ms"; None for anything else."""
+    if not isinstance(text, str) or not _DURATION.match(text):
+        return 0.0 if text == "0" else None
     return math.fsum(float(number) * _UNIT_SECONDS[unit] for number, unit in _DURATION_PART.findall(text))
 
 
@@ -294,7 +299,8 @@ def _known(word: str, words: tuple[str, ...]) -> str:
     return word if word in words else OTHER
 
 
-def _convert(body: Any, kind: type[T]) -> T:
+def typed(body: Any, kind: type[T]) -> T:
+    """Return decoded JSON as a *kind*. Raises BodyError."""
     try:
         return msgspec.convert(body, kind, strict=False)
     except msgspec.ValidationError as error:
@@ -333,35 +339,75 @@ class _Stats(msgspec.Struct, frozen=True):
     serf: _SerfStats
 
 
-class _Member(msgspec.Struct, frozen=True):
+class Member(msgspec.Struct, frozen=True):
+    """A server as gossip knows it."""
+
     Name: str
-    Tags: dict[str, str]
+    Tags: dict[str, str] | None = None
+    Addr: str = ""
+    Port: int = 0
+    Status: str = ""
+
+    def tag(self, name: str, default: str = "") -> str:
+        """Return the value of a tag."""
+        return (self.Tags or {}).get(name, default)
+
+    @property
+    def agent(self) -> str:
+        """The name of its agent. Gossip appends the region."""
+        return self.Name.removesuffix(f".{self.tag('region')}")
+
+    @property
+    def expect(self) -> int:
+        """Its `bootstrap_expect`; 0 if it has none."""
+        return int(self.tag("expect")) if self.tag("expect").isdecimal() else 0
+
+
+class Gossip(msgspec.Struct, frozen=True):
+    """The body of /v1/agent/members."""
+
+    Members: list[Member] | None = None
+    ServerRegion: str = ""
+
+    def servers(self, region: str = "") -> list[Member]:
+        """Return the servers of *region*, by default that of the agent. Federated regions gossip together."""
+        region = region or self.ServerRegion
+        return [each for each in self.Members or () if region in {"", each.tag("region", region)}]
 
 
 class _Self(msgspec.Struct, frozen=True):
     stats: _Stats
-    member: _Member
+    member: Member
 
 
-class _ServerHealth(msgspec.Struct, frozen=True):
+class ServerHealth(msgspec.Struct, frozen=True):
+    """A server as autopilot sees it."""
+
     Name: str
     Leader: bool
     Healthy: bool
     Voter: bool
     ID: str = ""
     SerfStatus: str = ""
+    Address: str = ""
+    LastContact: str | int = ""
+    LastIndex: int = 0
 
     @property
     def state(self) -> str:
+        """One word for its health."""
         if self.SerfStatus == "failed":
             return "failed"
         return "unhealthy" if not self.Healthy else "healthy" if self.Voter else "nonvoter"
 
 
-class _Autopilot(msgspec.Struct, frozen=True):
+class Health(msgspec.Struct, frozen=True):
+    """The body of /v1/operator/autopilot/health."""
+
     Healthy: bool
     FailureTolerance: _COUNTED
-    Servers: list[_ServerHealth] | None
+    Servers: list[ServerHealth] | None
+    Voters: list[str] | None = None
 
 
 class _Driver(msgspec.Struct, frozen=True):
@@ -372,9 +418,12 @@ class _Driver(msgspec.Struct, frozen=True):
 
 class _Drain(msgspec.Struct, frozen=True):
     StartedAt: str = ""
+    Status: str = ""
 
 
-class _Node(msgspec.Struct, frozen=True):
+class Node(msgspec.Struct, frozen=True):
+    """A client as the list has it."""
+
     Status: str
     SchedulingEligibility: str
     Drain: bool
@@ -388,13 +437,19 @@ class _Node(msgspec.Struct, frozen=True):
     NodePool: str = "default"
 
     @property
+    def takes_work(self) -> bool:
+        """Whether the scheduler may place allocations on it."""
+        return (self.Status, self.SchedulingEligibility) == ("ready", "eligible")
+
+    @property
     def listed(self) -> ListedClient:
-        takes_work = (self.Status, self.SchedulingEligibility) == ("ready", "eligible")
+        """What the judge of clients needs."""
         zone = self.Datacenter[:NAME_LETTERS_MAX]
-        return ListedClient(*self.client, self.Address, zone, self.NodePool, self.Status, takes_work)
+        return ListedClient(*self.client, self.Address, zone, self.NodePool, self.Status, self.takes_work)
 
     @property
     def client(self) -> Client:
+        """Its labels."""
         return Client(self.Name[:NAME_LETTERS_MAX], self.ID[:NAME_LETTERS_MAX])
 
 
@@ -427,6 +482,6 @@ class _Count(msgspec.Struct, frozen=True):
     Count: _COUNTED
 
 
-for _kind in (_AnySelf, _Self, _Autopilot, _Node, _WithAddress, _WithStatus, _Plugin, _Volume, _Count):
+for _kind in (_AnySelf, _Self, Health, Gossip, Node, _WithAddress, _WithStatus, _Plugin, _Volume, _Count):
     # msgspec studies a type at its first use, and the process crashes when two threads do so at once.
     msgspec.json.Decoder(_kind)

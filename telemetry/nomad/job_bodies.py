@@ -1,4 +1,4 @@
-"""Jobs, allocations and deployments as a Nomad's lists and event stream have them, and what a task's events say.
+"""Jobs, allocations and deployments as a Nomad's lists and event stream have them.
 
 Pure. Decoded straight from the text, as 20,000 allocations are 50 MB of JSON of which little is used here. Lists write
 null where events leave a field out.
@@ -6,10 +6,9 @@ Source: Nomad 1.3.14 and 1.11.3, whose streams were recorded; nomad/structs/stru
 """
 
 import re
-from collections.abc import Iterator
 from datetime import datetime
 from enum import Enum
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -19,12 +18,6 @@ NANOSECONDS = 1e9
 
 _CHILD = re.compile(r"(.+?)/(?:periodic|dispatch)-\d")
 _LOST = "alloc is lost since its node is down"
-_OUT_OF_MEMORY = "out of memory"
-_FROM_VAULT = re.compile(r"Vault: failed|(?:Missing|Template failed): .*\bvault\.(?:read|list|write|pki)\(")
-
-NO_SECRET = "no secret from Vault"  # noqa: S105
-"""Why a task failed whose login to Vault, or whose template with a secret, failed."""
-
 T = TypeVar("T")
 
 
@@ -226,10 +219,14 @@ class TaskGroup(msgspec.Struct, frozen=True):
         return tuple(service for service in (*(self.Services or ()), *of_tasks) if service.Checks)
 
     @property
+    def is_deployed(self) -> bool:
+        """Whether a new version gets a deployment."""
+        return self.Update is not None and self.Update.MaxParallel > 0
+
+    @property
     def is_judged_by_checks(self) -> bool:
         """Whether Nomad looks at the checks before it calls an allocation healthy."""
-        is_deployed = self.Update is not None and self.Update.MaxParallel > 0
-        return ((self.Update if is_deployed else self.Migrate) or Strategy()).HealthCheck == "checks"
+        return ((self.Update if self.is_deployed else self.Migrate) or Strategy()).HealthCheck == "checks"
 
     @property
     def main_tasks(self) -> frozenset[str]:
@@ -278,10 +275,15 @@ class Job(msgspec.Struct, frozen=True):
     Name: str = ""
     is_stopped_by_revert: bool = False
     """Not from Nomad: see `deployments.as_intended`."""
+    Datacenters: list[str] | None = None
+    NodePool: str = ""
 
 
-class _Versions(msgspec.Struct, frozen=True):
+class JobVersions(msgspec.Struct, frozen=True):
+    """The versions of a job, newest first, and on request the differences between them."""
+
     Versions: list[Job] | None = None
+    Diffs: list[dict[str, Any]] | None = None
 
 
 class Namespace(msgspec.Struct, frozen=True):
@@ -295,6 +297,9 @@ class CheckResult(msgspec.Struct, frozen=True):
 
     Service: str
     Status: str
+    Check: str = ""
+    Output: str = ""
+    StatusCode: int = 0
 
 
 class GroupSummary(msgspec.Struct, frozen=True):
@@ -426,58 +431,10 @@ class _Line(msgspec.Struct, frozen=True):
     Events: list[Event] | None = None
 
 
-class Failure(NamedTuple):
-    """A task that failed: when, in nanoseconds, which, and why in words of which there are few."""
-
-    at: int
-    task: str
-    reason: str
-
-    @property
-    def is_out_of_memory(self) -> bool:
-        """Whether the kernel killed it for lack of memory."""
-        return self.reason == _OUT_OF_MEMORY
-
-
 def parent_of(job: str) -> str:
     """Guess from its ID which job started *job*. The exporter itself goes by `ParentID`."""
     found = _CHILD.match(job)
     return found[1] if found else job
-
-
-def failures(allocation: Allocation) -> Iterator[Failure]:
-    """Yield each time a task failed, whether Nomad restarts it or gives the allocation up.
-
-    Restarts that a person or a template asked for have no reason, and are none.
-    """
-    for task, state in (allocation.TaskStates or {}).items():
-        reason = "failed"
-        for event in state.Events or ():
-            if event.Type == "Killing" and is_about_vault(event.DisplayMessage):
-                yield Failure(event.Time, task, NO_SECRET)
-            elif event.Type not in {"Restarting", "Not Restarting"}:
-                reason = _reason(event) or reason
-            elif event.RestartReason or (event.Details or {}).get("restart_reason"):
-                yield Failure(event.Time, task, reason)
-
-
-def is_about_vault(message: str) -> bool:
-    """Say whether the message of a task event reports a failed login to Vault, or a secret that did not come."""
-    return _FROM_VAULT.search(message) is not None
-
-
-def _reason(event: TaskEvent) -> str:
-    match event.Type:
-        case "Terminated" if (event.Details or {}).get("oom_killed") == "true":
-            return _OUT_OF_MEMORY
-        case "Terminated" if event.Signal:
-            return f"signal {event.Signal}"
-        case "Terminated":
-            return f"exit code {event.ExitCode}"
-        case "Driver Failure" | "Failed Artifact Download" | "Setup Failure" | "Failed Validation":
-            return event.Type.lower()
-        case _:
-            return ""
 
 
 def seconds_of(moment: datetime | None) -> float:
@@ -493,7 +450,7 @@ _LISTS: dict[type, msgspec.json.Decoder[Any]] = {
     JobStub: msgspec.json.Decoder(list[JobStub]),
     Namespace: msgspec.json.Decoder(list[Namespace]),
 }
-_VERSIONS = msgspec.json.Decoder(_Versions)
+_VERSIONS = msgspec.json.Decoder(JobVersions)
 _CHECKS = msgspec.json.Decoder(dict[str, CheckResult] | None)
 _LINE = msgspec.json.Decoder(_Line)
 

@@ -7,7 +7,7 @@ import pytest
 
 from agent.jobspec.parser import parse_job
 from telemetry.catalogue import vault as catalogue
-from telemetry.nomad.job_bodies import is_about_vault
+from telemetry.nomad.diagnosis import is_about_vault
 from tests.harness.agents import ACL, ROOT, Agent, Ports, batch_job
 from tests.harness.cluster import running
 from tests.harness.waiting import wait_until

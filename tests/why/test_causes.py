@@ -7,12 +7,19 @@ from msgspec.structs import replace
 
 from compose.why.answer import screen
 from compose.why.changes import changes_of
-from compose.why.evidence import CheckResult, Evidence, Node
+from compose.why.evidence import Evidence
 from compose.why.job import explain
-from telemetry.nomad.job_bodies import Evaluation, Reschedules, Task, TaskLifecycle, Transition
+from telemetry.exporting.group_series import cause_of
+from telemetry.exporting.groups import Group
+from telemetry.nomad.bodies import Node
+from telemetry.nomad.job_bodies import CheckResult, Evaluation, Reschedules, Task, TaskLifecycle, Transition
 from tests.why.bodies import NOW, allocation, crash, diff, event, task, unplaced, version
 
 OLD = version(0, 90_000, stable=True)
+
+
+def node(status, eligibility="eligible", *, is_draining=False, **more):
+    return Node(status, eligibility, is_draining, "n1", "client-1", **more)
 
 
 def why(versions, *allocations, diffs=None, **more):
@@ -120,8 +127,8 @@ def test_the_time_is_that_of_the_first_of_consecutive_failures():
 
 @pytest.mark.parametrize(
     ("nodes", "kind"),
-    [({"n1": Node("n1", "client-1", "down")}, "lost client"), ({}, "lost client"), (None, "lost client"),
-     ({"n1": Node("n1", "client-1", "ready")}, "no room")],
+    [({"n1": node("down")}, "lost client"), ({}, "lost client"), (None, "lost client"),
+     ({"n1": node("ready")}, "no room")],
 )  # fmt: skip
 def test_no_room_after_the_loss_of_a_client_is_blamed_on_the_client(nodes, kind):
     """Unless the client is back. Garbage collection removes it from the list, and a token may not read the list."""
@@ -137,7 +144,7 @@ def test_a_drain_is_a_cause_only_if_the_allocation_has_no_new_place(is_draining,
     """Drains are routine."""
     fields = {"DesiredTransition": Transition(True), "DesiredDescription": "alloc is being migrated"}
     moved = allocation(900, [event("Started", 899)], "complete", changed=60, DesiredStatus="stop", **fields)
-    nodes = {"n1": Node("n1", "client-1", "ready", "ineligible", Drain=is_draining)}
+    nodes = {"n1": node("ready", "ineligible", is_draining=is_draining)}
 
     stuck = why(
         [OLD], moved, evaluations=(unplaced(60, ConstraintFiltered={"a = b": 2}),), queued={"g": 1}, nodes=nodes
@@ -245,3 +252,85 @@ def test_any_evidence_gives_one_screen_of_plain_text(seed):
 
         assert all(line.isprintable() for line in lines), f"seed {seed}"
         assert len(lines) <= 24
+
+
+def page(*allocations):
+    """Return the exporter's group after it has seen *allocations*."""
+    group = Group("service", 1, spec=OLD.TaskGroups[0])
+    for each in allocations:
+        group.allocation(each, NOW)
+    group.look(NOW)
+    return group
+
+
+def restarted(ago, message):
+    return [event("Restart Signaled", ago, message), event("Terminated", ago, Signal=2), event("Restarting", ago)]
+
+
+COUNTED = event("Restarting", 60, RestartReason="Restart within policy")
+LOOP = [
+    each for ago in (45, 35, 25, 15, 5) for each in (*restarted(ago, "Template hunter2"), event("Started", ago - 1))
+]
+
+
+@pytest.mark.parametrize(
+    ("events", "status", "kind", "words"),
+    [
+        ([event("Killing", 60, "Template failed: hunter2", FailsTask=True)], "failed", "template error", "template error"),
+        ([event("Task hook failed", 60, "template: hunter2"), COUNTED], "pending", "template error", "template error"),
+        ([event("Setup Failure", 60, "hunter2", FailsTask=True)], "failed", "failed start", "setup failure"),
+        ([event("Template", 60, "Missing: kv.block(hunter2)")], "pending", "missing variable or secret", "a template"),
+        ([*restarted(60, "healthcheck: hunter2")[:2], COUNTED], "pending", "failing check", "failing check"),
+        (LOOP, "running", "repeated restarts", "restarted by a template"),
+    ],
+)  # fmt: skip
+def test_the_page_and_why_name_the_same_cause(events, status, kind, words):
+    """Only `why` quotes Nomad, because a page is readable without a token."""
+    broken = allocation(900, [event("Started", 899), *events], status)
+
+    answer, group = why([OLD], broken), page(broken)
+
+    assert (kind, False, True) == (answer.kind, answer.is_well, "hunter2" in answer.cause)
+    assert (True, True, False) == (group.verdict.state.is_paged, words in cause_of(group), "hunter2" in cause_of(group))
+
+
+def test_a_restart_loop_is_found_in_the_ten_events_that_nomad_keeps():
+    """They do not reach back to the start of the outage."""
+    answer = why([OLD], allocation(900, status="running", TaskStates={"app": task(LOOP[-10:])}))
+
+    assert ("repeated restarts", False) == (answer.kind, answer.is_well)
+
+
+def test_a_failure_counts_once_after_nomad_has_dropped_its_cause():
+    """The event of the restart is still there."""
+    events = crash(899, 60)
+    views = (allocation(900, status="pending", TaskStates={"app": task(each)}) for each in (events, events[2:]))
+
+    streak = page(*views).worst_streak()
+
+    assert (1, "exit code 3") == (streak.failed, streak.last.reason)
+
+
+def test_a_preemption_is_named_before_the_lack_of_room():
+    """The page says the same."""
+    evicted = allocation(900, [event("Started", 899)], "complete", changed=60, DesiredStatus="evict")
+
+    answer = why([OLD], evicted, evaluations=(unplaced(60, DimensionExhausted={"memory": 1}),), queued={"g": 1})
+
+    assert ("preempted", True) == (answer.kind, "memory" in answer.cause)
+    assert all("higher priority" in each for each in (answer.cause, cause_of(page(evicted))))
+
+
+@pytest.mark.parametrize(
+    ("client", "is_named"),
+    [({"Datacenter": "dc1"}, True), ({"Datacenter": "dc-one", "NodePool": "gpu"}, True), (None, True),
+     ({"Datacenter": "dc-one"}, False)],
+)  # fmt: skip
+def test_a_system_job_without_a_client_names_its_datacenters(client, is_named):
+    """Nomad records no placement failure for it. A token may not read the clients."""
+    job = version(0, 60, kind="system", Datacenters=["dc-o*"], NodePool="default")
+    nodes = client and {"n1": node("ready", **client)}
+
+    answer = why([job], evaluations=(Evaluation("prod", "web", "complete"),), nodes=nodes, was_placed=False)
+
+    assert (is_named, is_named) == (answer.kind == "no matching client", "dc-o*" in answer.cause)

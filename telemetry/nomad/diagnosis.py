@@ -1,0 +1,252 @@
+"""The one diagnosis: reads from an allocation's status and task events what went wrong, and when. Pure.
+
+Pages, metrics, the history, `outrider why` and `outrider deploy` all take their causes from here.
+Source: the events of Nomad 1.11.3 during each of these faults; nomad/structs/structs.go (TaskEvent).
+"""
+
+import re
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
+from enum import Enum
+from typing import NamedTuple
+
+from telemetry.nomad.job_bodies import (
+    NANOSECONDS,
+    Allocation,
+    Job,
+    PlacementFailure,
+    Role,
+    TaskEvent,
+    TaskState,
+    seconds_of,
+)
+
+_RESTARTS = frozenset({"Restarting", "Not Restarting"})
+_PULL = re.compile(r"\bpull|failed to create image|manifest (for .* )?(unknown|not found)", re.IGNORECASE)
+_MISSING = re.compile(r"Missing: ([\w.]+)\((.*?)\)(.*)", re.DOTALL)
+_SOURCES = {"nomad.var": "the Nomad variable", "vault": "the Vault secret", "kv": "the Consul key"}
+_OUT_OF_MEMORY = "out of memory"
+_FROM_VAULT = re.compile(r"Vault: failed|(?:Missing|Template failed): .*\bvault\.(?:read|list|write|pki)\(")
+
+NO_SECRET = "no secret from Vault"  # noqa: S105
+"""Why a task failed whose login to Vault, or whose template with a secret, failed."""
+WAITS_FOR_SECRET = "waits for a secret from Vault"  # noqa: S105
+
+
+class Kind(Enum):
+    """A cause of failure. The value is its name in the output."""
+
+    NEW_VERSION = "new version"
+    LOST_CLIENT = "lost client"
+    DRAIN = "drained client"
+    PREEMPTED = "preempted"
+    RESTART = "repeated restarts"
+    OUT_OF_MEMORY = "out of memory"
+    NO_ROOM = "no room"
+    CONSTRAINT = "no matching client"
+    MISSING = "missing variable or secret"
+    TEMPLATE = "template error"
+    PULL = "failed pull"
+    ARTIFACT = "failed download"
+    CHECK = "failing check"
+    EXIT = "task failure"
+    START = "failed start"
+    PRESTART = "unfinished prestart task"
+    STOPPED = "stopped"
+    UNKNOWN = "unknown"
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Fault:
+    """One failure. *at* is in Unix seconds, 0 if Nomad does not record it. The task had run for *ran* seconds."""
+
+    kind: Kind
+    text: str
+    """For a caller with a token. It may quote Nomad's messages, which can hold secrets."""
+    reason: str = ""
+    """For pages and labels, which need no token: one of a few fixed phrases."""
+    at: float = 0.0
+    allocation: Allocation | None = None
+    task: str = ""
+    ran: float = 0.0
+    counted_at: int = 0
+    """When Nomad applied the restart policy or gave the task up, in nanoseconds; 0 if it has done neither."""
+
+
+class Failure(NamedTuple):
+    """A task that failed: when, in nanoseconds, which, and why in words of which there are few."""
+
+    at: int
+    task: str
+    reason: str
+
+    @property
+    def is_out_of_memory(self) -> bool:
+        """Whether the kernel killed it for lack of memory."""
+        return self.reason == _OUT_OF_MEMORY
+
+
+_Cause = tuple[Kind, str, str]
+"""A kind, a reason, and a sentence about the task without its subject."""
+
+
+def diagnose(allocation: Allocation) -> list[Fault]:
+    """Return everything that interrupted *allocation* or keeps it from starting, oldest first."""
+    found = [
+        fault for task, state in (allocation.TaskStates or {}).items() for fault in _of_task(allocation, task, state)
+    ]
+    client, at = allocation.NodeName or allocation.NodeID[:8], allocation.ModifyTime / NANOSECONDS
+    is_moved = allocation.DesiredTransition is not None and allocation.DesiredTransition.Migrate
+    if allocation.was_lost or allocation.ClientStatus == "unknown":
+        kind, reason = Kind.LOST_CLIENT, "Its client was lost." if allocation.was_lost else ""
+        text = f'Client "{client}" stopped sending heartbeats.'
+    elif allocation.DesiredStatus == "evict":
+        kind, reason = Kind.PREEMPTED, "A job with a higher priority took its place."
+        text = f'A job with a higher priority took the place of the allocation on client "{client}".'
+    elif allocation.ClientStatus == "failed" and all(each.kind is Kind.RESTART for each in found):
+        kind, reason, at = Kind.UNKNOWN, "Its allocation failed.", allocation.ended_at
+        text = f"The allocation failed, but no task event says why. Nomad reports: {allocation.ClientDescription}"
+    elif is_moved and "migrat" in allocation.DesiredDescription:
+        kind, reason = Kind.DRAIN, ""
+        text = f'Nomad moved the allocation off client "{client}", because of a drain or `nomad alloc stop`.'
+    else:
+        return sorted(found, key=lambda fault: fault.at)
+    found.append(Fault(kind=kind, text=text, reason=reason, at=at, allocation=allocation))
+    return sorted(found, key=lambda fault: fault.at)
+
+
+def faults_of(allocation: Allocation) -> list[Fault]:
+    """Return the same without the restarts that a person or a template asked for."""
+    return [fault for fault in diagnose(allocation) if fault.kind is not Kind.RESTART]
+
+
+def failures(allocation: Allocation) -> Iterator[Failure]:
+    """Yield each time a task failed, whether Nomad restarts it or gives the allocation up."""
+    return (Failure(each.counted_at, each.task, each.reason) for each in diagnose(allocation) if each.counted_at)
+
+
+def waiting(allocation: Allocation, roles: Mapping[str, Role]) -> Fault | None:
+    """Return what a task waits for before it can start. *roles* has the tasks with a `lifecycle`."""
+    states = allocation.TaskStates or {}
+    pending = {name: state for name, state in sorted(states.items()) if state.State == "pending"}
+    last = {name: state.Events[-1].DisplayMessage for name, state in pending.items() if state.Events}
+    unstarted = [name for name, state in pending.items() if name not in roles and not seconds_of(state.StartedAt)]
+    first = [name for name, state in states.items() if roles.get(name) is Role.PRESTART and state.State != "dead"]
+    if task := next((name for name in last if is_about_vault(last[name])), ""):
+        kind, text = Kind.MISSING, f"Task {task} {WAITS_FOR_SECRET}."
+    elif task := next((name for name in last if last[name].startswith("Missing")), ""):
+        kind, text = Kind.MISSING, f"Task {task} waits for the data of a template."
+    elif not unstarted:
+        return None
+    elif task := min(first, default=""):
+        kind, text = Kind.PRESTART, f"Task {unstarted[0]} waits for the prestart task {task}."
+    else:
+        kind, task, text = Kind.UNKNOWN, unstarted[0], f"Task {unstarted[0]} has not started."
+    at = seconds_of(states[task].StartedAt) if states[task].State == "running" else 0.0
+    return Fault(kind=kind, text=text, reason=text, at=at, allocation=allocation, task=task)
+
+
+def unplaced(group: str, failure: PlacementFailure, job: Job | None = None) -> Fault:
+    """Return the scheduler's reason for finding no client for *group*, without a time."""
+    exhausted = [*sorted(failure.DimensionExhausted or ()), *(f"quota {each}" for each in failure.QuotaExhausted or ())]
+    if exhausted:
+        lacking = ", ".join(re.sub(r"^(network|devices): ", "", each) for each in exhausted)
+        return Fault(kind=Kind.NO_ROOM, text=f'No client has room for group "{group}". Exhausted resources: {lacking}.')
+    if filtered := sorted(failure.ConstraintFiltered or failure.ClassFiltered or ()):
+        return Fault(
+            kind=Kind.CONSTRAINT,
+            text=f'No client matches group "{group}". Clients were filtered out by: {"; ".join(filtered)}.',
+        )
+    text = f'Group "{group}" has no ready and eligible client in its datacenters and node pool.'
+    if job is not None and job.Datacenters:
+        text += f" Datacenters: {', '.join(job.Datacenters)}. Node pool: {job.NodePool or 'default'}."
+    return Fault(kind=Kind.CONSTRAINT, text=text)
+
+
+def is_about_vault(message: str) -> bool:
+    """Say whether the message of a task event reports a failed login to Vault, or a secret that did not come."""
+    return _FROM_VAULT.search(message) is not None
+
+
+def _of_task(allocation: Allocation, task: str, state: TaskState) -> list[Fault]:
+    # A deployment's verdict can stand between a task's exit and its restart.
+    events = [event for event in state.Events or () if event.Type != "Alloc Unhealthy"]
+    found: list[Fault] = []
+    started = earlier = 0  # *earlier* counts the faults before the present attempt.
+    for place, event in enumerate(events):
+        is_counted = _is_counted(event) and not any(each.counted_at for each in found[earlier:])
+        cause = _read(event, events[:place], events[place + 1 :])
+        if cause is None and is_counted and not found[earlier:]:
+            cause = Kind.UNKNOWN, "failed", "failed, but no task event says why."
+        if cause is not None:
+            kind, reason, text = cause
+            at, ran = event.Time / NANOSECONDS, (event.Time - started) / NANOSECONDS if started else 0.0
+            text, started = f'Task "{task}" {text}', 0
+            found.append(Fault(kind=kind, text=text, reason=reason, at=at, allocation=allocation, task=task, ran=ran))
+        if is_counted:
+            found[-1] = replace(found[-1], counted_at=event.Time)
+        if event.Type == "Started" or event.Type in _RESTARTS:
+            started, earlier = event.Time if event.Type == "Started" else 0, len(found)
+    return found
+
+
+def _is_counted(event: TaskEvent) -> bool:
+    """Say whether Nomad counts a failure. A restart that a person or a template asked for has no reason."""
+    if event.Type in _RESTARTS and (event.RestartReason or (event.Details or {}).get("restart_reason")):
+        return True
+    return event.FailsTask or (event.Type == "Killing" and is_about_vault(event.DisplayMessage))
+
+
+def _read(event: TaskEvent, before: Sequence[TaskEvent], after: Sequence[TaskEvent]) -> _Cause | None:
+    message = event.DisplayMessage
+    match event.Type:
+        case "Terminated":
+            return _exit(event, before, after)
+        case "Template" if message.startswith("Missing") and not any(each.Type == "Started" for each in after):
+            return Kind.MISSING, "missing template data", _missing(message)
+        case "Failed Artifact Download":
+            return Kind.ARTIFACT, event.Type.lower(), f"cannot download its artifact: {message}"
+        case "Driver Failure" if _PULL.search(message):
+            return Kind.PULL, event.Type.lower(), f"cannot pull its image: {message}"
+        case "Driver Failure" | "Setup Failure" | "Failed Validation" | "Task hook failed":
+            return _failed_start(message, event.Type.lower())
+        case "Killing" if _is_counted(event):
+            return _failed_start(message, "killed by Nomad")
+        case _:
+            return None
+
+
+def _exit(event: TaskEvent, before: Sequence[TaskEvent], after: Sequence[TaskEvent]) -> _Cause | None:
+    if (event.Details or {}).get("oom_killed") == "true":
+        return Kind.OUT_OF_MEMORY, _OUT_OF_MEMORY, "was killed because it ran out of memory."
+    request = before[-1].DisplayMessage if before and before[-1].Type == "Restart Signaled" else None
+    if request is not None and request.startswith("healthcheck:"):
+        return Kind.CHECK, Kind.CHECK.value, f"was restarted by `check_restart`: {request.partition(': ')[2]}"
+    restart = next((each for each in after if each.Type in _RESTARTS or each.Type == "Started"), None)
+    if restart is not None and _is_counted(restart) and not (before and before[-1].Type == "Killing"):
+        if event.Signal:
+            return Kind.EXIT, f"signal {event.Signal}", f"was killed by signal {event.Signal}."
+        return Kind.EXIT, f"exit code {event.ExitCode}", f"exited with code {event.ExitCode}."
+    if request is None:
+        return None
+    reason = "restarted by a template" if request.startswith("Template") else "restarted on request"
+    return Kind.RESTART, reason, f"was {reason}: {request}"
+
+
+def _missing(message: str) -> str:
+    found = _MISSING.match(message)
+    source = next((name for prefix, name in _SOURCES.items() if found and found[1].startswith(prefix)), "")
+    if found is None or not source or found[3]:
+        return f"waits for the data of a template. {message}"
+    name = found[2].rpartition("@")[0] or found[2]
+    return f'waits for {source} "{name}", which is missing or is not readable by the task.'
+
+
+def _failed_start(message: str, reason: str) -> _Cause:
+    if is_about_vault(message):
+        return Kind.MISSING, NO_SECRET, f"cannot get a secret: {message}"
+    if message.lower().startswith("template"):
+        return Kind.TEMPLATE, Kind.TEMPLATE.value, f"cannot render a template: {message}"
+    if re.search(r"\b(vault|secrets?)\b(?!/)", message, re.IGNORECASE):
+        return Kind.MISSING, reason, f"cannot get a secret: {message}"
+    return Kind.START, reason, f"could not be started: {message}"
