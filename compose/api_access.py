@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
+from urllib.parse import urlsplit
 
 from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError
@@ -69,6 +70,24 @@ def with_serve_token(given: ApiSettings, settings: Settings, note: Callable[[str
     return given
 
 
+def optional_settings(file: Path, note: Callable[[str], object]) -> Settings | None:
+    """Return the settings for a command that works without them. A broken file must not hide the state of the cluster."""
+    try:
+        return load_settings(file)
+    except SettingsError as error:
+        note(f"the settings are not used: {error}")
+        return None
+
+
+def servers_beside(url: str, settings: Settings) -> list[str] | None:
+    """Return the URLs of the servers in the region of the agent at *url*; None if *settings* do not list that agent."""
+    asked = urlsplit(url)
+    for region in settings.description.regions:
+        if asked.netloc in {agent.address for agent in (*region.servers, *region.clients)}:
+            return [f"{asked.scheme}://{server.address}" for server in region.servers]
+    return None
+
+
 def is_named(url: str, settings: Settings) -> bool:
     """Tell whether *settings* name *url* as their Prometheus."""
     try:
@@ -89,11 +108,6 @@ def credentials_in(file: Path, url: str, note: Callable[[str], object]) -> Crede
     except SettingsError as error:
         note(f"the Prometheus login from the settings file is not used: {error}")
         return Credentials()
-
-
-def token_remedy(api: ApiSettings, needed: str) -> str:
-    """Return what to do after a 403. Nomad may answer a wrong token and a missing one alike."""
-    return f"the token was refused; use {needed}" if api.token else f"give {needed}"
 
 
 def named(given: ApiSettings, server_name: str) -> ApiSettings:

@@ -3,11 +3,12 @@
 from collections.abc import Iterator, Sequence
 
 from compose.check.check import Check, Seen, counted, some
-from compose.check.facts import AgentFacts, Facts, go_seconds
+from compose.check.facts import AgentFacts, Facts
 from compose.check.targets import target_of
 from telemetry.catalogue import CATALOGUE, Metric, Presence, Role
 from telemetry.catalogue.comparison import required, seen_names
 from telemetry.metrics.filters import Filters
+from telemetry.nomad.bodies import go_seconds
 from telemetry.shared.finding import Weight
 from telemetry.shared.nomad_version import is_older, ordered
 from telemetry.stanza import PROMETHEUS_EXPIRY_SECONDS

@@ -39,22 +39,18 @@ def _of_agents(weight: Weight, problem: Callable[[AgentFacts], str]) -> Callable
 
 
 def _number(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
-    survives_a_loss = _zones_of(region).total() >= 3
+    survives_a_loss = len(region.servers) >= 3
     return (
         each if survives_a_loss else replace(each, weight=Weight.ERROR) for each in _SHARED["size"].look(region, facts)
     )
 
 
-def _zones_of(region: RegionFacts) -> Counter[str]:
-    return Counter((each.get("Tags") or {}).get("dc", "") for each in region.members if each.get("Status") != "left")
-
-
 def _zones(region: RegionFacts, _: Facts) -> Iterator[Seen]:
-    zones, place = _zones_of(region), f"region {region.name}"
+    zones, place = Counter(each.tag("dc") for each in region.servers), f"region {region.name}"
     for zone, count in zones.most_common(1):
         if 2 * count >= zones.total() >= 3:
             yield Seen(Weight.WARNING, place, f"{count} of {zones.total()} servers are in datacenter {zone}")
-    of_clients = {each.get("Datacenter") for each in region.nodes if each.get("Status") == "ready"}
+    of_clients = {each.Datacenter for each in region.ready}
     if len(of_clients) == 1:
         yield Seen(
             Weight.WARNING, place, f"all ready clients are in datacenter {of_clients.pop()}",
@@ -81,20 +77,20 @@ def _gossip(agent: AgentFacts) -> str:
 def _ports(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
     """Judge by what the agents see of each other: a port may rightly be closed to the machine that checks."""
     answering = {agent.name: agent for agent in facts.servers_of(region.name)}
-    for member in region.members:
-        name, tags = str(member.get("Name")).rpartition(".")[0], member.get("Tags") or {}
+    for member in region.servers:
+        name = member.agent
         if (agent := answering.get(name)) is None:
             continue
-        if member.get("Status") == "failed":
+        if member.Status == "failed":
             yield Seen(
                 Weight.ERROR,
                 name,
-                f"the server is running, but the other servers cannot reach its gossip port {member.get('Port')} (TCP and UDP)",
+                f"the server is running, but the other servers cannot reach its gossip port {member.Port} (TCP and UDP)",
             )
         elif region.leader and agent.body and not agent.stat("nomad", "leader_addr"):
-            port = (agent.config.get("Ports") or {}).get("Raft") or tags.get("port")
+            port = (agent.config.get("Ports") or {}).get("Raft") or member.tag("port")
             yield Seen(Weight.ERROR, name, f"gossip works, but the leader cannot reach the server on port {port}")
-    ready = {each.get("ID") for each in region.nodes if each.get("Status") == "ready"}
+    ready = {each.ID for each in region.ready}
     for agent in facts.clients if region.leader and not region.errors else ():
         if agent.region == region.name and agent.body and agent.stat("client", "node_id") not in ready:
             servers = agent.stat("client", "known_servers") or "their RPC port"
@@ -140,7 +136,7 @@ def unmeasured(facts: Facts) -> Iterator[str]:
     """Yield what could not be compared, so that silence is not taken for a pass."""
     for region in facts.regions:
         servers = facts.servers_of(region.name)
-        if (lacking := _zones_of(region).total() - len(servers)) > 0:
+        if (lacking := len(region.servers) - len(servers)) > 0:
             yield (
                 f"region {region.name}: {lacking} of its servers could not be checked; pass --address once for "
                 "each server"

@@ -3,7 +3,6 @@
 Nothing here does I/O; `compose.check.gather` fills these from the API of agents and of Prometheus.
 """
 
-import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cached_property
@@ -18,6 +17,7 @@ from compose.alertmanager.notified import Routing
 from telemetry.apis.prometheus_api import Result
 from telemetry.catalogue.comparison import AgentState
 from telemetry.catalogue.metric import Role
+from telemetry.nomad.bodies import Member, Node, typed
 from telemetry.scrape.duration import parse_duration
 from telemetry.shared.address import is_host_port
 from telemetry.shared.scraped import Scrape
@@ -140,19 +140,7 @@ class AgentFacts:
         )
 
 
-_GO_DURATION = re.compile(r"(\d+(?:\.\d+)?)(ns|us|µs|ms|s|m|h)")
-_GO_SECONDS = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
-
-
-def go_seconds(text: object) -> float | None:
-    """Return the seconds of a duration as Go prints it, such as "1m0s" or "21.4ms"; None when it is none."""
-    parts = _GO_DURATION.findall(str(text))
-    if not parts or "".join(f"{number}{unit}" for number, unit in parts) != str(text):
-        return None
-    return sum(float(number) * _GO_SECONDS[unit] for number, unit in parts)
-
-
-@dataclass(frozen=True, slots=True, kw_only=True)
+@dataclass(frozen=True, kw_only=True)
 class RegionFacts:
     """What the servers of a region know together: members, autopilot's view, and the nodes.
 
@@ -167,6 +155,16 @@ class RegionFacts:
     nodes: tuple[Mapping[str, Any], ...] = ()
     leader: str = ""
     errors: tuple[str, ...] = ()
+
+    @cached_property
+    def servers(self) -> list[Member]:
+        """The members that have not left."""
+        return [each for each in typed(self.members, list[Member]) if each.Status != "left"]
+
+    @cached_property
+    def ready(self) -> list[Node]:
+        """The clients that are ready."""
+        return [each for each in typed(self.nodes, list[Node]) if each.Status == "ready"]
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

@@ -1,26 +1,29 @@
 """Asks agents and Prometheus over HTTP, and keeps what they said; judges nothing."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from http import HTTPStatus
 from typing import Any
+
+from msgspec import to_builtins
 
 from alert_rules.backend import Kind
 from alert_rules.settings import WATCHDOG
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from compose.alertmanager.notified import read_routing
-from compose.api_access import named, token_remedy
+from compose.api_access import named
 from compose.check.arriving import alertmanagers_of, kind_of, listed_targets, targets_of
 from compose.check.exporters import VIEW_QUERY
 from compose.check.facts import AgentFacts, AlertmanagerFacts, LoadedRule, PrometheusFacts, RegionFacts, ScrapeTarget
 from compose.check.needed import SeriesQueries
 from compose.settings.yaml_loader import YamlError, load_values
-from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi, with_overrides
+from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi, with_overrides
 from telemetry.apis.prometheus_api import Credentials, Prometheus, PrometheusFailure
 from telemetry.catalogue.metric import Role
 from telemetry.catalogue.workload import SETTING_REFUSED
+from telemetry.nomad.reader import Reader
+from telemetry.nomad.refusals import is_refusal, token_remedy
 from telemetry.shared.clock import Clock, SystemClock
 from telemetry.shared.scraped import NotAnExposition, read_exposition
 
@@ -87,40 +90,23 @@ def with_disks(agent: AgentFacts, api: ApiSettings) -> AgentFacts:
 
 def ask_region(name: str, address: str, api: ApiSettings) -> RegionFacts:
     """Return what the agent at *address* says of its region, called *name*; what it refuses is left empty, with the reason."""
-    errors: list[str] = []
-    with NomadApi(with_overrides(api, {"address": address})) as session:
-
-        def ask(path: str, empty: Any, rule: str = "", *, accept: tuple[int, ...] = ()) -> Any:
-            try:
-                # Stale: a server without a leader holds every other question for five seconds, and answers none.
-                return session.get(path, stale=True, accept=accept).value or empty
-            except ApiFailure as error:
-                errors.append(f"{path} of {address}: {_describe_error(error, api, rule)}")
-                return empty
-
-        leader = ask("/v1/status/leader", "")
-        return RegionFacts(
-            name=name,
-            members=_members_of_region(ask("/v1/agent/members", {}, "node:read")),
-            # The leader's alone; an unhealthy cluster is answered with 429.
-            autopilot=ask("/v1/operator/autopilot/health", {}, "operator:read", accept=(429,)) if leader else {},
-            nodes=tuple(ask("/v1/nodes", [], "node:read")),
-            leader=leader,
-            errors=tuple(errors),
-        )
+    reader = Reader(replace(api, address=address))
+    leader = reader.optional("leader", "", "/v1/status/leader", str) or ""
+    gossip, nodes, health = reader.agents(with_health=bool(leader))
+    errors = (f"{each.path} of {address}: {_describe_error(each.error, api, each.right)}" for each in reader.unread)
+    return RegionFacts(
+        name=name,
+        members=tuple(to_builtins(gossip.servers() if gossip else ())),
+        autopilot=to_builtins(health or {}),
+        nodes=tuple(to_builtins(nodes or ())),
+        leader=leader,
+        errors=tuple(sorted(errors)),
+    )
 
 
 def _describe_error(error: ApiFailure, api: ApiSettings, rule: str) -> str:
     """Return what went wrong, and for a token that is not allowed it which *rule* of a policy it lacks."""
-    is_denied = isinstance(error, ApiError) and error.status == HTTPStatus.FORBIDDEN
-    return f"{error}; {token_remedy(api, f'a token with {rule}')}" if is_denied else str(error)
-
-
-def _members_of_region(body: Mapping[str, Any]) -> tuple[Mapping[str, Any], ...]:
-    """Return the members of the answering agent's own region: federated regions gossip together."""
-    region = body.get("ServerRegion")
-    members = body.get("Members") or ()
-    return tuple(member for member in members if (member.get("Tags") or {}).get("region", region) == region)
+    return f"{error}; {token_remedy(api, f'a token with {rule}')}" if is_refusal(error) else str(error)
 
 
 def ask_prometheus(

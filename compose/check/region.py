@@ -8,6 +8,7 @@ from compose.check.check import Check, Seen, counted
 from compose.check.facts import AgentFacts, Facts, RegionFacts
 from telemetry.catalogue import outrider, raft
 from telemetry.catalogue.metric import Metric
+from telemetry.nomad.bodies import Health, typed
 from telemetry.shared.finding import Weight
 from telemetry.shared.scraped import Scrape
 
@@ -81,7 +82,7 @@ def _named(region: RegionFacts) -> str:
 
 
 def _size(region: RegionFacts, _: Facts) -> Iterator[Seen]:
-    many = sum(member.get("Status") != "left" for member in region.members)
+    many = len(region.servers)
     size = next((each for each in SIZES if each.servers == many), None)
     if size is None:
         yield Seen(Weight.WARNING, _named(region), f"the region has {many} servers; the recommended maximum is 7")
@@ -95,12 +96,11 @@ def _size(region: RegionFacts, _: Facts) -> Iterator[Seen]:
 
 
 def _members(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
-    for member in region.members:
-        status = member.get("Status")
-        if status not in {"alive", "left"}:
-            yield Seen(Weight.ERROR, f"server {member.get('Name')}", f"the server's gossip status is {status}")
+    for member in region.servers:
+        if member.Status != "alive":
+            yield Seen(Weight.ERROR, f"server {member.Name}", f"the server's gossip status is {member.Status}")
     expected = facts.expected.get(region.name)
-    alive = sum(member.get("Status") == "alive" for member in region.members)
+    alive = sum(member.Status == "alive" for member in region.servers)
     if expected is not None and alive != expected.servers:
         yield Seen(
             Weight.ERROR if alive < expected.servers else Weight.WARNING,
@@ -113,31 +113,33 @@ def _members(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
 
 
 def _autopilot(region: RegionFacts, _: Facts) -> Iterator[Seen]:
-    health = region.autopilot
-    for server in health.get("Servers") or ():
-        if not server.get("Healthy", True):
-            contact = server.get("LastContact")
+    if not region.autopilot:
+        return
+    health = typed(region.autopilot, Health)
+    for server in health.Servers or ():
+        if not server.Healthy:
+            contact = server.LastContact
             yield Seen(
                 Weight.ERROR,
-                f"server {server.get('Name')}",
+                f"server {server.Name}",
                 f"autopilot reports the server as unhealthy; its last contact with the leader was {contact} ago",
             )
-    voters = len(health.get("Voters") or ())
-    tolerance = health.get("FailureTolerance")
+    voters = len(health.Voters or ())
+    tolerance = health.FailureTolerance
     expected = voters - (voters // 2 + 1)
-    if isinstance(tolerance, int) and voters > 2 and tolerance < expected:
+    if voters > 2 and tolerance < expected:
         yield Seen(
             Weight.ERROR,
             _named(region),
             f"the region tolerates {counted(tolerance, 'server failure')}, but a region with {voters} voters should"
             f" tolerate {expected}",
         )
-    others = [server.get("Name") for server in health.get("Servers") or () if not server.get("Voter", True)]
+    others = [server.Name for server in health.Servers or () if not server.Voter]
     if others:
         yield Seen(
             Weight.WARNING,
             _named(region),
-            f"non-voting servers: {', '.join(map(str, others))}",
+            f"non-voting servers: {', '.join(others)}",
             why="A non-voter does not add to the failure tolerance.",
             remedy="Wait until autopilot promotes the server to a voter. If the server is a read replica, ignore this"
             " warning.",

@@ -1,10 +1,9 @@
 """Checks of the targets of Prometheus: are they the cluster's agents, and do the rules take each for what it is."""
 
 import re
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from functools import cache
 from itertools import chain
-from typing import Any
 from urllib.parse import urlsplit
 
 from alert_rules.dialect import (
@@ -124,7 +123,7 @@ def unmatched(prometheus: PrometheusFacts, facts: Facts) -> Role:
 
 def _clients(facts: Facts) -> int:
     """Return how many clients Nomad has, by its own word or by that of the agents that answer."""
-    ready = sum(node.get("Status") == "ready" for region in facts.regions for node in region.nodes)
+    ready = sum(len(region.ready) for region in facts.regions)
     return ready or len(facts.clients)
 
 
@@ -291,10 +290,8 @@ def _numbers(prometheus: PrometheusFacts, facts: Facts, reported: Role) -> Itera
     if not any(roles):
         # Targets of an operator's own may lack the label, and then nobody can tell.
         return
-    members = [
-        (member, "Addr") for region in facts.regions for member in region.members if member.get("Status") == "alive"
-    ]
-    nodes = [(node, "Address") for region in facts.regions for node in region.nodes if node.get("Status") == "ready"]
+    members = [(each.Name, each.Addr) for region in facts.regions for each in region.servers if each.Status == "alive"]
+    nodes = [(each.Name, each.Address) for region in facts.regions for each in region.ready]
     for role, live, what in ((Role.SERVER, members, "live server"), (Role.CLIENT, nodes, "ready client")):
         scraped = sum(role in each for each in roles)
         if scraped < len(live) and not role & reported:
@@ -304,18 +301,12 @@ def _numbers(prometheus: PrometheusFacts, facts: Facts, reported: Role) -> Itera
             yield Seen(Weight.WARNING, prometheus.url, seen)
 
 
-def _unscraped(
-    live: Iterable[tuple[Mapping[str, Any], str]], targets: Iterable[ScrapeTarget], dialect: Dialect
-) -> list[str]:
+def _unscraped(live: Iterable[tuple[str, str]], targets: Iterable[ScrapeTarget], dialect: Dialect) -> list[str]:
     """Return the names of those of *live* that no target has as its name or address."""
     known = {target.labels.get(dialect.label(INSTANCE), "").partition(":")[0] for target in targets}
     known |= {urlsplit(f"//{target.address}").hostname or "" for target in targets}
     # A member is called by its region, too: s1.global.
-    return [
-        str(each["Name"])
-        for each, address in live
-        if known.isdisjoint({each["Name"], str(each["Name"]).rpartition(".")[0] or each["Name"], each.get(address)})
-    ]
+    return [name for name, address in live if known.isdisjoint({name, name.rpartition(".")[0] or name, address})]
 
 
 def _target(

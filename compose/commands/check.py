@@ -27,7 +27,6 @@ from compose.check.silent import Silent, silent_alerts, silent_as_json
 from compose.check.targets import unscraped_watchers
 from compose.commands.shared import DEFAULT_FILE, errors_as_sentences
 from compose.settings.file import Settings, load_settings
-from compose.settings.topology import read_text
 from compose.settings.yaml_reader import SettingsError, read_sections
 from telemetry.apis.nomad_api import ApiSettings
 from telemetry.catalogue.comparison import Difference, Problem, compare, required
@@ -198,7 +197,7 @@ def gathered(
         settings=settings.rules if settings is not None else None,
         regions_with_exporter=() if settings is None else regions_with_exporter(settings.description),
         has_http_discovery=settings is not None and settings.description.discovery is Discovery.HTTP,
-        alertmanagers=_asked_alertmanagers(settings, file),
+        alertmanagers=_asked_alertmanagers(settings),
         pages=pages_of(rules) if settings is not None else (),
         fingerprint=mark_in(alertmanager_fragment(settings)) if settings is not None else "",
         has_unrouted_pages=settings is not None and _leaves_pages(settings, file),
@@ -208,20 +207,17 @@ def gathered(
     )
 
 
-def _asked_alertmanagers(settings: Settings | None, file: Path) -> tuple[AlertmanagerFacts, ...]:
-    """Ask the Alertmanagers in *file*. The default address is not asked, because another program may use it."""
-    if settings is None or not _has(file, "alertmanager"):
+def _asked_alertmanagers(settings: Settings | None) -> tuple[AlertmanagerFacts, ...]:
+    """Ask the Alertmanagers in *settings*. The default address is not asked, because another program may use it."""
+    if settings is None or "alertmanager" not in settings.named_watchers:
         return ()
     return tuple(ask_alertmanager(watcher(address).url) for address in settings.description.alertmanagers)
 
 
 def _leaves_pages(settings: Settings, file: Path) -> bool:
     """Return whether *file* has receivers, but none for critical alerts. Without receivers, the operator's own routes decide."""
-    return _has(file, "receivers") and Severity.CRITICAL.value in unrouted_severities(settings)
-
-
-def _has(file: Path, name: str) -> bool:
-    return read_sections(read_text(file), str(file)).has(name)
+    has_receivers = read_sections(settings.source, str(file)).has("receivers")
+    return has_receivers and Severity.CRITICAL.value in unrouted_severities(settings)
 
 
 def _asked_prometheus(settings: Settings | None, urls: Sequence[str] = ()) -> tuple[PrometheusFacts, ...]:

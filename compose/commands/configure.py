@@ -12,7 +12,6 @@ from compose.configure.ask_nomad import ask_nomad
 from compose.configure.ask_watchers import ask_alertmanager, ask_grafana, ask_prometheus
 from compose.configure.found import ConfigureError, Found, FoundCluster, FoundPrometheus
 from compose.configure.options import Asked, asks_around
-from compose.configure.refusals import MANAGEMENT_TOKEN, READING_TOKEN
 from compose.configure.renewal import NotOurs, Renewal, first, renewed
 from compose.configure.report import changes, next_steps, notes, token_notes
 from compose.configure.text import blocks, cluster_name
@@ -21,6 +20,7 @@ from compose.settings.backend import Login
 from compose.settings.file import Settings, parse_settings
 from compose.settings.yaml_loader import BYTES_MAX
 from compose.settings.yaml_reader import SettingsError
+from telemetry.nomad.refusals import MANAGEMENT_TOKEN, READING_TOKEN
 from telemetry.scrape.description import Discovery
 from telemetry.shared.saved_text import NoText, read_saved
 from telemetry.shared.terminal import fail, say_lines

@@ -14,7 +14,6 @@ from compose.commands.shared import errors_as_sentences, settings_file
 from compose.configure.ask_nomad import ask_nomad
 from compose.configure.found import ConfigureError, Found
 from compose.configure.options import Asked
-from compose.configure.refusals import MANAGEMENT_TOKEN, explained
 from compose.configure.renewal import first
 from compose.configure.text import blocks
 from compose.deploy import deployment, rollout
@@ -30,6 +29,8 @@ from compose.settings.topology import read_text
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi, from_options, with_overrides
 from telemetry.cli.credentials import CREDENTIALS, taken_credentials
+from telemetry.nomad.reader import Reader
+from telemetry.nomad.refusals import MANAGEMENT_TOKEN, explained
 from telemetry.shared.terminal import fail, say
 from telemetry.shared.whole_files import File, write_files
 
@@ -179,18 +180,13 @@ def _connected(api: ApiSettings, settings: Settings, file: Path, *, has_address:
     api = with_access(api, access, file)
     listed = [f"{access.scheme}://{each.address}" for each in regions[0].servers]
     names = dict.fromkeys(access.server_name_of(role, each.name) for each in regions for role in ("server", "client"))
-    failures = []
-    for address in listed if listed and not has_address else [api.address]:
-        for name in names:
-            chosen = replace(named(api, name), address=address)
-            try:
-                with NomadApi(chosen) as session:
-                    session.get("/v1/status/leader", stale=True)
-            except ApiFailure as error:
-                failures.append(explained(address, error, api, MANAGEMENT_TOKEN))
-            else:
-                return NomadApi(chosen)
-    raise DeployError(failures[0])
+    addresses = listed if listed and not has_address else [api.address]
+    reader = Reader(*(replace(named(api, name), address=address) for address in addresses for name in names))
+    try:
+        reader.leader()
+    except ApiFailure as error:
+        raise DeployError(explained(addresses[0], error, api, MANAGEMENT_TOKEN)) from None
+    return NomadApi(reader.api)
 
 
 def _refuse_second_job(earlier: Cluster) -> None:

@@ -1,28 +1,21 @@
 """`outrider discovery`: finds the agents of live clusters for Prometheus, without Consul."""
 
-import logging
-import os
-import signal
 import sys
-import threading
-from collections.abc import Callable, Mapping
-from dataclasses import replace
 from pathlib import Path
-from types import FrameType
+from typing import Any
 
 import click
 
-from compose.api_access import named, with_access
+from compose.api_access import with_access
 from compose.commands.shared import DEFAULT_OUT, Duration, errors_as_sentences, settings_file
-from compose.local.receiver import split_address
+from compose.serve.plan import discovery_of
+from compose.serve.process import Process, given_api, listening, start_log
 from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError
-from telemetry.apis.nomad_api import ApiSettings, NomadApi
-from telemetry.scrape.access import Access
-from telemetry.scrape.discovery import ROUND_SECONDS, TIMEOUT_SECONDS, Discovery, Place
+from telemetry.scrape.discovery import ROUND_SECONDS, Discovery
 from telemetry.scrape.duration import format_duration
 from telemetry.scrape.endpoint import DiscoveryServer, read_found, write_found
-from telemetry.scrape.members import ABSENT_ANSWERS, Known
+from telemetry.scrape.members import ABSENT_ANSWERS
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.terminal import fail
 from telemetry.shared.whole_files import NotWritten
@@ -67,28 +60,11 @@ def serve_command(file: Path, listen: str, interval: float) -> None:
 
     GET /targets returns the list, and GET /metrics reports the age of the list.
     """
-    try:
-        address = split_address(listen)
-    except ValueError as error:
-        raise click.BadParameter(str(error), param_hint="--listen") from error
     discovery = _discovery(_settings(file), file)
-    try:
-        server = DiscoveryServer(address, discovery)
-    except OSError as error:
-        raise click.ClickException(
-            f"cannot listen on {listen}: {error.strerror}; choose another address with --listen"
-        ) from error
-    thread = threading.Thread(target=server.serve_forever, kwargs={"poll_interval": 0.1}, name="discovery-http")
-    thread.start()
+    server = listening(listen, lambda address: DiscoveryServer(address, discovery))
     host, port = server.server_address[:2]
     click.echo(f"targets on http://{host!s}:{port}/targets")
-    try:
-        _until_stopped(discovery.round, interval)
-    finally:
-        # Stop serving even after an error: a stale list would look healthy.
-        server.shutdown()
-        thread.join()
-        server.server_close()
+    Process().serve(server, discovery.round, interval)
 
 
 @discovery_group.command("write")
@@ -114,7 +90,8 @@ def write_command(file: Path, out: Path, interval: float, *, once: bool) -> None
     """
     settings = _settings(file)
     # With --once, the first answer of a server that knows a leader is enough.
-    discovery = _discovery(settings, file, earlier=read_found(settings.description, out), is_patient=not once)
+    patience = 1 if once else ABSENT_ANSWERS
+    discovery = _discovery(settings, file, earlier=read_found(settings.description, out), absent_answers=patience)
 
     def write() -> bool:
         is_complete = discovery.round()
@@ -125,27 +102,13 @@ def write_command(file: Path, out: Path, interval: float, *, once: bool) -> None
     try:
         if once:
             sys.exit(0 if write() else 1)
-        _until_stopped(write, interval)
+        Process().repeat(write, interval)
     except NotWritten as error:
         raise click.ClickException(str(error)) from error
 
 
-def _until_stopped(work: Callable[[], object], seconds: float) -> None:
-    """Do *work* now and then every *seconds*, until SIGINT or SIGTERM."""
-    stopping = threading.Event()
-
-    def stop(_signal: int, _frame: FrameType | None) -> None:
-        stopping.set()
-
-    signal.signal(signal.SIGTERM, stop)
-    signal.signal(signal.SIGINT, stop)
-    while not stopping.is_set():
-        work()
-        stopping.wait(seconds)
-
-
 def _settings(file: Path) -> Settings:
-    logging.basicConfig(level=logging.WARNING, format="%(asctime)s %(levelname)s %(message)s")
+    start_log("WARNING")
     with errors_as_sentences(SettingsError):
         settings = load_settings(file)
     for region in settings.description.regions:
@@ -156,35 +119,8 @@ def _settings(file: Path) -> Settings:
     return settings
 
 
-def _discovery(
-    settings: Settings, file: Path, earlier: Mapping[Place, Known] | None = None, *, is_patient: bool = True
-) -> Discovery:
-    """Return the discovery for the clusters of *settings*; raises ClickException if a TLS or token file cannot be read."""
+def _discovery(settings: Settings, file: Path, **how: Any) -> Discovery:
     access = settings.description.access
-    base = _api_settings(access, file)
-
-    def connect(region: str, address: str) -> NomadApi:
-        url = f"{access.scheme}://{address}"
-        return NomadApi(replace(named(base, access.server_name_of("server", region)), address=url))
-
-    return Discovery(
-        settings.description,
-        connect,
-        SystemClock(),
-        earlier=earlier,
-        absent_answers=ABSENT_ANSWERS if is_patient else 1,
-        asks_found=access.is_https or not base.token,
-    )
-
-
-def _api_settings(access: Access, file: Path) -> ApiSettings:
-    environment = {name: text for name, text in os.environ.items() if name not in _NOT_OURS}
-    try:
-        given = with_access(ApiSettings.from_environment(environment), access, file)
-    except ValueError as error:
-        raise click.ClickException(str(error)) from error
-    return replace(given, timeout_seconds=TIMEOUT_SECONDS)
-
-
-_NOT_OURS = frozenset({"NOMAD_ADDR", "NOMAD_REGION", "NOMAD_NAMESPACE"})
-"""Ignored here: outrider.yaml has the addresses, and these would send every request to one agent."""
+    with errors_as_sentences(SettingsError):
+        api = with_access(given_api(None, {}), access, file)
+    return discovery_of(settings.description, api, access.scheme, SystemClock(), **how)

@@ -1,23 +1,16 @@
 """`outrider serve`: the exporter, the discovery and the runbook pages for all regions, on one port."""
 
-import errno
-import gc
 import logging
 import os
-import queue
-import signal
-import threading
-from collections.abc import Callable
-from dataclasses import replace
 from importlib.metadata import version
 from pathlib import Path
 from typing import Any
 
 import click
 
-from compose.commands.exporter import GC_OBJECTS, given_api, host_and_port
-from compose.commands.shared import settings_file
+from compose.commands.shared import errors_as_sentences, settings_file
 from compose.serve.plan import Options, Plan, read_plan
+from compose.serve.process import Process, given_api, listening, start_log, with_log_level
 from compose.serve.server import Server
 from compose.serve.service import Service
 from compose.serve.state import default_folder
@@ -65,9 +58,7 @@ log = logging.getLogger("outrider.serve")
     show_default=True,
     help="Rate limit for reading Nomad service checks, in allocations per second. The limit applies per region.",
 )
-@click.option(
-    "--log-level", type=click.Choice(["DEBUG", "INFO", "WARNING", "ERROR"]), default="INFO", show_default=True
-)
+@with_log_level
 def serve_command(
     file: Path,
     listen: str | None,
@@ -83,68 +74,36 @@ def serve_command(
     `serve.test_job`. With ACLs, it needs a token that has the policy in generated/policy.hcl. SIGHUP reloads the
     settings file.
     """
-    logging.basicConfig(level=log_level, format="%(asctime)s [%(levelname)s] %(name)s: %(message)s")
+    start_log(log_level)
     credentials = taken_credentials(options)
-    if token_file is not None and credentials["token"]:
-        raise click.UsageError("-token and -token-file cannot be combined; give one of them")
 
     def read() -> Plan:
-        # The servers and their regions are in the file.
-        environment = {name: text for name, text in os.environ.items() if name != "NOMAD_ADDR"}
-        api = replace(given_api(token_file, credentials, environment), region="", namespace="")
-        try:
-            return read_plan(Options(file=file, api=api, token_file=token_file, checks_per_second=checks_per_second))
-        except SettingsError as error:
-            raise click.ClickException(str(error)) from None
+        api = given_api(token_file, credentials)
+        return read_plan(Options(file=file, api=api, token_file=token_file, checks_per_second=checks_per_second))
 
-    signals: queue.SimpleQueue[int] = queue.SimpleQueue()
-    plan = read()
+    def reload() -> str:
+        server.service.follow(read())
+        return f"regions={_names(server.service.plan)}"
+
+    with errors_as_sentences(SettingsError):
+        plan = read()
     serve = plan.settings.serve
-    with _listening(listen or (serve.listen if serve else DEFAULT_ADDRESS)) as server:
-        for number in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
-            signal.signal(number, lambda received, _: signals.put(received))
-        if serve is None:
-            log.warning(
-                "%s has no `serve` section, so Prometheus does not use `outrider serve`; add a `serve` section and"
-                " run `outrider build`",
-                file,
-            )
-        host, port = server.server_address[:2]
-        folder = state_dir or default_folder(os.environ, port)
-        gc.set_threshold(GC_OBJECTS)
-        server.service = Service(plan, folder, SystemClock(), version("outrider"))
-        threading.Thread(target=server.serve_forever, args=(0.1,), name="http", daemon=True).start()
-        log.info("watching regions=%s state=%s at http://%s/", _names(plan), folder, join_host_port(str(host), port))
-        try:
-            _until_stopped(server.service, read, signals)
-        finally:
-            server.shutdown()
-            server.service.stop()
-    log.info("ended")
-
-
-def _listening(listen: str) -> Server:
+    server = listening(listen or (serve.listen if serve else DEFAULT_ADDRESS), Server)
+    process = Process(reload)
+    if serve is None:
+        log.warning(
+            "%s has no `serve` section, so Prometheus does not use `outrider serve`; add a `serve` section and"
+            " run `outrider build`",
+            file,
+        )
+    host, port = server.server_address[:2]
+    folder = state_dir or default_folder(os.environ, port)
+    server.service = Service(plan, folder, SystemClock(), version("outrider"))
+    log.info("watching regions=%s state=%s at http://%s/", _names(plan), folder, join_host_port(str(host), port))
     try:
-        return Server(host_and_port(listen))
-    except OSError as error:
-        question = "is `outrider serve` already running? If not, " if error.errno == errno.EADDRINUSE else ""
-        raise click.ClickException(
-            f"cannot listen on {listen}: {error.strerror}; {question}choose another address with --listen"
-        ) from None
-
-
-def _until_stopped(service: Service, read: Callable[[], Plan], signals: queue.SimpleQueue[int]) -> None:
-    """Renew the token, and reload on SIGHUP, until another signal comes."""
-    while True:
-        try:
-            if signals.get(timeout=TOKEN_SECONDS) != signal.SIGHUP:
-                return
-            service.follow(read())
-            log.info("reloaded regions=%s", _names(service.plan))
-        except queue.Empty:
-            service.renew_token()
-        except click.ClickException as error:
-            log.warning("not reloaded, nothing changed error=%r", error.message)
+        process.serve(server, server.service.renew_token, TOKEN_SECONDS)
+    finally:
+        server.service.stop()
 
 
 def _names(plan: Plan) -> str:

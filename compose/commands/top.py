@@ -2,7 +2,8 @@
 
 import sys
 import threading
-from collections.abc import Callable, Sequence
+from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 import click
@@ -10,11 +11,9 @@ from rich.console import Console
 from rich.live import Live
 from rich.text import Text
 
-from compose.api_access import credentials_in, with_serve_token
+from compose.api_access import credentials_for, optional_settings, servers_beside, with_serve_token
 from compose.check.options import asks_agents
 from compose.commands.shared import DEFAULT_FILE
-from compose.settings.file import load_settings
-from compose.settings.yaml_reader import SettingsError
 from compose.top.facts import Facts
 from compose.top.gather import TIMEOUT_SECONDS, NobodyAnswered, look
 from compose.top.view import as_json, screen
@@ -44,20 +43,8 @@ def _seconds(_context: click.Context, option: click.Parameter, text: str | None)
     return seconds
 
 
-def _prometheus(context: click.Context, option: click.Parameter, url: str | None) -> Prometheus | None:
-    if url is None:
-        return None
-    credentials = credentials_in(context.params["file"] or DEFAULT_FILE, url, _note)
-    try:
-        return Prometheus(url, timeout_seconds=TIMEOUT_SECONDS, credentials=credentials)
-    except ValueError as error:
-        raise click.BadParameter(str(error), param=option) from None
-
-
 @click.command("top")
-@click.option(
-    "--prometheus", metavar="URL", callback=_prometheus, help="Also show firing alerts and the leader's uptime."
-)
+@click.option("--prometheus", metavar="URL", default="", help="Also show firing alerts and the leader's uptime.")
 @click.option("--cluster", default="", help="If Prometheus monitors several clusters, show only this cluster's alerts.")
 @click.option("--region", default="", metavar="NAME", help="The region to show. [env: NOMAD_REGION]")
 @click.option(
@@ -74,14 +61,13 @@ def _prometheus(context: click.Context, option: click.Parameter, url: str | None
     "--file",
     "file",
     type=click.Path(path_type=Path),
-    is_eager=True,
-    help="The settings file. The command reads the Prometheus login from this file. If you give no Nomad token, the"
-    " command uses the token from the settings. [default: outrider.yaml]",
+    help="The settings file. It has the Prometheus login, the label names and the other servers. If you give no"
+    " Nomad token, the command uses the token from the settings. [default: outrider.yaml]",
 )
 @asks_agents
 def top_command(
     *,
-    prometheus: Prometheus | None,
+    prometheus: str,
     cluster: str,
     region: str,
     every_seconds: float | None,
@@ -96,12 +82,22 @@ def top_command(
     The token needs agent:read, node:read, operator:read and read-job.
     The exit code is 0 if there is a leader, 1 if there is none, and 2 if no agent answered.
     """
-    settings = with_overrides(_with_token(api, file, addresses), {"region": region, "timeout_seconds": TIMEOUT_SECONDS})
-    clock = SystemClock()
-
-    def looked() -> Facts:
-        return look(settings, addresses or (settings.address,), prometheus, cluster, clock)
-
+    settings = optional_settings(file or DEFAULT_FILE, _note) if file or DEFAULT_FILE.exists() else None
+    asked, rules = list(addresses or (api.address,)), None
+    # An agent that the file does not list may belong to another cluster, which must not get the file's token.
+    if settings is not None and (file or all(servers_beside(each, settings) is not None for each in addresses)):
+        api, others = with_serve_token(api, settings, _note), servers_beside(asked[0], settings)
+        rules = settings.rules if file or others is not None else None
+        # An outrider.yaml that happens to be in the directory must not decide where a token goes.
+        if file or not api.token:
+            asked += others or ()
+    api = with_overrides(api, {"region": region, "timeout_seconds": TIMEOUT_SECONDS})
+    try:
+        login = credentials_for(prometheus, settings)
+        client = Prometheus(prometheus, timeout_seconds=TIMEOUT_SECONDS, credentials=login) if prometheus else None
+    except ValueError as error:
+        raise click.BadParameter(str(error), param_hint="'--prometheus'") from None
+    looked = partial(look, api, asked, client, cluster, SystemClock(), rules)
     console = Console(highlight=False)
     if every_seconds is not None:
         watch(looked, every_seconds, console, is_json=as_json)
@@ -113,22 +109,6 @@ def top_command(
         sys.exit(COULD_NOT_LOOK)
     _print(console, facts, is_json=as_json)
     sys.exit(LED if facts.leader else LEADERLESS)
-
-
-def _with_token(api: ApiSettings, file: Path | None, addresses: Sequence[str]) -> ApiSettings:
-    """Return *api* with the token of the settings. A broken settings file must not hide the state of the cluster."""
-    if api.token or (file is None and not DEFAULT_FILE.exists()):
-        return api
-    try:
-        settings = load_settings(file or DEFAULT_FILE)
-    except SettingsError as error:
-        _note(f"the settings are not used: {error}")
-        return api
-    listed = {agent.address for each in settings.description.regions for agent in (*each.servers, *each.clients)}
-    if file is None and any(address.split("://")[-1].rstrip("/") not in listed for address in addresses):
-        # The agent may belong to another cluster, which must not get this token.
-        return api
-    return with_serve_token(api, settings, _note)
 
 
 def _note(text: str) -> None:

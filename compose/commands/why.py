@@ -5,17 +5,17 @@ import sys
 from dataclasses import asdict, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
-from urllib.parse import urlsplit
 
 import click
 
 from compose.why.answer import Answer, screen
-from compose.why.gather import CannotExplain, Reader
+from compose.why.gather import TIMEOUT_SECONDS, CannotExplain, Gatherer
 from compose.why.history import HistorySource
 from compose.why.job import explain
-from telemetry.apis.nomad_api import ApiFailure, ApiSettings, ApiUnreachable, NomadApi, from_options
+from telemetry.apis.nomad_api import ApiFailure, ApiSettings, from_options
 from telemetry.cli.credentials import taken_credentials, with_credentials
 from telemetry.cli.dashes import DashedCommand
+from telemetry.nomad.reader import Reader
 from telemetry.shared.address import watcher
 from telemetry.shared.clock import SystemClock
 from telemetry.shared.terminal import fail, say
@@ -108,13 +108,11 @@ def why_command(*, job: str | None, file: Path | None, cluster: str, as_json: bo
     notes: list[str] = []
     # Loading the settings takes longer than all reads together, so they are loaded only where they add something.
     settings = None if job is not None and options["history"] and not file else _settings(file, api.address, notes)
-    # An outrider.yaml that happens to be in the directory must not decide where the token goes.
-    if settings is not None and (file is not None or not api.token):
-        api = _answering(api, settings, notes)
+    nomad = _reader(api, settings, notes, is_named=file is not None)
     history = _history(options["history"], settings, is_named=file is not None)
     if history is not None:
         history = replace(history, cluster=cluster, allows_http=options["history_over_http"])
-    reader = Reader(api, history, SystemClock().wall)
+    reader = Gatherer(nomad, history, SystemClock().wall)
     try:
         if job is None:
             answer = _of_cluster(reader, settings, cluster, options["alertmanager"], options["prometheus"])
@@ -131,19 +129,13 @@ def why_command(*, job: str | None, file: Path | None, cluster: str, as_json: bo
 
 
 def _settings(file: Path | None, address: str, notes: list[str]) -> "Settings | None":
-    """Return the settings, if there are any for this cluster. A broken file must not hide the answer."""
+    """Return the settings, if there are any for this cluster."""
     if file is None and not _DEFAULT_FILE.exists():
         return None
-    from compose.settings.file import load_settings  # noqa: PLC0415
-    from compose.settings.yaml_reader import SettingsError  # noqa: PLC0415
+    from compose.api_access import optional_settings, servers_beside  # noqa: PLC0415
 
-    try:
-        settings = load_settings(file or _DEFAULT_FILE)
-    except SettingsError as error:
-        notes.append(f"The settings are not used: {error}")
-        return None
-    listed = {agent.address for each in settings.description.regions for agent in (*each.servers, *each.clients)}
-    if file is None and urlsplit(address).netloc not in listed:
+    settings = optional_settings(file or _DEFAULT_FILE, lambda note: notes.append(note[0].upper() + note[1:]))
+    if settings is not None and file is None and servers_beside(address, settings) is None:
         notes.append(
             f"{_DEFAULT_FILE} is ignored, because it does not list the Nomad agent at {address}. To use the file"
             f" anyway, add `-f {_DEFAULT_FILE}`."
@@ -152,32 +144,22 @@ def _settings(file: Path | None, address: str, notes: list[str]) -> "Settings | 
     return settings
 
 
-def _answering(api: ApiSettings, settings: "Settings", notes: list[str]) -> ApiSettings:
-    """Return *api*; if its agent does not answer, return it for the first server of the agent's region that does."""
-    asked = urlsplit(api.address)
-    others = [
-        f"{asked.scheme}://{server.address}"
-        for region in settings.description.regions
-        if asked.netloc in {agent.address for agent in (*region.servers, *region.clients)}
-        for server in region.servers
-        if server.address != asked.netloc
-    ]
-    if not others or _answers(api):
-        return api
-    for other in (replace(api, address=address) for address in others):
-        if _answers(other):
-            notes.append(f"The agent at {api.address} does not answer, so this answer comes from {other.address}.")
-            return other
-    return api
+def _reader(api: ApiSettings, settings: "Settings | None", notes: list[str], *, is_named: bool) -> Reader:
+    """Return a reader of the agent of *api*, and of the other servers of its region."""
+    api = replace(api, namespace="", timeout_seconds=TIMEOUT_SECONDS)
+    # An outrider.yaml that happens to be in the directory must not decide where the token goes.
+    if settings is None or (api.token and not is_named):
+        return Reader(api)
+    from compose.api_access import servers_beside  # noqa: PLC0415
 
-
-def _answers(api: ApiSettings) -> bool:
+    reader = Reader(api, *(replace(api, address=url) for url in servers_beside(api.address, settings) or ()))
     try:
-        with NomadApi(replace(api, timeout_seconds=ASK_SECONDS)) as nomad:
-            nomad.get("/v1/status/leader", stale=True)
-    except ApiFailure as error:
-        return not isinstance(error, ApiUnreachable)
-    return True
+        reader.leader()
+    except ApiFailure:
+        return Reader(api)  # The next read reports the error, without waiting for every server again.
+    if reader.api != api:
+        notes.append(f"The agent at {api.address} does not answer, so this answer comes from {reader.api.address}.")
+    return reader
 
 
 def _history(url: str, settings: "Settings | None", *, is_named: bool) -> HistorySource | None:
@@ -190,28 +172,25 @@ def _history(url: str, settings: "Settings | None", *, is_named: bool) -> Histor
 
 
 def _of_cluster(
-    reader: Reader, settings: "Settings | None", cluster: str, alertmanager: str, prometheus: str
+    reader: Gatherer, settings: "Settings | None", cluster: str, alertmanager: str, prometheus: str
 ) -> Answer:
     # These import all rules, which the answer about a job does not wait for.
+    from compose.alertmanager.firing import AlertSources  # noqa: PLC0415
     from compose.api_access import credentials_for  # noqa: PLC0415
     from compose.settings.yaml_reader import SettingsError  # noqa: PLC0415
-    from compose.why.alerts import AlertSources  # noqa: PLC0415
     from compose.why.cluster import explain_cluster  # noqa: PLC0415
     from telemetry.apis.prometheus_api import Prometheus  # noqa: PLC0415
 
     alertmanagers, urls = [alertmanager] * bool(alertmanager), [prometheus] * bool(prometheus)
-    sources = AlertSources(clusters=(cluster,) if cluster else ())
-    if settings is not None:
-        sources = AlertSources(clusters=sources.clusters or settings.rules.clusters, dialect=settings.rules.dialect)
-        if not alertmanager and not prometheus:
-            # Not the default addresses: on the caller's machine, those ports may belong to any program.
-            named, description = settings.named_watchers, settings.description
-            alertmanagers = [watcher(each).url for each in description.alertmanagers if "alertmanager" in named]
-            urls = [watcher(each).url for each in description.prometheus_servers if "prometheus" in named]
+    if settings is not None and not alertmanager and not prometheus:
+        # Not the default addresses: on the caller's machine, those ports may belong to any program.
+        named, description = settings.named_watchers, settings.description
+        alertmanagers = [watcher(each).url for each in description.alertmanagers if "alertmanager" in named]
+        urls = [watcher(each).url for each in description.prometheus_servers if "prometheus" in named]
     try:
         clients = [
             Prometheus(url, timeout_seconds=ASK_SECONDS, credentials=credentials_for(url, settings)) for url in urls
         ]
     except SettingsError as error:
         raise CannotExplain(str(error)) from None
-    return explain_cluster(reader, replace(sources, alertmanagers=alertmanagers, prometheuses=clients))
+    return explain_cluster(reader, AlertSources(alertmanagers, clients, cluster, settings.rules if settings else None))

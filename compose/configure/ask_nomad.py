@@ -7,14 +7,15 @@ which need neither.
 from collections.abc import Mapping
 from dataclasses import replace
 from http import HTTPStatus
-from typing import Any
 
 from compose.check.facts import AgentFacts
 from compose.configure.found import ConfigureError, FoundCluster, FoundRegion, Server
-from compose.configure.members import http_addresses, name_of, servers_among
-from compose.configure.refusals import READING_TOKEN, explained, is_denied
+from compose.configure.members import http_addresses, servers_among
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, ApiUnreachable, NomadApi
 from telemetry.catalogue.metric import Role
+from telemetry.nomad.bodies import Gossip, Member, Node, NodeDetails
+from telemetry.nomad.reader import Reader
+from telemetry.nomad.refusals import READING_TOKEN, explained, is_refusal
 from telemetry.scrape.access import REGION, ROLE, Access
 
 PROBE_SECONDS = 3.0
@@ -24,84 +25,56 @@ SERIES_OF_SERVERS = "nomad_raft_"
 _USUAL_NAME = f"{ROLE}.{REGION}.nomad"
 """What `nomad tls cert create` makes certificates for."""
 _NAMES_OF_GLOBAL = ("server.global.nomad", "client.global.nomad")
+_SELF = "/v1/agent/self"
 _OTHER_NAME = "certificate is not valid for"
-
-
-class _Failed(Exception):
-    """A request to the URL *place* failed."""
-
-    def __init__(self, place: str, error: ApiFailure) -> None:
-        super().__init__(place)
-        self.place = place
-        self.error = error
 
 
 def ask_nomad(api: ApiSettings, needed: str = READING_TOKEN) -> FoundCluster:
     """Return the cluster of the agent that *api* names. Raises ConfigureError, which after a 403 asks for the token *needed*."""
     try:
         return _cluster(api)
-    except _Failed as failed:
-        raise ConfigureError(explained(failed.place, failed.error, api, needed)) from None
+    except ApiFailure as error:
+        raise ConfigureError(explained(api.address, error, api, needed)) from None
 
 
 def _cluster(api: ApiSettings) -> FoundCluster:
-    api, agent = _asked_agent(api)
-    access = _access(api, agent)
-    with NomadApi(api) as session:
-        members = _ask(session, "/v1/agent/members").get("Members") or []
-        regions = [str(name) for name in _ask(session, "/v1/regions")]
-        denied = tuple(name for name in regions if name != agent.region and _denies(session, name))
-        found = tuple(_region(session, name, members, agent, access) for name in regions if name not in denied)
+    reader, agent = _asked_agent(api)
+    access = _access(reader.api, agent)
+    members = reader.get("/v1/agent/members", Gossip).Members or []
+    found, denied = [], []
+    for name in reader.get("/v1/regions", list[str]):
+        try:
+            found.append(_region(reader, name, members, agent, access))
+        except ApiFailure as error:
+            # A region refuses the local tokens of another region.
+            if name == agent.region or not is_refusal(error):
+                raise
+            denied.append(name)
     return FoundCluster(
         version=agent.version,
         has_acl=bool((agent.config.get("ACL") or {}).get("Enabled")),
         regions=tuple(region for region in found if region.servers),
         access=access,
-        denied=denied,
+        denied=tuple(denied),
         is_outrider=agent.is_outrider,
-        asked_as=api.tls_server_name,
+        asked_as=reader.api.tls_server_name,
     )
 
 
-def _denies(session: NomadApi, region: str) -> bool:
-    """Return whether *region* refuses the token, as it does a local token of another region."""
+def _asked_agent(api: ApiSettings) -> tuple[Reader, AgentFacts]:
+    """Return what the agent says of itself, and a reader with the name that its certificate has."""
+    reader = Reader(api)
     try:
-        session.get("/v1/nodes", {"region": region, "per_page": 1}, stale=True)
-    except ApiFailure as error:
-        return is_denied(error)
-    return False
-
-
-def _asked_agent(api: ApiSettings) -> tuple[ApiSettings, AgentFacts]:
-    """Return what the agent says of itself, and *api* with the name that its certificate has."""
-    try:
-        body = _self(api)
+        body = reader.get(_SELF, object)
     except ApiUnreachable as error:
         if _OTHER_NAME not in str(error) or api.tls_server_name:
-            raise _Failed(api.address, error) from None
-        named = (replace(api, tls_server_name=name) for name in _NAMES_OF_GLOBAL)
-        found = next(((each, body) for each in named if (body := _self_or_nothing(each))), None)
-        if found is None:
-            raise _Failed(api.address, error) from None
-        api, body = found
-    except ApiFailure as error:
-        raise _Failed(api.address, error) from None
+            raise
+        reader = Reader(api, *(replace(api, tls_server_name=name) for name in _NAMES_OF_GLOBAL))
+        body = reader.get(_SELF, object)
     agent = AgentFacts(place=api.address, address=api.address, body=body if isinstance(body, Mapping) else {})
     if not agent.region or not agent.version:
         raise ConfigureError(f"{api.address} is not a Nomad agent; give an agent's HTTP address")
-    return api, agent
-
-
-def _self(api: ApiSettings) -> Any:
-    with NomadApi(api) as session:
-        return session.get("/v1/agent/self").value
-
-
-def _self_or_nothing(api: ApiSettings) -> Any:
-    try:
-        return _self(api)
-    except ApiUnreachable:
-        return None
+    return reader, agent
 
 
 def _access(api: ApiSettings, agent: AgentFacts) -> Access:
@@ -115,7 +88,7 @@ def _access(api: ApiSettings, agent: AgentFacts) -> Access:
         )
     role = "server" if Role.SERVER in agent.roles else "client"
     usual = Access(is_https=True, server_name=_USUAL_NAME).server_name_of(role, agent.region)
-    has_usual = api.tls_server_name == usual or bool(_self_or_nothing(replace(api, tls_server_name=usual)))
+    has_usual = Reader(replace(api, tls_server_name=usual)).optional("", "", _SELF, object)
     return Access(
         is_https=True,
         ca_file=api.ca_cert,
@@ -125,31 +98,22 @@ def _access(api: ApiSettings, agent: AgentFacts) -> Access:
     )
 
 
-def _region(
-    session: NomadApi, name: str, members: list[Mapping[str, Any]], agent: AgentFacts, access: Access
-) -> FoundRegion:
-    nodes = _ask(session, "/v1/nodes", region=name) or []
-    clients = {str(node["Name"]): node for node in nodes}
-    api = replace(session.settings, token="", http_auth="", timeout_seconds=PROBE_SECONDS)
+def _region(reader: Reader, name: str, members: list[Member], agent: AgentFacts, access: Access) -> FoundRegion:
+    clients = {node.Name: node for node in reader.get("/v1/nodes", list[Node], {"region": name})}
+    api = replace(reader.api, token="", http_auth="", timeout_seconds=PROBE_SECONDS)
     api = replace(api, tls_server_name=access.server_name_of("server", name))
     servers = []
     for member in servers_among(members, name):
-        node = clients.get(name_of(member))
+        node, beside = clients.get(member.agent), ""
         # An agent that is both has one name for both; its client says where its HTTP API is.
-        beside = _http_address(session, node, name) if node and node.get("Address") == member["Addr"] else ""
+        if node is not None and node.Address == member.Addr:
+            beside = reader.get(f"/v1/node/{node.ID}", NodeDetails, {"region": name}).HTTPAddr
         servers.append(_server(member, list(http_addresses(member, agent.config, beside)), beside, api))
-    return FoundRegion(
-        name=name,
-        servers=tuple(servers),
-        clients={client: str(node.get("Address", "")) for client, node in clients.items()},
-    )
+    hosts = {client: node.Address for client, node in clients.items()}
+    return FoundRegion(name=name, servers=tuple(servers), clients=hosts)
 
 
-def _http_address(session: NomadApi, node: Mapping[str, Any], region: str) -> str:
-    return str(_ask(session, f"/v1/node/{node['ID']}", region=region).get("HTTPAddr") or "")
-
-
-def _server(member: Mapping[str, Any], addresses: list[str], client: str, api: ApiSettings) -> Server:
+def _server(member: Member, addresses: list[str], client: str, api: ApiSettings) -> Server:
     """Return the server at the first of *addresses* where one answers, else at the likeliest; *client* is a client's."""
     scheme = api.address.partition("://")[0]
     problems = {}
@@ -160,9 +124,9 @@ def _server(member: Mapping[str, Any], addresses: list[str], client: str, api: A
     # What answers and is no server, or gives no metrics, is likelier than where nobody listens.
     address = next((each for each, problem in problems.items() if not problem), addresses[0])
     return Server(
-        name=name_of(member),
+        name=member.agent,
         address=address,
-        datacenter=str(member["Tags"].get("dc", "")),
+        datacenter=member.tag("dc"),
         is_client=bool(client) and address == client,
         problem=problems[address],
     )
@@ -173,21 +137,8 @@ def _problem(api: ApiSettings) -> str:
     try:
         with NomadApi(api) as session:
             text = session.get_text("/v1/metrics", {"format": "prometheus"})
-    except ApiError as error:
-        is_off = error.status == HTTPStatus.UNSUPPORTED_MEDIA_TYPE
-        return (
-            "`prometheus_metrics = true` is missing from the server's `telemetry` block"
-            if is_off
-            else explained(api.address, error)
-        )
     except ApiFailure as error:
+        if isinstance(error, ApiError) and error.status == HTTPStatus.UNSUPPORTED_MEDIA_TYPE:
+            return "`prometheus_metrics = true` is missing from the server's `telemetry` block"
         return explained(api.address, error)
     return "" if SERIES_OF_SERVERS in text else f"the agent at {api.address} does not export any server metrics"
-
-
-def _ask(session: NomadApi, path: str, region: str = "") -> Any:
-    """Return what is at *path*; stale, as a cluster without a leader would not answer otherwise."""
-    try:
-        return session.get(path, {"region": region} if region else {}, stale=True).value
-    except ApiFailure as error:
-        raise _Failed(session.settings.address + path, error) from None

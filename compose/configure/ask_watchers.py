@@ -13,12 +13,13 @@ from alert_rules.settings import NOTIFYING, PREFIX
 from compose.alertmanager.api import AlertmanagerError, Alertmanagers
 from compose.alertmanager.notified import Routing, read_routing
 from compose.check.arriving import alertmanagers_of, kind_of, listed_targets, targets_of
-from compose.check.facts import ScrapeTarget, go_seconds
+from compose.check.facts import ScrapeTarget
 from compose.configure.found import ConfigureError, FoundAlertmanager, FoundCluster, FoundPrometheus
 from compose.configure.scraping import scraping_of, selector
 from compose.settings.backend import Login
 from compose.settings.yaml_loader import YamlError, load_values
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
+from telemetry.nomad.bodies import go_seconds
 from telemetry.scrape.configuration import JOB_CLIENTS, JOB_SERVERS
 from telemetry.scrape.duration import format_duration, parse_duration
 from telemetry.shared.clock import SystemClock

@@ -2,16 +2,15 @@
 
 from contextlib import suppress
 from dataclasses import replace
-from http import HTTPStatus
 from pathlib import Path
 from typing import Any
 
 from compose.configure.found import ConfigureError
-from compose.configure.refusals import explained, is_denied
 from compose.serve.files import POLICY_NAME, policy_text
 from compose.settings.serve import HistorySettings, ServeSettings
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
 from telemetry.apis.tokens import TokenError, read_token
+from telemetry.nomad.refusals import explained, is_refusal
 from telemetry.shared.whole_files import File, NotWritten, Way, write_files
 
 _DESCRIPTION = "Read-only rights for Outrider; written by `outrider configure`."
@@ -31,7 +30,7 @@ def create_token(api: ApiSettings, file: Path, serve: ServeSettings | None = Non
             body = {"Name": POLICY_NAME, "Type": "client", "Policies": [POLICY_NAME], "Global": True}
             _save(session, session.put("/v1/acl/token", body).value, file)
     except ApiFailure as error:
-        if is_denied(error):
+        if is_refusal(error):
             raise ConfigureError(
                 f"{api.address} refused to create a token. --create-token needs a management token in NOMAD_TOKEN. If"
                 " your regions are federated, use a token from the authoritative region"
@@ -50,7 +49,7 @@ def _check_token(api: ApiSettings, file: Path) -> None:
     except (OSError, TokenError):
         raise ConfigureError(f"{file} exists, but Outrider cannot read a token from it; {remedy}") from None
     except ApiError as error:
-        if not is_denied(error):
+        if not is_refusal(error):
             raise
         policies = ()
     if POLICY_NAME not in policies:
@@ -59,12 +58,7 @@ def _check_token(api: ApiSettings, file: Path) -> None:
 
 def _apply_policy(session: NomadApi, rules: str) -> None:
     """Write the policy unless it is current. One that an operator wrote is never replaced."""
-    try:
-        policy = session.get(_POLICY_PATH).value
-    except ApiError as error:
-        if error.status != HTTPStatus.NOT_FOUND:
-            raise
-        policy = {"Name": POLICY_NAME, "Description": _DESCRIPTION}
+    policy = session.find(_POLICY_PATH) or {"Name": POLICY_NAME, "Description": _DESCRIPTION}
     with_logs = policy_text(ServeSettings(history=HistorySettings(logs=True)))
     if policy.get("Rules") == rules or (rules == policy_text() and policy.get("Rules") == with_logs):
         return

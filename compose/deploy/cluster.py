@@ -2,20 +2,19 @@
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from http import HTTPStatus
 from typing import Any
 
-from compose.configure.members import name_of
-from compose.configure.refusals import MANAGEMENT_TOKEN, explained
 from compose.deploy.errors import DeployError
 from compose.deploy.job import GROUP, JOB, MARK, variable_paths
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi, Params
+from telemetry.nomad.bodies import Gossip, typed
+from telemetry.nomad.reader import stderr_of
+from telemetry.nomad.refusals import MANAGEMENT_TOKEN, explained, is_refusal
 
 Body = Mapping[str, Any]
 
 POLICY = "outrider-deploy"
 """The name of the policy and of the token."""
-_LOG_BYTES = 1_500
 
 
 @dataclass(frozen=True, slots=True)
@@ -52,10 +51,8 @@ class Cluster:
     def get(self, path: str, params: Params | None = None) -> Any:
         """Return what is at *path*, or None if nothing is."""
         try:
-            return self._api.get(path, self._query(params)).value
+            return self._api.find(path, self._query(params))
         except ApiFailure as error:
-            if isinstance(error, ApiError) and error.status == HTTPStatus.NOT_FOUND:
-                return None
             raise self._error(path, error) from None
 
     def put(self, path: str, body: Body, params: Params | None = None) -> Any:
@@ -108,7 +105,7 @@ class Cluster:
 
     def servers(self) -> frozenset[str]:
         """Return the names of the servers."""
-        return frozenset(name_of(each) for each in self.get("/v1/agent/members")["Members"])
+        return frozenset(each.agent for each in typed(self.get("/v1/agent/members"), Gossip).servers())
 
     def parsed(self, text: str, revision: str) -> Body:
         """Return the job in *text*, as the cluster reads it."""
@@ -132,9 +129,8 @@ class Cluster:
 
     def log_end(self, allocation: str, task: str) -> str:
         """Return the last lines that *task* wrote to standard error, or why they cannot be read."""
-        query: Params = {"task": task, "type": "stderr", "origin": "end", "offset": _LOG_BYTES, "plain": "true"}
         try:
-            return self._api.get_text(f"/v1/client/fs/logs/{allocation}", self._query(query)).strip()
+            return stderr_of(self._api, self.namespace, allocation, task).strip()
         except ApiFailure as error:
             return f"(no log: {error})"
 
@@ -147,7 +143,7 @@ class Cluster:
 
     def _error(self, path: str, error: ApiFailure) -> DeployError:
         place = self._api.settings.address + path
-        if not isinstance(error, ApiError) or error.status == HTTPStatus.FORBIDDEN:
+        if not isinstance(error, ApiError) or is_refusal(error):
             return DeployError(explained(place, error, self._api.settings, MANAGEMENT_TOKEN))
         remedy = "; try again when the cluster has a leader" if "No cluster leader" in error.body else ""
         return DeployError(f"{place} refused the request with status {error.status} ({error.body.strip()}){remedy}")

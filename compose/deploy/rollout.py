@@ -11,6 +11,9 @@ from compose.deploy.cluster import Body, Cluster
 from compose.deploy.errors import DeployError
 from compose.deploy.job import JOB
 from compose.settings.deploy import ALERTMANAGER, GRAFANA, PROMETHEUS, SERVE
+from telemetry.nomad.bodies import typed
+from telemetry.nomad.diagnosis import faults_of
+from telemetry.nomad.job_bodies import Allocation
 from telemetry.shared.address import join_host_port
 from telemetry.shared.clock import Clock, SystemClock
 
@@ -25,7 +28,6 @@ _READY_PATHS = {
     ALERTMANAGER.name: "/-/ready",
     GRAFANA.name: "/api/health",
 }
-_CAUSES = {"Driver Failure", "Setup Failure", "Failed Validation", "Task hook failed", "Terminated", "Killing"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,10 +56,10 @@ def restarts_of(allocations: list[Body]) -> dict[tuple[str, str], int]:
 
 
 def crashed_task(allocation: Body, earlier: Mapping[tuple[str, str], int]) -> tuple[str, str] | None:
-    """Return a task that failed, or restarted twice since the counts in *earlier*, with Nomad's reason."""
+    """Return a task that failed, or restarted twice since the counts in *earlier*, with the cause."""
     for task, state in (allocation.get("TaskStates") or {}).items():
         if state["Failed"] or state["Restarts"] >= earlier.get((allocation["ID"], task), 0) + 2:
-            causes = [each["DisplayMessage"] for each in state.get("Events") or () if each["Type"] in _CAUSES]
+            causes = [each.text for each in faults_of(typed(allocation, Allocation)) if each.task == task]
             return task, causes[-1] if causes else "it failed"
     return None
 

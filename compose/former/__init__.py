@@ -11,8 +11,10 @@ FORMER_NAMES = {
     "check.facts:Facts.has_unheard_pages": "former.records",
     "check.facts:PrometheusFacts.__init__(unhealthy_rules)": "former.records:make_prometheus_facts",
     "check.facts:PrometheusFacts.unhealthy_rules": "former.records",
+    "check.facts:go_seconds": "..telemetry.nomad.bodies",
     "check.prometheus:target_of": "check.targets",
     "check.whom": "check.expected_agents",
+    "configure.refusals": "..telemetry.nomad.refusals",
     "dashboards_command": "commands.dashboards",
     "discovery_command": "commands.discovery",
     "drill.actions:Register": "former.rebuilt",
@@ -49,6 +51,7 @@ FORMER_NAMES = {
     "settings:*": "settings.file",
     "silence_command": "commands.silence",
     "top.command": "commands.top",
+    "top.facts:seconds_of": "..telemetry.nomad.bodies:go_seconds",
     "topology": "settings.topology",
     "yaml_reader": "settings.yaml_reader",
 }

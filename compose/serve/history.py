@@ -8,14 +8,16 @@ from urllib.parse import quote
 
 import msgspec
 
+from compose.serve.plan import chosen_by
 from compose.serve.service import Service
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
 from telemetry.apis.tokens import can_be_sent
 from telemetry.exporting.settings import ExporterSettings
-from telemetry.history.keeper import Keeper, ask, is_refusal
-from telemetry.history.logs import stderr_of
+from telemetry.history.keeper import Keeper
 from telemetry.history.records import History
 from telemetry.history.store import StoreError
+from telemetry.nomad.reader import Reader, stderr_of
+from telemetry.nomad.refusals import is_refusal
 from telemetry.shared.bounded_http import PLAIN
 
 REQUESTS_MAX = 8
@@ -68,11 +70,11 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
         )
     keeper, own = _region(service, query)
     # Also an empty token replaces that of `serve`.
-    theirs = replace(own, api=replace(own.api, token=token))
+    theirs = replace(own, api=replace(own.api, token=token)).reader()
     # Nomad answers with an empty list for a job that was purged, if the token may read its namespace.
     path = f"/v1/job/{quote(job, safe='')}/allocations"
-    ask(theirs, lambda api: api.get(path, {"namespace": namespace}, stale=True, decode=len))
-    if (own.api.client_cert or own.api.http_auth) and not chosen.anonymous and not ask(theirs, _token_type):
+    theirs.ask(lambda api: api.get(path, {"namespace": namespace}, stale=True, decode=len))
+    if (own.api.client_cert or own.api.http_auth) and not chosen.anonymous and not theirs.ask(_token_type):
         raise _Refused(
             HTTPStatus.FORBIDDEN,
             "This cluster requires a client certificate or a proxy login, but `outrider serve` can verify only ACL"
@@ -88,11 +90,7 @@ def _history(service: Service, query: Mapping[str, str], token: str) -> History:
 def _region(service: Service, query: Mapping[str, str]) -> tuple[Keeper, ExporterSettings]:
     """Return the one region that *query* names. Guessing would send the token to another cluster."""
     plan, regions = service.plan, service.regions
-    found = [
-        key
-        for key in plan.regions.keys() & regions.keys()
-        if query.get("cluster", key[0]) == key[0] and query.get("region", key[1]) == key[1]
-    ]
+    found = [key for key in chosen_by(query, plan.regions) if key in regions]
     if len(found) != 1:
         names = ", ".join("/".join(key) for key in plan.regions)
         raise _Refused(
@@ -111,10 +109,10 @@ def _token_type(api: NomadApi) -> str:
     return str(token.get("Type", "")) if isinstance(token, dict) and token.get("AccessorID") not in _NO_ACLS else ""
 
 
-def _why_no_logs(theirs: ExporterSettings, namespace: str) -> str:
+def _why_no_logs(theirs: Reader, namespace: str) -> str:
     """Return why the caller gets no log lines of *namespace*; "" if the caller may read them."""
     try:
-        if ask(theirs, lambda api: _reads_logs(api, namespace)):
+        if theirs.ask(lambda api: _reads_logs(api, namespace)):
             return ""
     except ApiFailure as error:
         if is_refusal(error):

@@ -1,7 +1,10 @@
 """From outrider.yaml and the command line to what `outrider serve` does in each region."""
 
+import logging
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, replace
 from pathlib import Path
+from typing import Any
 from urllib.parse import urlencode
 
 from compose.api_access import named, with_access
@@ -9,16 +12,22 @@ from compose.serve.state import RegionState
 from compose.settings.file import Settings, load_settings
 from compose.settings.jobs import load_job_defaults
 from compose.settings.serve import HistorySettings
-from compose.settings.thresholds import thresholds_of
+from compose.settings.thresholds import load_thresholds
 from compose.settings.topology import load_consuls
 from compose.settings.yaml_reader import SettingsError
-from telemetry.apis.nomad_api import ApiSettings
+from telemetry.apis.nomad_api import ApiSettings, NomadApi
 from telemetry.apis.tokens import TokenError, read_token, shown_path
 from telemetry.exporting.settings import CHECKS_PER_SECOND, ExporterSettings
-from telemetry.scrape.description import Region
+from telemetry.judging.alerts import Thresholds
+from telemetry.scrape.access import Access
+from telemetry.scrape.description import ClusterDescription, Region
+from telemetry.scrape.discovery import TIMEOUT_SECONDS, Discovery
+from telemetry.shared.clock import Clock
 
 Key = tuple[str, str]
 """The names of a cluster and of one of its regions."""
+
+log = logging.getLogger("outrider.serve")
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -68,37 +77,68 @@ class Plan:
 
 def read_plan(options: Options) -> Plan:
     """Read outrider.yaml, the token and the TLS files. Raises SettingsError."""
-    file = options.file
-    settings = load_settings(file)
-    access = settings.description.access
+    settings = load_settings(options.file)
+    description, serve = settings.description, settings.serve
     token_file = _token_file(options, settings)
-    api = with_access(replace(options.api, token=token_from(token_file)) if token_file else options.api, access, file)
-    consuls, job_defaults = load_consuls(file), load_job_defaults(file)
+    api = replace(options.api, token=token_from(token_file)) if token_file else options.api
+    listed = [replace(each, cluster=each.cluster or settings.cluster) for each in description.regions]
     regions = {}
-    for region in settings.description.regions:
-        key = region.cluster or settings.cluster, region.name
+    for region, shared in zip(listed, exporters_of(listed, description.access, api, options.file), strict=True):
+        exporter = replace(
+            shared,
+            checks_per_second=options.checks_per_second,
+            scrape_seconds=description.scrape_interval_seconds,
+            evaluation_seconds=description.evaluation_interval_seconds,
+            synthetic_job=serve.test_job if serve else None,
+            elastic_pools=serve.elastic_node_pools if serve else (),
+        )
+        regions[region.cluster, region.name] = RegionPlan(region, exporter)
+    return Plan(settings, regions, api.token, token_file)
+
+
+def exporters_of(
+    regions: Iterable[Region], access: Access, api: ApiSettings, file: Path | None
+) -> Iterator[ExporterSettings]:
+    """Yield how each region is watched. The *file* need not be complete. Raises SettingsError."""
+    consuls, job_defaults = (load_consuls(file), load_job_defaults(file)) if file else ({}, ())
+    api, thresholds = (with_access(api, access, file), load_thresholds(file)) if file else (api, Thresholds())
+    for region in regions:
+        found = {consuls[key] for key in chosen_by({"cluster": region.cluster, "region": region.name}, consuls)}
+        if len(found) > 1:
+            log.warning(
+                "the exporter does not watch Consul's health checks, because the regions have different Consul"
+                " settings. Choose one region with -cluster and -region"
+            )
         try:
-            exporter = ExporterSettings(
+            yield ExporterSettings(
                 servers=region.servers,
-                checks_per_second=options.checks_per_second,
-                scheme="https" if access.is_https or options.api.chooses_tls else "http",
+                scheme="https" if access.is_https or api.chooses_tls else "http",
                 api=named(api, access.server_name_of("server", region.name)),
                 job_defaults=job_defaults,
-                consul=consuls.get(key),
+                consul=found.pop() if len(found) == 1 else None,
                 expected_servers=region.expected_servers,
                 clients=region.clients,
                 client_tls_name=access.server_name_of("client", region.name),
-                scrape_seconds=settings.description.scrape_interval_seconds,
-                evaluation_seconds=settings.description.evaluation_interval_seconds,
-                synthetic_job=settings.serve.test_job if settings.serve else None,
-                peers=peers_of(region, key[0]),
-                thresholds=thresholds_of(settings.rules),
-                elastic_pools=settings.serve.elastic_node_pools if settings.serve else (),
+                peers=peers_of(region, region.cluster),
+                thresholds=thresholds,
             )
         except ValueError as error:
-            raise SettingsError(f"{file}: region {region.name}: {error}") from None
-        regions[key] = RegionPlan(region, exporter)
-    return Plan(settings, regions, api.token, token_file)
+            raise SettingsError(f"{file}: region {region.name}: {error}" if file else str(error)) from None
+
+
+def discovery_of(description: ClusterDescription, api: ApiSettings, scheme: str, clock: Clock, **how: Any) -> Discovery:
+    """Return a discovery that asks with the token and the TLS files of *api*. *how* are its other options."""
+
+    def connect(region: str, address: str) -> NomadApi:
+        own = named(api, description.access.server_name_of("server", region))
+        return NomadApi(replace(own, address=f"{scheme}://{address}", timeout_seconds=TIMEOUT_SECONDS))
+
+    return Discovery(description, connect, clock, asks_found=scheme == "https" or not api.token, **how)
+
+
+def chosen_by(query: Mapping[str, str], keys: Iterable[Key]) -> list[Key]:
+    """Return the regions that `cluster` and `region` in *query* name. One that is left out matches all."""
+    return [key for key in keys if query.get("cluster", "") in {"", key[0]} and query.get("region", "") in {"", key[1]}]
 
 
 def peers_of(region: Region, cluster: str) -> tuple[str, ...]:

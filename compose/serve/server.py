@@ -1,14 +1,13 @@
 """The HTTP server of `outrider serve`. EXPORTER.md lists its paths."""
 
-import logging
-import sys
 from collections.abc import Mapping
 from http import HTTPStatus
-from typing import Any, cast
+from typing import cast
 from urllib.parse import urlencode
 
 from compose.serve import runbooks
 from compose.serve.history import HistoryEndpoint
+from compose.serve.plan import chosen_by
 from compose.serve.service import Service
 from compose.settings.serve import RUNBOOKS_PATH
 from telemetry.scrape.endpoint import query_of, targets_answer
@@ -20,8 +19,6 @@ CONNECTIONS_MAX = 64
 _HTML = "text/html; charset=utf-8"
 _PATHS = f"Outrider: see /metrics, /targets, /history, {RUNBOOKS_PATH}, /healthz and /livez.\n"
 
-log = logging.getLogger("outrider.serve")
-
 
 class Server(BoundedServer):
     """Listens at once, so that a port that is taken stops the start. Set `service` before it serves."""
@@ -32,11 +29,6 @@ class Server(BoundedServer):
     def __init__(self, address: tuple[str, int]) -> None:
         self.history = HistoryEndpoint()
         super().__init__(address, _Handler, connections_max=CONNECTIONS_MAX)
-
-    def handle_error(self, request: Any, client_address: Any) -> None:  # noqa: ARG002, the base class calls it so
-        """Log an error, except a broken connection: its client knows."""
-        if not isinstance(sys.exception(), OSError):
-            log.error("a request failed peer=%s", client_address[0], exc_info=sys.exception())
 
 
 class _Handler(BoundedHandler):
@@ -70,11 +62,7 @@ class _Handler(BoundedHandler):
 
     def _of_region(self, path: str, query: Mapping[str, str]) -> None:
         regions = self._service.regions
-        found = [
-            watched
-            for (cluster, region), watched in regions.items()
-            if query.get("cluster", cluster) == cluster and query.get("region", region) == region
-        ]
+        found = [regions[key] for key in chosen_by(query, regions)]
         if len(found) != 1:
             paths = "".join(f"  {path}?{urlencode({'cluster': each[0], 'region': each[1]})}\n" for each in regions)
             status = HTTPStatus.BAD_REQUEST if found else HTTPStatus.NOT_FOUND

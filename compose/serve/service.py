@@ -6,16 +6,15 @@ from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 
-from compose.serve.plan import Key, Plan, RegionPlan, token_from
+from compose.serve.plan import Key, Plan, RegionPlan, discovery_of, token_from
 from compose.serve.state import RegionState
 from compose.settings.serve import HistorySettings
 from compose.settings.yaml_reader import SettingsError
-from telemetry.apis.nomad_api import NomadApi
 from telemetry.exporting.exporter import RegionExporter
 from telemetry.history.keeper import Keeper
 from telemetry.history.store import Store
 from telemetry.scrape.description import ClusterDescription
-from telemetry.scrape.discovery import ROUND_SECONDS, TIMEOUT_SECONDS, Discovery, Place
+from telemetry.scrape.discovery import ROUND_SECONDS, Discovery, Place
 from telemetry.scrape.lookup import HttpLookup
 from telemetry.scrape.members import Known
 from telemetry.shared.clock import Clock
@@ -89,15 +88,9 @@ class Watched:
         if not isinstance(plan.region.lookup, HttpLookup):
             self._following = None
             return
-        scheme, api = plan.exporter.scheme, replace(plan.exporter.api, timeout_seconds=TIMEOUT_SECONDS)
-        discovery = Discovery(
-            description,
-            lambda _, address: NomadApi(replace(api, address=f"{scheme}://{address}")),
-            self._clock,
-            earlier=self._state.agents() if before is None else before.known,
-            asks_found=scheme == "https" or not api.token,
-            only=plan.region,
-        )
+        api, scheme = plan.exporter.api, plan.exporter.scheme
+        earlier = self._state.agents() if before is None else before.known
+        discovery = discovery_of(description, api, scheme, self._clock, earlier=earlier, only=plan.region)
         self._following = Following(discovery, self._state, self.exporter.count_unsaved_state)
 
     def stop(self) -> None:

@@ -4,14 +4,12 @@ Only a leader can say how far its followers are: without one, servers are told b
 of Raft. Source: bodies of a Nomad 2.0.5, healthy and without a leader.
 """
 
-import re
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from typing import Any
 
-_PART_SECONDS = {"h": 3_600.0, "m": 60.0, "s": 1.0, "ms": 1e-3, "µs": 1e-6, "us": 1e-6, "ns": 1e-9}
-_PARTS = re.compile(r"(\d+(?:\.\d+)?)(h|ms|µs|us|ns|m|s)")
+from telemetry.nomad.bodies import Gossip, Health, Node, RaftConfiguration, go_seconds, typed
 
 ALIVE = "alive"
 """Gossip's word for a member that answers."""
@@ -98,88 +96,71 @@ class Facts:
 class Bodies:
     """What was answered; None where it was not asked for, or refused."""
 
-    members: Mapping[str, Any] | None = None
-    raft: Mapping[str, Any] | None = None
-    autopilot: Mapping[str, Any] | None = None
-    nodes: Sequence[Mapping[str, Any]] | None = None
+    members: Gossip | None = None
+    raft: RaftConfiguration | None = None
+    autopilot: Health | None = None
+    nodes: Sequence[Node] | None = None
     evaluations: Sequence[Mapping[str, Any]] | None = None
     notes: list[str] = field(default_factory=list)
     peers: Sequence[str] | None = None
     """The addresses in the Raft configuration, if the token may not read *raft*. They do not say who votes."""
 
+    def __post_init__(self) -> None:
+        # Callers may also give decoded JSON.
+        kinds: Any = tuple[Gossip | None, RaftConfiguration | None, Health | None, list[Node] | None]
+        given = self.members, self.raft, self.autopilot, self.nodes
+        self.members, self.raft, self.autopilot, self.nodes = typed(given, kinds)
+
 
 def servers_of(bodies: Bodies, region: str, leader_address: str) -> tuple[Server, ...]:
     """Return the servers of *region* by name: those that gossip knows, and voters that it does not."""
-    health = {each["ID"]: each for each in (bodies.autopilot or {}).get("Servers") or ()}
-    voters = {each["ID"]: each for each in (bodies.raft or {}).get("Servers") or ()}
-    last = max((each.get("LastIndex") or 0 for each in health.values()), default=0)
-    found: dict[str, Server] = {}
-    for member in (bodies.members or {}).get("Members") or ():
-        tags = member.get("Tags") or {}
-        if tags.get("region", region) == region:
-            address = f"{tags.get('rpc_addr') or member['Addr']}:{tags.get('port', '')}"
-            own = tags.get("id") or member["Name"]
-            found[own] = _server(own, member["Name"], address, member["Status"], health, voters, leader_address, last)
-    for own, each in (voters | health).items():
-        if own not in found:
-            name, status = each.get("Node") or each.get("Name") or own, each.get("SerfStatus") or UNKNOWN
-            found[own] = _server(own, name, each["Address"], status, health, voters, leader_address, last)
-    if not health:
-        peers = bodies.peers or ()
-        found = {own: replace(each, is_voter=each.is_voter or each.address in peers) for own, each in found.items()}
-    return tuple(sorted(found.values(), key=lambda server: server.name))
+    health = {each.ID: each for each in (bodies.autopilot and bodies.autopilot.Servers) or ()}
+    voters = {each.ID: each for each in (bodies.raft and bodies.raft.Servers) or ()}
+    last = max((each.LastIndex for each in health.values()), default=0)
+    found = {own: (each.Node or own, each.Address, UNKNOWN) for own, each in voters.items()}
+    found |= {own: (each.Name or own, each.Address, each.SerfStatus or UNKNOWN) for own, each in health.items()}
+    for member in (bodies.members or Gossip()).servers(region):
+        address = f"{member.tag('rpc_addr') or member.Addr}:{member.tag('port')}"
+        found[member.tag("id") or member.Name] = member.Name, address, member.Status
 
+    def server(own: str, name: str, address: str, status: str) -> Server:
+        reported, voter = health.get(own), voters.get(own) or health.get(own)
+        return Server(
+            name=name,
+            address=address,
+            status=status,
+            is_leader=bool(leader_address) and address == leader_address,
+            is_voter=voter.Voter if voter else not health and address in (bodies.peers or ()),
+            is_healthy=reported.Healthy if reported else None,
+            contact_seconds=go_seconds(reported.LastContact) if reported else None,
+            # Of a server that is gone the leader keeps nothing.
+            entries_behind=last - reported.LastIndex if reported and reported.LastIndex else None,
+        )
 
-def _server(
-    own: str,
-    name: str,
-    address: str,
-    status: str,
-    health: Mapping[str, Mapping[str, Any]],
-    voters: Mapping[str, Mapping[str, Any]],
-    leader_address: str,
-    last: int,
-) -> Server:
-    reported = health.get(own, {})
-    is_leader = bool(leader_address) and address == leader_address
-    index = reported.get("LastIndex")
-    return Server(
-        name=name,
-        address=address,
-        status=status,
-        is_leader=is_leader,
-        is_voter=bool(voters.get(own, {}).get("Voter", reported.get("Voter", False))),
-        is_healthy=reported.get("Healthy"),
-        contact_seconds=seconds_of(reported.get("LastContact")),
-        # Of a server that is gone the leader keeps nothing.
-        entries_behind=max(0, last - index) if index else None,
-    )
+    return tuple(sorted((server(own, *each) for own, each in found.items()), key=lambda each: each.name))
 
 
 def needed_of(bodies: Bodies) -> int | None:
     """Return how many servers are a majority of the voters, None when the voters are not known."""
-    servers = (bodies.raft or {}).get("Servers") or ()
-    voters = sum(bool(each.get("Voter")) for each in servers) or len((bodies.autopilot or {}).get("Voters") or ())
-    voters = voters or len(bodies.peers or ())
+    voters = sum(each.Voter for each in (bodies.raft and bodies.raft.Servers) or ())
+    voters = voters or len((bodies.autopilot and bodies.autopilot.Voters) or bodies.peers or ())
     return voters // 2 + 1 if voters else None
 
 
 def expected_of(bodies: Bodies, region: str) -> int | None:
     """Return the `bootstrap_expect` that the servers of *region* were started with, None when none says one."""
-    tags = [member.get("Tags") or {} for member in (bodies.members or {}).get("Members") or ()]
-    expected_counts = [each["expect"] for each in tags if each.get("region", region) == region and "expect" in each]
-    return max((int(each) for each in expected_counts if each.isascii() and each.isdigit()), default=None)
+    return max((each.expect for each in (bodies.members or Gossip()).servers(region)), default=0) or None
 
 
 def nodes_of(bodies: Bodies) -> Nodes | None:
     """Return the clients by status, None when nobody said."""
     if bodies.nodes is None:
         return None
-    up = [node for node in bodies.nodes if node["Status"] != "down"]
+    up = [node for node in bodies.nodes if node.Status != "down"]
     return Nodes(
-        by_status=dict(sorted(Counter(node["Status"] for node in bodies.nodes).items())),
-        ineligible=sum(node.get("SchedulingEligibility") == "ineligible" and not node.get("Drain") for node in up),
-        draining=sum(bool(node.get("Drain")) for node in up),
+        by_status=dict(sorted(Counter(node.Status for node in bodies.nodes).items())),
+        ineligible=sum(node.SchedulingEligibility == "ineligible" and not node.Drain for node in up),
+        draining=sum(node.Drain for node in up),
     )
 
 
@@ -188,16 +169,6 @@ def count_of(bodies: Bodies, status: str) -> int | None:
     if bodies.evaluations is None:
         return None
     return len({each["ID"] for each in bodies.evaluations if each["Status"] == status})
-
-
-def seconds_of(text: str | None) -> float | None:
-    """Return the seconds of a duration as Go writes it, such as "21.401264ms"; None for none, and for "never"."""
-    if not text:
-        return None
-    parts = _PARTS.findall(text)
-    if not parts or "".join(number + unit for number, unit in parts) != text:
-        return 0.0 if text == "0" else None
-    return sum(float(number) * _PART_SECONDS[unit] for number, unit in parts)
 
 
 def leads_since(points: Iterable[tuple[float, float]], step_seconds: float) -> float | None:

@@ -3,18 +3,18 @@
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
-from typing import Any
 
 from alert_rules.alerts import BY_NAME
-from compose.why.alerts import AlertSources, Firing
+from compose.alertmanager.firing import AlertSources, Firing
 from compose.why.answer import Answer, command, moment
-from compose.why.gather import CannotExplain, Reader
+from compose.why.gather import CannotExplain, Gatherer, cannot_read
 from compose.why.job import explain
-from telemetry.apis.nomad_api import ApiError, ApiFailure
+from telemetry.apis.nomad_api import ApiFailure
 from telemetry.exporting.job_lists import ANY_NAMESPACE
-from telemetry.nomad.bodies import Node, node_counts
+from telemetry.nomad.bodies import Gossip, Node, node_counts
 from telemetry.nomad.diagnosis import Kind
 from telemetry.nomad.job_bodies import NANOSECONDS, JobStub
+from telemetry.nomad.reader import Reader
 
 JOBS_MAX = 4
 """Jobs that are explained."""
@@ -25,6 +25,7 @@ LIST_SECONDS = 45.0
 """An overloaded server has needed more than 10 s to list 5,000 jobs."""
 
 _Key = tuple[str, str]
+_OURS = ("Nomad", "Outrider", "Prometheus", "Alertmanager")
 _NOT_WATCHED = (
     "This answer is based only on Nomad's API, because Outrider did not read any alerts. Without alerts, Outrider"
     " cannot see failing health checks or slow servers."
@@ -42,19 +43,25 @@ class Problem:
     answer: Answer | None = None
 
 
-def explain_cluster(reader: Reader, sources: AlertSources) -> Answer:
+def explain_cluster(reader: Gatherer, sources: AlertSources) -> Answer:
     """Return the answer about the region. Raises CannotExplain if neither Nomad nor the alerts can be read."""
     notes: list[str] = []
-    place = ("-region", reader.api.region) if reader.api.region else ()
-    leader = _leader(reader, notes)
-    region = reader.region() if leader is not None else reader.api.region
+    place = ("-region", reader.nomad.api.region) if reader.nomad.api.region else ()
+    try:
+        leader = reader.nomad.leader()
+    except ApiFailure as error:
+        leader = None
+        notes.append(f"Cannot read Nomad: {error}. To ask another agent, add --address URL.")
+    region = reader.nomad.region() if leader is not None else reader.nomad.api.region
     with ThreadPoolExecutor(JOBS_MAX, thread_name_prefix="why") as threads:
-        asked = threads.submit(sources.read, region, notes)
-        members, nodes, stubs = _lists(reader, threads, notes) if leader is not None else (None, None, None)
+        asked = threads.submit(
+            sources.read, region, reader.now(), lambda text: notes.append(f"Cannot read the alerts: {text}")
+        )
+        members, nodes, stubs = _lists(reader.nomad, threads, notes) if leader is not None else (None, None, None)
         alerts = asked.result()
         if leader is None and alerts is None:
             raise CannotExplain("\n".join(("cannot query Nomad, and cannot read the alerts", *notes)))
-        ordered = sorted(alerts or (), key=_causes_first)
+        ordered = sorted((each for each in alerts or () if each.name.startswith(_OURS)), key=_causes_first)
         keys = list(dict.fromkeys((*(each.job for each in ordered if each.job), *_suspects(stubs or []))))
         chosen = keys[:JOBS_MAX] if leader is not None else []
         jobs = dict(zip(chosen, threads.map(lambda key: _job(reader, key, place, notes), chosen), strict=True))
@@ -72,37 +79,18 @@ def explain_cluster(reader: Reader, sources: AlertSources) -> Answer:
     return replace(answer, changed=changed, notes=tuple(dict.fromkeys((*answer.notes, *notes))))
 
 
-def _leader(reader: Reader, notes: list[str]) -> str | None:
-    """Return the leader's address, "" if there is no leader, and None if the agent cannot be asked."""
-    try:
-        return reader.get("/v1/status/leader", str) or ""
-    except ApiFailure as error:
-        # A client that reaches no server answers with an error.
-        if isinstance(error, ApiError) and error.status == 500:
-            return ""
-        notes.append(f"Cannot read Nomad: {error}. To ask another agent, add --address URL.")
-        return None
-
-
 def _lists(
-    reader: Reader, threads: ThreadPoolExecutor, notes: list[str]
-) -> tuple[dict[str, Any] | None, list[Node] | None, list[JobStub] | None]:
-    def read(what: str, right: str, path: str, kind: Any, **params: str) -> Any:
-        return reader.optional(what, right, notes, lambda: reader.get(path, kind, params, LIST_SECONDS))
-
-    members = threads.submit(read, "the servers", "`node:read`", "/v1/agent/members", dict[str, Any])
-    nodes = threads.submit(read, "the clients", "`node:read`", "/v1/nodes", list[Node])
-    stubs = read("the jobs", "`list-jobs`", "/v1/jobs", list[JobStub], namespace="*")
+    nomad: Reader, threads: ThreadPoolExecutor, notes: list[str]
+) -> tuple[Gossip | None, list[Node] | None, list[JobStub] | None]:
+    nomad = nomad.within(LIST_SECONDS)
+    agents = threads.submit(nomad.agents, with_health=False)
+    stubs = nomad.optional("jobs", "list-jobs", "/v1/jobs", list[JobStub], {"namespace": "*"})
     if stubs is not None:
         # Nomad leaves out the namespaces that a token may not list, and does not say so.
-        read(
-            "the jobs of every namespace",
-            "`list-jobs` in all of them",
-            "/v1/jobs",
-            list[JobStub],
-            namespace=ANY_NAMESPACE,
-        )
-    return members.result(), nodes.result(), stubs
+        nomad.optional("jobs of every namespace", "list-jobs", "/v1/jobs", list[JobStub], {"namespace": ANY_NAMESPACE})
+    gossip, nodes, _ = agents.result()
+    notes += sorted(cannot_read(f"the {each.what}", each.right, each.error) for each in nomad.unread)
+    return gossip, nodes, stubs
 
 
 def _causes_first(alert: Firing) -> tuple[bool, bool, int, float]:
@@ -125,7 +113,7 @@ def _suspects(stubs: Sequence[JobStub]) -> Iterator[_Key]:
     yield from (each[2:] for each in sorted(found))
 
 
-def _job(reader: Reader, key: _Key, place: tuple[str, ...], notes: list[str]) -> Answer | None:
+def _job(reader: Gatherer, key: _Key, place: tuple[str, ...], notes: list[str]) -> Answer | None:
     try:
         return explain(reader.evidence(*key), reader.stderr, *place[1:])
     except CannotExplain as error:
@@ -133,14 +121,8 @@ def _job(reader: Reader, key: _Key, place: tuple[str, ...], notes: list[str]) ->
         return None
 
 
-def _of_servers(
-    leader: str | None, members: dict[str, Any] | None, region: str, place: tuple[str, ...]
-) -> Iterator[Problem]:
-    failed = [
-        str(each.get("Name"))
-        for each in (members or {}).get("Members") or ()
-        if each.get("Status") == "failed" and region in {"", (each.get("Tags") or {}).get("region")}
-    ]
+def _of_servers(leader: str | None, members: Gossip | None, region: str, place: tuple[str, ...]) -> Iterator[Problem]:
+    failed = [each.Name for each in (members or Gossip()).servers(region) if each.Status == "failed"]
     gone = f"Failed servers: {_some(failed)}." if failed else ""
     if leader == "":
         text = f"The servers have no leader, so Nomad cannot schedule work or accept changes. {gone}".strip()

@@ -4,23 +4,19 @@ Every request names one job or allocation, so the time does not grow with the nu
 because a cluster without a leader must be explained, too. The only other request is a plan, which changes nothing.
 """
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from http import HTTPStatus
 from typing import Any, TypeVar
 from urllib.parse import quote
 
-import msgspec
-
 from compose.why.answer import moment
 from compose.why.evidence import Evidence
 from compose.why.history import HistorySource, noted
-from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiSettings, NomadApi
-from telemetry.history.keeper import is_refusal
-from telemetry.history.logs import stderr_of
+from telemetry.apis.nomad_api import ApiError, ApiFailure
 from telemetry.history.records import History, merged
-from telemetry.nomad.bodies import Node
+from telemetry.nomad.bodies import BodyError, Node, typed
 from telemetry.nomad.diagnosis import Kind, faults_of
 from telemetry.nomad.job_bodies import (
     NANOSECONDS,
@@ -32,8 +28,11 @@ from telemetry.nomad.job_bodies import (
     JobStub,
     JobVersions,
     PlacementFailure,
+    Plan,
     Summaries,
 )
+from telemetry.nomad.reader import Reader, stderr_of
+from telemetry.nomad.refusals import is_refusal
 from telemetry.shared.terminal import printable
 
 TIMEOUT_SECONDS = 10.0
@@ -52,65 +51,19 @@ class CannotExplain(Exception):
     """There is nothing to explain from; the message says why, with the remedy."""
 
 
-class _Updates(msgspec.Struct, frozen=True):
-    Place: int = 0
-    Migrate: int = 0
-    Canary: int = 0
-    DestructiveUpdate: int = 0
-
-
-class _Annotations(msgspec.Struct, frozen=True):
-    DesiredTGUpdates: dict[str, _Updates] | None = None
-
-
-class _Plan(msgspec.Struct, frozen=True):
-    FailedTGAllocs: dict[str, PlacementFailure] | None = None
-    Annotations: _Annotations | None = None
-
-    @property
-    def tried(self) -> dict[str, PlacementFailure | None]:
-        """The groups in the plan, each with its placement failure, if any."""
-        updates = (self.Annotations and self.Annotations.DesiredTGUpdates) or {}
-        placed = [group for group, each in updates.items() if each != _Updates()]
-        return {**dict.fromkeys(placed), **(self.FailedTGAllocs or {})}
-
-
-class Reader:
+class Gatherer:
     """Asks one Nomad, and the history if there is one. Safe to use from several threads."""
 
-    def __init__(self, api: ApiSettings, history: HistorySource | None, now: Callable[[], float]) -> None:
-        self.api = replace(api, namespace="", timeout_seconds=TIMEOUT_SECONDS)
+    def __init__(self, nomad: Reader, history: HistorySource | None, now: Callable[[], float]) -> None:
+        self.nomad = nomad
         self.now = now
         # An outrider.yaml that happens to be in the directory must not decide where the token goes.
-        self._history = history if history and (history.is_named or not api.token) else None
+        self._history = history if history and (history.is_named or not nomad.api.token) else None
         self._to_read_history = (
             f"add `-f outrider.yaml`. With `-f`, Outrider sends your token to {history.url}"
             if history
             else "add --history URL"
         )
-
-    def get(self, path: str, kind: type[T], params: Mapping[str, str] | None = None, seconds: float = 0.0) -> T | None:
-        """Return the body at *path* as a *kind*; None if Nomad has no such thing. Raises ApiFailure."""
-        decoder = msgspec.json.Decoder(kind | None)
-        with NomadApi(replace(self.api, timeout_seconds=seconds or TIMEOUT_SECONDS)) as api:
-            try:
-                found: T | None = api.get(path, params, stale=True, decode=decoder.decode).value
-            except ApiError as error:
-                if error.status != HTTPStatus.NOT_FOUND:
-                    raise
-                return None
-        return found
-
-    def optional(self, what: str, right: str, notes: list[str], read: Callable[[], T | None]) -> T | None:
-        """Return what *read* returns. If that fails, add a note that names *what*, and the *right* if that is missing."""
-        try:
-            return read()
-        except ApiFailure as error:
-            reason = f"your token does not have {right}." if is_refusal(error) else str(error)
-            if isinstance(error, ApiError) and error.status == HTTPStatus.NOT_FOUND:
-                reason = error.body.strip() or reason
-            notes.append(f"Cannot read {what}: {reason}")
-            return None
 
     def evidence(self, namespace: str, name: str) -> Evidence:
         """Return everything about a job. Raises CannotExplain."""
@@ -120,25 +73,21 @@ class Reader:
         except ApiFailure as error:
             if not is_refusal(error):
                 raise CannotExplain(f"cannot read the job from Nomad: {error}") from error
-            problem = "Nomad refused your token" if self.api.token else "Nomad needs a token"
+            problem = "Nomad refused your token" if self.nomad.api.token else "Nomad needs a token"
             raise CannotExplain(
                 f'{problem}; set NOMAD_TOKEN to a valid token that has `read-job` in namespace "{namespace}"'
             ) from error
 
     def stderr(self, allocation: Allocation, task: str) -> tuple[str, str]:
         """Return the end of a task's stderr, or else a note."""
-        notes: list[str] = []
-        with NomadApi(replace(self.api, timeout_seconds=CLIENT_SECONDS)) as api:
-            text = self.optional(
-                "the task's stderr",
-                "`read-logs`",
-                notes,
-                lambda: stderr_of(api, allocation.Namespace, allocation.ID, task),
-            )
-        return text or "", "".join(notes)
+        nomad = self.nomad.within(CLIENT_SECONDS)
+        try:
+            return nomad.ask(lambda api: stderr_of(api, allocation.Namespace, allocation.ID, task)), ""
+        except ApiFailure as error:
+            return "", cannot_read("the task's stderr", "read-logs", error)
 
     def _of_job(self, namespace: str, job: str, part: str, kind: type[T], **params: str) -> T | None:
-        return self.get(f"/v1/job/{quote(job, safe='')}/{part}", kind, {"namespace": namespace, **params})
+        return self.nomad.find(f"/v1/job/{quote(job, safe='')}/{part}", kind, {"namespace": namespace, **params})
 
     def _evidence(self, namespace: str, name: str, threads: ThreadPoolExecutor) -> Evidence:
         # First, so that a token that Nomad refuses goes nowhere else.
@@ -198,31 +147,21 @@ class Reader:
         """Return what the scheduler would do with the job now, or else a sentence about why that is unknown."""
         path, params = f"/v1/job/{quote(name, safe='')}", {"namespace": namespace}
         try:
-            body = {"Job": self.get(path, dict[str, Any], params)}
-            with NomadApi(replace(self.api, timeout_seconds=PLAN_SECONDS)) as api:
-                return msgspec.convert(api.put(f"{path}/plan", body, params).value, _Plan).tried, ""
-        except (ApiFailure, msgspec.ValidationError) as error:
-            if isinstance(error, ApiFailure) and is_refusal(error):
+            body = {"Job": self.nomad.find(path, dict[str, Any], params)}
+            answer = self.nomad.within(PLAN_SECONDS).ask(lambda api: api.put(f"{path}/plan", body, params))
+            return typed(answer.value, Plan).tried, ""
+        except (ApiFailure, BodyError) as error:
+            if is_refusal(error):
                 return {}, "To see why placement fails now, use a token that has `submit-job`."
             return {}, f"Cannot ask Nomad why placement fails now: {error}"
 
     def _kept(self, namespace: str, name: str) -> History:
-        return self._history.read(self.api, self.region(), namespace, name) if self._history else noted()
-
-    def region(self) -> str:
-        """Return the region of the agent, or "". Anybody may list the regions; with several, only the agent knows."""
-        if self.api.region:
-            return self.api.region
-        regions = self.optional("", "", [], lambda: self.get("/v1/regions", list[str])) or []
-        if len(regions) == 1:
-            return regions[0]
-        members = self.optional("", "", [], lambda: self.get("/v1/agent/members", dict[str, Any])) or {}
-        return str(members.get("ServerRegion", ""))
+        return self._history.read(self.nomad.api, self.nomad.region(), namespace, name) if self._history else noted()
 
     def _run(self, namespace: str, parent: str, history: History, notes: list[str]) -> tuple[str, int]:
         """Return the newest run of *parent* that has failed, or else its newest run; and how many have finished since."""
         params = {"namespace": namespace, "prefix": f"{parent}/"}
-        stubs = self.optional("the runs", "`list-jobs`", notes, lambda: self.get("/v1/jobs", list[JobStub], params))
+        stubs = optional("the runs", "list-jobs", notes, lambda: self.nomad.find("/v1/jobs", list[JobStub], params))
         runs = {each.ID: each for each in stubs or () if each.ParentID == parent}
         began = {each.ID: each.SubmitTime for each in runs.values()}
         failed = {name for name, stub in runs.items() if _has_failed(stub)}
@@ -243,7 +182,7 @@ class Reader:
         runs_nowhere = is_system and not any(each.is_wanted for each in evidence.allocations)
         if not runs_nowhere and not any(fault.kind in {Kind.LOST_CLIENT, Kind.DRAIN} for fault in faults):
             return None
-        nodes = self.optional("the clients", "`node:read`", notes, lambda: self.get("/v1/nodes", list[Node]))
+        nodes = optional("the clients", "node:read", notes, lambda: self.nomad.find("/v1/nodes", list[Node]))
         return None if nodes is None else {each.ID: each for each in nodes}
 
     def _checks(
@@ -268,19 +207,15 @@ class Reader:
 
         def read(allocation: Allocation) -> dict[str, CheckResult] | None:
             path, params = f"/v1/client/allocation/{allocation.ID}/checks", {"namespace": allocation.Namespace}
-            what = f'the checks on client "{allocation.NodeName}"'
-            return self.optional(
-                what, "`read-job`", notes, lambda: self.get(path, dict[str, CheckResult], params, CLIENT_SECONDS)
-            )
+            what, nomad = f'the checks on client "{allocation.NodeName}"', self.nomad.within(CLIENT_SECONDS)
+            return optional(what, "read-job", notes, lambda: nomad.find(path, dict[str, CheckResult], params))
 
         results = zip(chosen, threads.map(read, chosen), strict=True)
         return {allocation.ID: tuple(found.values()) for allocation, found in results if found}
 
     def _no_such_job(self, namespace: str, name: str, history: History) -> str:
         params = {"namespace": "*", "prefix": name, "per_page": "5"}
-        similar: Sequence[JobStub] = (
-            self.optional("", "", [], lambda: self.get("/v1/jobs", list[JobStub], params)) or ()
-        )
+        similar = optional("", "", [], lambda: self.nomad.find("/v1/jobs", list[JobStub], params))
         text = f'there is no job "{name}" in namespace "{namespace}"'
         if similar:
             text += (
@@ -294,6 +229,23 @@ class Reader:
                 " job's history, "
             ) + self._to_read_history
         return "\n".join(map(printable, (text, *history.notes)))
+
+
+def optional(what: str, right: str, notes: list[str], read: Callable[[], T | None]) -> T | None:
+    """Return what *read* returns. If that fails, add a note."""
+    try:
+        return read()
+    except ApiFailure as error:
+        notes.append(cannot_read(what, right, error))
+        return None
+
+
+def cannot_read(what: str, right: str, error: ApiFailure) -> str:
+    """Return a note that names *what*, and the *right* if that is missing."""
+    reason = f"your token does not have `{right}`." if is_refusal(error) else str(error)
+    if isinstance(error, ApiError) and error.status == HTTPStatus.NOT_FOUND:
+        reason = error.body.strip() or reason
+    return f"Cannot read {what}: {reason}"
 
 
 def _about_old_reason(evidence: Evidence, planned: Mapping[str, object], problem: str) -> list[str]:

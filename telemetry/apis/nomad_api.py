@@ -240,6 +240,15 @@ class NomadApi:
             timeout += wait_seconds * 17 / 16
         return _answer(self._send("GET", path, query, None, timeout), accept, decode)
 
+    def find(self, path: str, params: Params | None = None, **how: Any) -> Any:
+        """Return the body that `get` would, or None if Nomad has no such thing."""
+        try:
+            return self.get(path, params, **how).value
+        except ApiError as error:
+            if error.status != 404:
+                raise
+            return None
+
     def get_text(self, path: str, params: Params | None = None) -> str:
         """Return the body at *path* as text, such as /v1/metrics for Prometheus. Raises ApiFailure."""
         response = self._send("GET", path, dict(params or {}), None, self.settings.timeout_seconds)

@@ -10,7 +10,7 @@ import threading
 from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import replace
 from http import HTTPStatus
-from typing import Any, cast
+from typing import cast
 
 from prometheus_client import CollectorRegistry
 from prometheus_client.exposition import choose_encoder
@@ -96,7 +96,7 @@ class RegionExporter:
         ]
 
 
-class Exporter:
+class Exporter(BoundedServer):
     """Watches the servers of *settings*, and serves metrics on *address*, host and port. Port 0 chooses a free one.
 
     Raises OSError when it cannot listen.
@@ -105,33 +105,35 @@ class Exporter:
     def __init__(
         self, settings: ExporterSettings, address: tuple[str, int], *, version: str = "", clock: Clock | None = None
     ) -> None:
-        self._region = RegionExporter(settings, clock or SystemClock(), version)
-        self._server = _Server(address, self._region)
+        self.region = RegionExporter(settings, clock or SystemClock(), version)
         self._settings = settings
+        super().__init__(address, _Handler, connections_max=CONNECTIONS_MAX)
 
     @property
     def address(self) -> tuple[str, int]:
         """Where it listens."""
-        host, port = self._server.server_address[:2]
+        host, port = self.server_address[:2]
         return str(host), port
 
     def run(self) -> None:
         """Watch and serve until `stop`."""
         self.watch(self._settings)
-        try:
-            self._server.serve_forever(poll_interval=0.1)
-        finally:
-            self._region.stop()
-            self._server.server_close()
+        with self:
+            self.serve_forever(poll_interval=0.1)
+
+    def server_close(self) -> None:
+        """Stop reading, and close the port."""
+        self.region.stop()
+        super().server_close()
 
     def watch(self, settings: ExporterSettings) -> None:
         """Watch other servers from now on; from any thread."""
-        self._region.watch(settings)
+        self.region.watch(settings)
 
     def stop(self) -> None:
         """End `run`; from any thread, also from a signal handler."""
         # shutdown() waits for the loop, which may run in the thread that a signal's handler interrupts.
-        threading.Thread(target=self._server.shutdown, name="stop", daemon=True).start()
+        threading.Thread(target=self.shutdown, name="stop", daemon=True).start()
 
 
 class _Collector:
@@ -169,22 +171,11 @@ def _family(metric: catalogue.Metric) -> _Family:
     return GaugeMetricFamily(metric.name, metric.meaning, labels=metric.labels)
 
 
-class _Server(BoundedServer):
-    """The HTTP server, with at most `CONNECTIONS_MAX` connections at a time."""
-
-    def __init__(self, address: tuple[str, int], region: RegionExporter) -> None:
-        self.region = region
-        super().__init__(address, _Handler, connections_max=CONNECTIONS_MAX)
-
-    def handle_error(self, request: Any, client_address: Any) -> None:
-        """Ignore a broken connection: its client knows."""
-
-
 class _Handler(BoundedHandler):
     timeout = REQUEST_TIMEOUT_SECONDS
 
     def do_GET(self) -> None:
-        region = cast("_Server", self.server).region
+        region = cast("Exporter", self.server).region
         match self.path.partition("?")[0]:
             case "/metrics":
                 self.answer(HTTPStatus.OK, *region.metrics(self.headers.get("Accept", "")))

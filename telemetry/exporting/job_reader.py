@@ -13,13 +13,14 @@ from telemetry.apis.nomad_api import ApiError, ApiUnreachable, NomadApi
 from telemetry.exporting.event_stream import LINES_MAX, SILENCE_SECONDS, TOPICS, Stream
 from telemetry.exporting.job_lists import ANY_NAMESPACE, PAGE_ITEMS, JobLists, NoLeader, T
 from telemetry.exporting.jobs import JobKey
-from telemetry.exporting.journal import DENIED, Trouble, is_denied
+from telemetry.exporting.journal import DENIED, Trouble
 from telemetry.exporting.readers import AVOIDED_SECONDS, Reading
 from telemetry.exporting.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
 from telemetry.exporting.sight import STALE_SECONDS, Blindness
 from telemetry.exporting.source import Source
 from telemetry.exporting.workload import Workload
 from telemetry.nomad.job_bodies import Event, decode_events
+from telemetry.nomad.refusals import is_refusal
 
 __all__ = ["LINES_MAX", "PAGE_ITEMS", "SILENCE_SECONDS", "TOPICS", "JobsReader", "T"]
 
@@ -242,11 +243,7 @@ def _blindness(trouble: Trouble) -> Blindness:
         return Blindness.NO_LEADER
     if isinstance(trouble, ApiUnreachable):
         return Blindness.UNREACHABLE
-    # Some versions answer 500 for a token that has expired or was deleted.
-    is_token = isinstance(trouble, ApiError) and any(
-        words in trouble.body for words in ("ACL token", "Permission denied")
-    )
-    return Blindness.DENIED if is_token or is_denied(trouble) else Blindness.UNREADABLE
+    return Blindness.DENIED if is_refusal(trouble) else Blindness.UNREADABLE
 
 
 def _subjects(events: Iterable[Event]) -> Iterable[str | JobKey]:

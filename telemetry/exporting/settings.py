@@ -9,6 +9,7 @@ from telemetry.exporting.memory import Memory
 from telemetry.exporting.owner import Default
 from telemetry.exporting.source import LIST_SECONDS
 from telemetry.judging.alerts import Thresholds
+from telemetry.nomad.reader import Reader
 from telemetry.scrape.access import Access
 from telemetry.scrape.description import Target
 
@@ -117,6 +118,10 @@ class ExporterSettings:
             timeout_seconds=timeout_seconds,
             retry_seconds=0.0,
         )
+
+    def reader(self) -> Reader:
+        """Return a reader that asks the servers in turn."""
+        return Reader(*(self.api_of(server, self.timeout_seconds) for server in self.servers))
 
     @property
     def view_kept_seconds(self) -> float:

@@ -5,18 +5,18 @@ import threading
 from collections.abc import Callable
 from enum import Enum
 from itertools import islice
-from typing import TypeVar
 
-from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiUnreachable, NomadApi
+from telemetry.apis.nomad_api import ApiFailure
 from telemetry.catalogue import workload
 from telemetry.exporting.jobs import line_of
 from telemetry.exporting.settings import ExporterSettings
-from telemetry.history.logs import stderr_of
 from telemetry.history.records import History, Log, merged
 from telemetry.history.store import Damaged, Store, StoreError
 from telemetry.metrics import exposition
 from telemetry.nomad.diagnosis import faults_of
 from telemetry.nomad.job_bodies import Allocation, Evaluation
+from telemetry.nomad.reader import stderr_of
+from telemetry.nomad.refusals import is_refusal
 from telemetry.shared.clock import Clock
 
 log = logging.getLogger(__name__)
@@ -30,8 +30,6 @@ BATCH = 500
 LOGS_WAITING_MAX = 200
 SLOW_SECONDS = 30.0
 DAMAGE_REPORTED_SECONDS = 3_600.0
-
-T = TypeVar("T")
 
 
 class Trouble(Enum):
@@ -179,7 +177,7 @@ class Keeper:
             if not task or settings is None or not self._keeps_logs:
                 continue
             try:
-                text = ask(settings, lambda api: stderr_of(api, allocation.Namespace, allocation.ID, task))  # noqa: B023
+                text = settings.reader().ask(lambda api: stderr_of(api, allocation.Namespace, allocation.ID, task))  # noqa: B023
                 self._store.save_log(allocation, Log(allocation.ID, task, text))
             except ApiFailure as error:
                 # Other errors are usual: the task never started, has no logs, or its client is gone.
@@ -215,22 +213,3 @@ def _has_failed(allocation: Allocation) -> bool:
         state.State == "running" and not state.Restarts for state in states
     )
     return not (is_calm and allocation.DesiredStatus == "run") and bool(faults_of(allocation))
-
-
-def is_refusal(error: ApiFailure) -> bool:
-    """Tell whether Nomad refused the token. Some endpoints and versions answer 500 for that."""
-    words = ("Permission denied", "ACL token")
-    return isinstance(error, ApiError) and (error.status == 403 or any(each in error.body for each in words))
-
-
-def ask(settings: ExporterSettings, question: Callable[[NomadApi], T]) -> T:
-    """Return the answer of the first server that can be reached. Raises ApiFailure."""
-    *others, last = settings.servers
-    for server in others:
-        try:
-            with NomadApi(settings.api_of(server, settings.timeout_seconds)) as api:
-                return question(api)
-        except ApiUnreachable:
-            continue
-    with NomadApi(settings.api_of(last, settings.timeout_seconds)) as api:
-        return question(api)

@@ -10,8 +10,6 @@ from telemetry.nomad.job_bodies import Allocation, Evaluation, TaskState
 KEPT_SECONDS = 7 * 86_400.0
 EVENTS_MAX = 50
 """Of one task. Nomad keeps ten, which a crash loop overwrites within three restarts."""
-LOG_BYTES = 2_048
-"""How much of the end of stderr is read."""
 
 _RUN = re.compile(r"/(?:periodic|dispatch)-")
 

@@ -211,7 +211,7 @@ def node_counts(items: Iterable[Any]) -> NodeCounts:
 
 def http_address(body: Any) -> str:
     """Return where a client's agent listens, from the body of /v1/node/ID."""
-    return typed(body, _WithAddress).HTTPAddr
+    return typed(body, NodeDetails).HTTPAddr
 
 
 def _drains(nodes: "list[Node]") -> tuple[Client, ...]:
@@ -352,6 +352,10 @@ class Member(msgspec.Struct, frozen=True):
         """Return the value of a tag."""
         return (self.Tags or {}).get(name, default)
 
+    def serves(self, region: str) -> bool:
+        """Say whether it is a Nomad server of *region*."""
+        return (self.tag("role"), self.tag("region")) == ("nomad", region)
+
     @property
     def agent(self) -> str:
         """The name of its agent. Gossip appends the region."""
@@ -410,6 +414,19 @@ class Health(msgspec.Struct, frozen=True):
     Voters: list[str] | None = None
 
 
+class _Peer(msgspec.Struct, frozen=True):
+    ID: str
+    Address: str
+    Node: str = ""
+    Voter: bool = False
+
+
+class RaftConfiguration(msgspec.Struct, frozen=True):
+    """The body of /v1/operator/raft/configuration."""
+
+    Servers: list[_Peer] | None = None
+
+
 class _Driver(msgspec.Struct, frozen=True):
     Detected: bool = False
     Healthy: bool = False
@@ -425,8 +442,8 @@ class Node(msgspec.Struct, frozen=True):
     """A client as the list has it."""
 
     Status: str
-    SchedulingEligibility: str
-    Drain: bool
+    SchedulingEligibility: str = "eligible"
+    Drain: bool = False
     ID: str = ""
     Name: str = ""
     CreateIndex: int = 0
@@ -435,6 +452,7 @@ class Node(msgspec.Struct, frozen=True):
     Address: str = ""
     Datacenter: str = ""
     NodePool: str = "default"
+    ModifyIndex: int = 0
 
     @property
     def takes_work(self) -> bool:
@@ -453,7 +471,9 @@ class Node(msgspec.Struct, frozen=True):
         return Client(self.Name[:NAME_LETTERS_MAX], self.ID[:NAME_LETTERS_MAX])
 
 
-class _WithAddress(msgspec.Struct, frozen=True):
+class NodeDetails(msgspec.Struct, frozen=True):
+    """The body of /v1/node/ID."""
+
     HTTPAddr: str
 
 
@@ -482,6 +502,6 @@ class _Count(msgspec.Struct, frozen=True):
     Count: _COUNTED
 
 
-for _kind in (_AnySelf, _Self, Health, Gossip, Node, _WithAddress, _WithStatus, _Plugin, _Volume, _Count):
+for _kind in (_AnySelf, _Self, Health, Gossip, Node, NodeDetails, _WithStatus, _Plugin, _Volume, _Count):
     # msgspec studies a type at its first use, and the process crashes when two threads do so at once.
     msgspec.json.Decoder(_kind)

@@ -394,6 +394,31 @@ class PlacementFailure(msgspec.Struct, frozen=True):
         return "; ".join(reasons) or ("" if self.NodesEvaluated else "no eligible client in its datacenters and pool")
 
 
+class _Updates(msgspec.Struct, frozen=True):
+    Place: int = 0
+    Migrate: int = 0
+    Canary: int = 0
+    DestructiveUpdate: int = 0
+
+
+class _Annotations(msgspec.Struct, frozen=True):
+    DesiredTGUpdates: dict[str, _Updates] | None = None
+
+
+class Plan(msgspec.Struct, frozen=True):
+    """What the scheduler would do with a job."""
+
+    FailedTGAllocs: dict[str, PlacementFailure] | None = None
+    Annotations: _Annotations | None = None
+
+    @property
+    def tried(self) -> dict[str, PlacementFailure | None]:
+        """The groups in the plan, each with its placement failure, if any."""
+        updates = (self.Annotations and self.Annotations.DesiredTGUpdates) or {}
+        placed = [group for group, each in updates.items() if each != _Updates()]
+        return {**dict.fromkeys(placed), **(self.FailedTGAllocs or {})}
+
+
 class Evaluation(msgspec.Struct, frozen=True):
     """What a scheduler came to."""
 
@@ -452,6 +477,7 @@ _LISTS: dict[type, msgspec.json.Decoder[Any]] = {
 }
 _VERSIONS = msgspec.json.Decoder(JobVersions)
 _CHECKS = msgspec.json.Decoder(dict[str, CheckResult] | None)
+msgspec.json.Decoder(Plan)  # Studied before any thread uses it: see the end of bodies.py.
 _LINE = msgspec.json.Decoder(_Line)
 
 

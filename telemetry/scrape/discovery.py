@@ -16,6 +16,7 @@ from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiUnreachable, Nomad
 from telemetry.catalogue import discovery as catalogue
 from telemetry.catalogue.metric import Metric
 from telemetry.metrics.exposition import Family, encode, header, prefix, row
+from telemetry.nomad.bodies import Node, http_address, typed
 from telemetry.scrape.configuration import Job, target_group
 from telemetry.scrape.description import AgentRole, ClusterDescription, Region, Target
 from telemetry.scrape.members import ABSENT_ANSWERS, Known, beside_listed, clients_in, left_among, node_in, servers_in
@@ -224,28 +225,25 @@ class Discovery:
         return servers_in(api.get("/v1/agent/members").value["Members"], self._regions[place])
 
     def _clients(self, api: NomadApi, place: Place) -> tuple[list[Target], frozenset[str]]:
-        stubs = api.get("/v1/nodes", {"region": place.region}, stale=True).value or []
+        stubs = typed(api.get("/v1/nodes", {"region": place.region}, stale=True).value or [], list[Node])
         before = self._addresses.get(place, {})
-        now = {str(stub["ID"]): _address_of(api, place, stub, before) for stub in stubs}
+        now = {stub.ID: _address_of(api, place, stub, before) for stub in stubs}
         self._addresses[place] = now
-        nodes = [node_in(stub, now[str(stub["ID"])][1]) for stub in stubs]
+        nodes = [node_in(stub, now[stub.ID][1]) for stub in stubs]
         return clients_in(nodes), left_among(nodes)
 
 
-def _address_of(
-    api: NomadApi, place: Place, stub: Mapping[str, Any], before: Mapping[str, tuple[int, str]]
-) -> tuple[int, str]:
+def _address_of(api: NomadApi, place: Place, stub: Node, before: Mapping[str, tuple[int, str]]) -> tuple[int, str]:
     """Return the HTTP address of a node, asked for anew only when the node changed; the list has no port."""
-    node_id, index = str(stub["ID"]), int(stub.get("ModifyIndex", 0))
+    node_id, index = stub.ID, stub.ModifyIndex
     known = before.get(node_id)
     if known is not None and known[0] == index:
         return known
     try:
-        address = api.get(f"/v1/node/{node_id}", {"region": place.region}, stale=True).value["HTTPAddr"]
+        return index, http_address(api.get(f"/v1/node/{node_id}", {"region": place.region}, stale=True).value)
     except ApiError:
         # Collected between the two questions, or not yet known to a server that is behind: asked again next time.
         return -1, known[1] if known else ""
-    return index, str(address)
 
 
 def _knows_leader(api: NomadApi, region: str) -> bool:

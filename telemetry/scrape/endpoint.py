@@ -11,7 +11,6 @@ Source: Prometheus, "Writing HTTP service discovery", and file_sd_config: files 
 
 import contextlib
 import json
-import logging
 from collections.abc import Iterable, Mapping
 from http import HTTPStatus
 from pathlib import Path
@@ -30,8 +29,6 @@ REQUEST_TIMEOUT_SECONDS = 10.0
 _METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8"
 _QUERY = ("cluster", "region", "role")
 
-_log = logging.getLogger(__name__)
-
 
 class DiscoveryServer(BoundedServer):
     """The HTTP server for what *discovery* knows, with at most `CONNECTIONS_MAX` connections at a time."""
@@ -39,10 +36,6 @@ class DiscoveryServer(BoundedServer):
     def __init__(self, address: tuple[str, int], discovery: Discovery) -> None:
         self.discovery = discovery
         super().__init__(address, _Handler, connections_max=CONNECTIONS_MAX)
-
-    def handle_error(self, request: Any, client_address: Any) -> None:  # noqa: ARG002, the base class calls it so
-        """Log a broken connection in one line."""
-        _log.info("event=connection_lost peer=%s", client_address[0])
 
 
 class _Handler(BoundedHandler):

@@ -23,6 +23,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
+from telemetry.nomad import bodies
 from telemetry.scrape.description import AgentRole, Region, Target
 from telemetry.shared.address import join_host_port
 
@@ -48,7 +49,9 @@ class Node:
     """Whether it was drained and then ended, and is still ineligible."""
 
 
-def servers_in(members: Sequence[Mapping[str, Any]], region: Region) -> tuple[list[Target], frozenset[str]]:
+def servers_in(
+    members: Sequence[bodies.Member | Mapping[str, Any]], region: Region
+) -> tuple[list[Target], frozenset[str]]:
     """Return the servers of *region* in a body of /v1/agent/members, and the names of those that left.
 
     A member says no HTTP port: it is the one that most of the listed servers have.
@@ -56,35 +59,25 @@ def servers_in(members: Sequence[Mapping[str, Any]], region: Region) -> tuple[li
     port = usual_port(region)
     left = set()
     by_address: dict[str, tuple[bool, Target]] = {}
-    for member in members:
-        tags = member.get("Tags") or {}
-        if tags.get("role") != "nomad" or tags.get("region") != region.name:
+    for member in bodies.typed(members, list[bodies.Member]):
+        if not member.serves(region.name):
             continue
-        name = str(member["Name"]).removesuffix(f".{region.name}")
-        status, address = member.get("Status"), join_host_port(str(member["Addr"]), port)
+        name, status, address = member.agent, member.Status, join_host_port(member.Addr, port)
         if status == _GONE:
             left.add(name)
         elif address not in by_address or (status == _ALIVE and not by_address[address][0]):
             # Several of one machine differ in a port that members do not say; those have to be listed.
-            by_address[address] = status == _ALIVE, Target(name=name, address=address, datacenter=tags.get("dc", ""))
+            by_address[address] = status == _ALIVE, Target(name=name, address=address, datacenter=member.tag("dc"))
     return [target for _, target in by_address.values()], frozenset(left)
 
 
-def node_in(stub: Mapping[str, Any], address: str) -> Node:
+def node_in(stub: bodies.Node | Mapping[str, Any], address: str) -> Node:
     """Return one entry of a body of /v1/nodes; *address* is its HTTP address, which the list does not say whole."""
-    return Node(
-        id=str(stub["ID"]),
-        name=str(stub["Name"]),
-        address=address or join_host_port(str(stub["Address"]), DEFAULT_PORT),
-        datacenter=str(stub.get("Datacenter", "")),
-        status=str(stub.get("Status", "")),
-        create_index=int(stub.get("CreateIndex", 0)),
-        has_left=(
-            stub.get("Status") == "down"
-            and stub.get("SchedulingEligibility") == "ineligible"
-            and (stub.get("LastDrain") or {}).get("Status") == "complete"
-        ),
-    )
+    node = bodies.typed(stub, bodies.Node)
+    is_drained = node.LastDrain is not None and node.LastDrain.Status == "complete"
+    has_left = is_drained and (node.Status, node.SchedulingEligibility) == ("down", "ineligible")
+    address = address or join_host_port(node.Address, DEFAULT_PORT)
+    return Node(node.ID, node.Name, address, node.Datacenter, node.Status, node.CreateIndex, has_left)
 
 
 def left_among(nodes: Iterable[Node]) -> frozenset[str]:

@@ -5,7 +5,9 @@ could occupy all threads.
 """
 
 import io
+import logging
 import socket
+import sys
 import threading
 from contextlib import suppress
 from http import HTTPStatus
@@ -22,6 +24,8 @@ PLAIN = "text/plain; charset=utf-8"
 
 ROOM_SECONDS = 0.5
 """How long to wait for a connection to end that is closed to make room."""
+
+log = logging.getLogger(__name__)
 
 
 class BoundedServer(ThreadingHTTPServer):
@@ -67,6 +71,11 @@ class BoundedServer(ThreadingHTTPServer):
         finally:
             self.header_came(request)
             self._slots.release()
+
+    def handle_error(self, request: Any, client_address: Any) -> None:  # noqa: ARG002, the base class calls it so
+        """Log an error, except a broken connection: its client knows."""
+        if not isinstance(sys.exception(), OSError):
+            log.error("a request failed peer=%s", client_address[0], exc_info=sys.exception())
 
     def header_came(self, connection: socket.socket) -> None:
         """Note that *connection* is awaited no more."""

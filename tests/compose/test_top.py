@@ -11,10 +11,11 @@ from click.testing import CliRunner
 from rich.console import Console
 
 from compose.commands.top import top_command, watch
-from compose.top.facts import Bodies, leads_since, seconds_of, servers_of
+from compose.top.facts import Bodies, leads_since, servers_of
 from compose.top.gather import NobodyAnswered, look
 from compose.top.view import screen, spoken
 from telemetry.apis.nomad_api import ApiSettings
+from telemetry.nomad.bodies import go_seconds
 from telemetry.shared.clock import SystemClock
 from tests.compose.check.fakes import Answer, golden, serving
 from tests.compose.top_bodies import LEADER, healthy_paths, leaderless_paths, prometheus_paths
@@ -337,7 +338,7 @@ def test_members_of_other_regions_are_not_among_the_servers():
 )
 def test_durations_of_go_are_read(text, seconds):
     """As autopilot writes them; what is none is None."""
-    assert seconds == pytest.approx(seconds_of(text))
+    assert seconds == pytest.approx(go_seconds(text))
 
 
 @pytest.mark.parametrize(
@@ -380,3 +381,30 @@ def test_servers_that_may_not_be_read_are_unknown_and_not_dead(serve):
     done = top("--address", serve(dict.fromkeys(paths, DENIED) | {leader: paths[leader]}))
 
     assert "servers unknown" in [" ".join(line.split()) for line in done.output.splitlines()]
+
+
+@pytest.mark.parametrize("choice", [[], ["--cluster", "production"]])
+def test_the_alerts_are_chosen_by_the_label_names_of_the_settings(serve, tmp_path, choice):
+    """As in `why`. The lost quorum is that of another cluster."""
+    url, file = serve(healthy_paths()), tmp_path / "outrider.yaml"
+    file.write_text(f"cluster: production\nlabels: {{cluster: env}}\nservers: [{{name: s1, address: '{url[7:]}'}}]")
+    firing = (
+        {"alertname": "NomadCommitSlow", "severity": "warning", "env": "production"},
+        {"alertname": "NomadQuorumLost", "severity": "critical", "env": "staging"},
+    )
+
+    done = top("--json", "-f", str(file), "--address", url, "--prometheus", serve(prometheus_paths(firing)), *choice)
+
+    assert ["NomadCommitSlow"] == [each["name"] for each in json.loads(done.stdout)["alerts"]]
+
+
+@pytest.mark.parametrize(
+    ("more", "code"), [([], 0), (["--token", "t"], 2), (["--token", "t", "-f", "outrider.yaml"], 0)]
+)
+def test_the_other_servers_of_the_settings_are_asked(serve, tmp_path, monkeypatch, more, code):
+    """A token goes to them only if the operator has named the file."""
+    servers = [{"name": "s1", "address": "127.0.0.1:1"}, {"name": "s2", "address": serve(healthy_paths())[7:]}]
+    (tmp_path / "outrider.yaml").write_text(json.dumps({"cluster": "c", "servers": servers}))
+    monkeypatch.chdir(tmp_path)
+
+    assert code == top("--address", "http://127.0.0.1:1", *more).exit_code

@@ -7,9 +7,10 @@ import pytest
 from alert_rules.dialect import SELECTORS_WITH_BOTH, SHIPPED_SELECTORS
 from compose.check.check import Check, looked_at
 from compose.check.checks import CHECKS
-from compose.check.facts import LoadedRule, go_seconds
+from compose.check.facts import LoadedRule
 from compose.check.region import SIZES, typical
 from telemetry.catalogue import raft
+from telemetry.nomad.bodies import go_seconds
 from telemetry.shared.finding import Weight
 from telemetry.shared.scraped import Sample, read_exposition
 from tests.compose.check.world import (

@@ -190,13 +190,14 @@ def test_a_wrong_secret_is_refused_and_not_repeated(words):
 def test_old_restarts_are_no_crash():
     """A task that restarted last week does not fail today's run."""
     events = [
-        {"Type": "Terminated", "DisplayMessage": "Exit Code: 2"},
-        {"Type": "Restarting", "DisplayMessage": "in 2s"},
+        {"Type": "Terminated", "DisplayMessage": "Exit Code: 2", "ExitCode": 2},
+        {"Type": "Restarting", "DisplayMessage": "in 2s", "RestartReason": "Restart within policy"},
     ]
     allocation = {"ID": "a", "TaskStates": {"serve": {"Failed": False, "Restarts": 5, "Events": events}}}
+    allocation |= dict.fromkeys(("Namespace", "JobID", "TaskGroup", "Name", "ClientStatus", "DesiredStatus"), "")
 
     assert None is rollout.crashed_task(allocation, rollout.restarts_of([allocation]))
-    assert ("serve", "Exit Code: 2") == rollout.crashed_task(allocation, {})
+    assert ("serve", 'Task "serve" exited with code 2.') == rollout.crashed_task(allocation, {})
 
 
 @pytest.mark.parametrize(("refusals", "note"), [(5, "cannot scrape s1: refused"), (1_000, "cannot connect to")])

@@ -3,8 +3,7 @@
 import re
 from http import HTTPStatus
 
-from compose.api_access import token_remedy
-from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiMalformed, ApiSettings
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiMalformed, ApiSettings, ApiUnreachable
 
 READING_TOKEN = "a token with agent:read and node:read"  # noqa: S105
 MANAGEMENT_TOKEN = "a management token"  # noqa: S105
@@ -19,7 +18,7 @@ _OF_UNREACHABLE = (
         "set --ca-cert to the certificate file of the CA that signed the agent's certificate",
     ),
     ("CERTIFICATE_REQUIRED", "give a client certificate with --client-cert and --client-key"),
-    ("no client certificate was shown", "give a client certificate with --client-cert and --client-key"),
+    ("no client certificate was sent", "give a client certificate with --client-cert and --client-key"),
     ("WRONG_VERSION_NUMBER", "the agent does not use TLS, so start the address with http://"),
     ("RECORD_LAYER_FAILURE", "the agent does not use TLS, so start the address with http://"),
     ("invalid path", "check that the files in --ca-cert, --client-cert and --client-key exist"),
@@ -34,7 +33,7 @@ _OF_STATUS = {
         " the path prefix in the URL"
     ),
 }
-_DENIALS = ("ACL token not found", "Permission denied")
+_DENIALS = ("ACL token", "Permission denied")
 _NOMAD_SPEAKS_TLS = "HTTP request to an HTTPS server"
 
 
@@ -48,20 +47,32 @@ def explained(place: str, error: ApiFailure, api: ApiSettings | None = None, nee
     if isinstance(error, ApiError):
         remedy = (
             f"{token_remedy(api or ApiSettings(), needed)} in NOMAD_TOKEN or --token"
-            if is_denied(error)
+            if is_refusal(error)
             else _remedy(error)
         )
         return f"{place} refused the request with status {error.status} ({_shown(error.body)}); {remedy}"
-    reason = str(error).partition('": ')[2] or str(error)
+    reason = reason_of(error)
     remedy = next((remedy for sign, remedy in _OF_UNREACHABLE if sign in reason), "is a Nomad agent running there?")
-    return f"cannot connect to {place} ({_shown(reason.rpartition(': connect: ')[2])}); {remedy}"
+    return f"cannot connect to {place} ({_shown(reason)}); {remedy}"
 
 
-def is_denied(error: ApiFailure) -> bool:
-    """Return whether Nomad refused the token. Older versions answer 500 when another region did."""
+def is_refusal(error: Exception) -> bool:
+    """Return whether Nomad refused the token. Some versions answer 500 for an expired token, or for another region."""
     return isinstance(error, ApiError) and (
         error.status == HTTPStatus.FORBIDDEN or any(each in error.body for each in _DENIALS)
     )
+
+
+def token_remedy(api: ApiSettings, needed: str) -> str:
+    """Return what to do after a 403. Nomad may answer a wrong token and a missing one alike."""
+    return f"the token was refused; use {needed}" if api.token else f"give {needed}"
+
+
+def reason_of(error: ApiFailure) -> str:
+    """Return why an agent did not answer, without request and address."""
+    if not isinstance(error, ApiUnreachable):
+        return str(error)
+    return (str(error).partition('": ')[2] or str(error)).rpartition(": connect: ")[2]
 
 
 def _remedy(error: ApiError) -> str:

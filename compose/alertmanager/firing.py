@@ -1,0 +1,111 @@
+"""Reads the firing alerts of one region from Alertmanager, or else from Prometheus, for `why` and `top`."""
+
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
+from datetime import datetime
+from functools import partial
+from typing import Any
+
+import msgspec
+
+from alert_rules.dialect import CLUSTER, INSTANCE, REGION, Dialect
+from alert_rules.settings import RuleSettings
+from compose.alertmanager.api import AlertmanagerError, Alertmanagers
+from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
+
+
+class _Status(msgspec.Struct, frozen=True):
+    inhibitedBy: list[str] | None = None  # noqa: N815, Alertmanager's name
+
+
+class _Body(msgspec.Struct, frozen=True, rename="camel"):
+    """An alert as either API has it."""
+
+    labels: dict[str, str]
+    annotations: dict[str, str] | None = None
+    starts_at: datetime | None = None
+    active_at: datetime | None = None
+    state: str = "firing"
+    status: _Status = _Status()
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class Firing:
+    """An alert that fires. *job* is its namespace and job, if it is about one."""
+
+    name: str
+    summary: str
+    since: float
+    is_critical: bool = False
+    is_inhibited: bool = False
+    job: tuple[str, str] | None = None
+    about: str = ""
+    """The job, agent or region that it names."""
+
+
+@dataclass(frozen=True, slots=True)
+class AlertSources:
+    """Where alerts are, and which of them belong to the cluster. No Nomad token is sent there."""
+
+    alertmanagers: Sequence[str] = ()
+    prometheuses: Sequence[Prometheus] = ()
+    cluster: str = ""
+    """Empty for those of *rules*, or for any."""
+    rules: RuleSettings | None = None
+
+    @property
+    def dialect(self) -> Dialect:
+        """What the labels are called."""
+        return self.rules.dialect if self.rules else Dialect()
+
+    def place(self, region: str) -> dict[str, Sequence[str]]:
+        """Return the labels that name the cluster and *region*, each with its values."""
+        clusters = (self.cluster,) if self.cluster else self.rules.clusters if self.rules else ()
+        wanted = {CLUSTER: clusters, REGION: (region,) if region else ()}
+        return {label: values for name, values in wanted.items() if values and (label := self.dialect.label(name))}
+
+    def read(self, region: str, now: float, note: Callable[[str], object]) -> list[Firing] | None:
+        """Return the pages and warnings about *region* from the first source that answers; None if none does."""
+        sources: list[tuple[str, Callable[[], Any]]] = []
+        # Alertmanager knows which alerts are only consequences of others.
+        if self.alertmanagers:
+            sources.append(("Alertmanager", Alertmanagers(self.alertmanagers).alerts))
+        sources += ((each.shown, partial(_alerts_of, each, now)) for each in self.prometheuses)
+        place, dialect = self.place(region), self.dialect
+        for source, ask in sources:
+            try:
+                return [_firing(each, dialect) for each in msgspec.convert(ask(), list[_Body]) if _fires(each, place)]
+            except (AlertmanagerError, PrometheusFailure) as error:
+                note(str(error))
+            except (msgspec.ValidationError, KeyError, TypeError):
+                note(f"{source} does not answer with a list of alerts.")
+        return None
+
+
+def _alerts_of(prometheus: Prometheus, now: float) -> Any:
+    """A back end with a separate ruler lists no alerts, but stores their series."""
+    with suppress(PrometheusFailure):
+        if alerts := prometheus.read("alerts")["alerts"]:
+            return alerts
+    return [{"labels": each.labels} for each in prometheus.query('ALERTS{alertstate="firing"}', now)]
+
+
+def _fires(alert: _Body, place: dict[str, Sequence[str]]) -> bool:
+    is_here = all(alert.labels.get(label, "") in {"", *values} for label, values in place.items())
+    return is_here and alert.state == "firing" and alert.labels.get("severity") in {"critical", "warning"}
+
+
+def _firing(alert: _Body, dialect: Dialect) -> Firing:
+    labels, since = alert.labels, alert.starts_at or alert.active_at
+    job = (labels.get("namespace", "default"), labels["exported_job"]) if "exported_job" in labels else None
+    names = (labels.get(dialect.label(name)) for name in (INSTANCE, "server", "node", REGION))
+    return Firing(
+        name=labels.get("alertname", ""),
+        summary=" ".join((alert.annotations or {}).get("summary", "").split()),
+        since=since.timestamp() if since else 0.0,
+        is_critical=labels["severity"] == "critical",
+        is_inhibited=bool(alert.status.inhibitedBy),
+        job=job,
+        about="/".join(job) if job else next(filter(None, names), ""),
+    )

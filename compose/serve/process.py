@@ -1,0 +1,110 @@
+"""The process around `serve`, `exporter` and `discovery`: its log, token, port and signals."""
+
+import errno
+import gc
+import logging
+import os
+import queue
+import signal
+import threading
+from collections.abc import Callable, Collection
+from pathlib import Path
+from socketserver import BaseServer
+from typing import Any, TypeVar
+
+import click
+
+from compose.settings.yaml_reader import SettingsError
+from telemetry.apis.nomad_api import ApiSettings, from_options
+from telemetry.apis.tokens import read_token, shown_path
+
+GC_OBJECTS = 50_000
+"""New objects between two garbage collections. At Python's 700, each scrape and each read of a large cluster's checks
+causes dozens, and often a full one."""
+_PLACES = ("NOMAD_ADDR", "NOMAD_REGION", "NOMAD_NAMESPACE")
+"""Ignored: outrider.yaml has the addresses, and these would send every request to one agent."""
+
+T = TypeVar("T")
+
+log = logging.getLogger("outrider.serve")
+with_log_level = click.option(
+    "--log-level", type=click.Choice(["DEBUG", "INFO", "WARNING", "ERROR"]), default="INFO", show_default=True
+)
+
+
+def start_log(level: str) -> None:
+    """Log to stderr from *level* on."""
+    logging.basicConfig(level=level, format="%(asctime)s [%(levelname)s] %(name)s: %(message)s")
+
+
+def given_api(token_file: Path | None, credentials: dict[str, Any], ignored: Collection[str] = _PLACES) -> ApiSettings:
+    """Return token and TLS. Options override the environment. Raises ClickException."""
+    if token_file is not None and credentials["token"]:
+        raise click.UsageError("-token and -token-file cannot be combined; give one of them")
+    environment = {name: text for name, text in os.environ.items() if name not in ignored}
+    try:
+        api = from_options({**credentials, "token": read_token(token_file)} if token_file else credentials, environment)
+    except OSError as error:
+        raise click.ClickException(
+            f"{shown_path(token_file or '')}: the token cannot be read: {error.strerror}; give the token file with -token-file"
+        ) from None
+    except ValueError as error:
+        raise click.ClickException(str(error)) from None
+    for path in (api.ca_cert, api.client_cert, api.client_key):
+        if path and not Path(path).is_file():
+            raise click.ClickException(f"the TLS file {path} was not found; correct the path")
+    if api.ca_path and not Path(api.ca_path).is_dir():
+        raise click.ClickException(
+            f"the directory {api.ca_path} was not found; give the directory of CA certificates with -ca-path"
+        )
+    return api
+
+
+def listening(listen: str, make: Callable[[tuple[str, int]], T], flag: str = "--listen") -> T:
+    """Return the server that *make* opens at *listen*, the value of *flag*. Raises ClickException."""
+    host, _, port = listen.rpartition(":")
+    if not host or not port.isdecimal() or int(port) > 65_535:
+        raise click.UsageError(f"{flag} {listen!r}: write HOST:PORT, such as 127.0.0.1:4650")
+    try:
+        return make((host.strip("[]"), int(port)))
+    except OSError as error:
+        question = ". Is Outrider already running there?" if error.errno == errno.EADDRINUSE else ""
+        raise click.ClickException(
+            f"cannot listen on {listen}: {error.strerror}; choose another address with {flag}{question}"
+        ) from None
+
+
+class Process:
+    """Takes SIGINT and SIGTERM from now on, and SIGHUP if there is a *reload*, which returns what is watched after it."""
+
+    def __init__(self, reload: Callable[[], str] | None = None) -> None:
+        self._reload = reload
+        # A handler only queues its signal, because the interrupted thread may hold a lock.
+        self._signals: queue.SimpleQueue[int] = queue.SimpleQueue()
+        for number in (signal.SIGTERM, signal.SIGINT, *([signal.SIGHUP] if reload else [])):
+            signal.signal(number, lambda received, _: self._signals.put(received))
+        gc.set_threshold(GC_OBJECTS)
+
+    def repeat(self, work: Callable[[], object], seconds: float) -> None:
+        """Do *work* now and then every *seconds*, until a signal stops the process."""
+        while True:
+            work()
+            try:
+                if self._signals.get(timeout=seconds) != signal.SIGHUP or self._reload is None:
+                    return
+                log.info("reloaded %s", self._reload())
+            except queue.Empty:
+                continue
+            except (click.ClickException, SettingsError) as error:
+                log.warning("not reloaded, nothing changed error=%r", str(error))
+
+    def serve(self, server: BaseServer, work: Callable[[], object] = lambda: None, seconds: float = 5.0) -> None:
+        """Answer requests, and `repeat` the *work*."""
+        threading.Thread(target=server.serve_forever, args=(0.1,), name="http", daemon=True).start()
+        try:
+            self.repeat(work, seconds)
+        finally:
+            # Stop serving even after an error: a stale answer would look healthy.
+            server.shutdown()
+            server.server_close()
+        log.info("ended")

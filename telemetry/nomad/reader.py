@@ -1,0 +1,147 @@
+"""The one reader of a region: asks the first agent that answers, and returns typed bodies.
+
+It asks only the agents that it was given, never one that Nomad names: the token goes with every request. Reads are stale,
+because a Nomad without a leader holds any other read for five seconds and then fails it.
+"""
+
+import threading
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
+from dataclasses import replace
+from http import HTTPStatus
+from typing import NamedTuple, TypeVar, get_origin
+from urllib.parse import quote
+
+import msgspec
+
+from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiMalformed, ApiSettings, ApiUnreachable, NomadApi, Params
+from telemetry.nomad.bodies import Gossip, Health, Node
+
+PROBE_SECONDS = 3.0
+"""For the first answer of an agent, if there are others to ask."""
+LOG_BYTES = 2_048
+"""How much of the end of stderr is read."""
+_HEALTH = "/v1/operator/autopilot/health"
+_STUDYING = threading.Lock()
+"""msgspec studies a type at its first use, and the process crashes when two threads do so at once."""
+
+T = TypeVar("T")
+
+
+class Unread(NamedTuple):
+    """A read that failed, and the right that it needs."""
+
+    what: str
+    path: str
+    right: str
+    error: ApiFailure
+
+
+class Reader:
+    """Asks the agent of *api*, or else one of *others*, and stays with the one that answers. Safe in several threads."""
+
+    def __init__(self, api: ApiSettings, *others: ApiSettings) -> None:
+        self.api = api
+        self.passed_over: dict[str, ApiFailure] = {}
+        """Why each address did not answer."""
+        self.unread: list[Unread] = []
+        self._agents = (api, *others)
+
+    def within(self, seconds: float) -> "Reader":
+        """Return a reader of the present agent alone, for a request that depends on the leader or on a client."""
+        return Reader(replace(self.api, timeout_seconds=seconds))
+
+    def ask(
+        self, question: Callable[[NomadApi], T], seconds: float = 0.0, passed: type[ApiFailure] = ApiUnreachable
+    ) -> T:
+        """Return the first answer to *question*, which must be safe to repeat. Raises the first agent's ApiFailure."""
+        errors = []
+        for api in dict.fromkeys((self.api, *self._agents)):
+            try:
+                with NomadApi(replace(api, timeout_seconds=seconds or api.timeout_seconds)) as session:
+                    answer = question(session)
+            except passed as error:
+                errors.append(error)
+                self.passed_over.setdefault(api.address, error)
+            else:
+                self.api = api
+                return answer
+        raise errors[0]
+
+    def get(self, path: str, kind: type[T], params: Params | None = None) -> T:
+        """Return the body at *path* as a *kind*. Raises ApiFailure."""
+        return self.ask(lambda session: read(session, path, kind, params))
+
+    def find(self, path: str, kind: type[T], params: Params | None = None) -> T | None:
+        """Return the same, or None if Nomad has no such thing."""
+        try:
+            return self.get(path, kind | None, params)  # type: ignore[arg-type]
+        except ApiError as error:
+            if error.status != HTTPStatus.NOT_FOUND:
+                raise
+            return None
+
+    def optional(self, what: str, right: str, path: str, kind: type[T], params: Params | None = None) -> T | None:
+        """Return the same, or None with an entry in `unread`."""
+        try:
+            return self.get(path, kind, params)
+        except ApiFailure as error:
+            self.unread.append(Unread(what, path, right, error))
+            return None
+
+    def leader(self) -> str:
+        """Find an agent that answers, and return its leader's RPC address, "" for none. Raises ApiFailure."""
+
+        def question(session: NomadApi) -> str:
+            try:
+                return read(session, "/v1/status/leader", str)
+            except ApiError as error:
+                # That is the answer of a client that reaches no server.
+                if error.status != HTTPStatus.INTERNAL_SERVER_ERROR:
+                    raise
+                self.unread.append(Unread("cannot read the leader", "/v1/status/leader", "", error))
+                return ""
+
+        return self.ask(question, PROBE_SECONDS if self._agents[1:] else 0.0, ApiFailure)
+
+    def region(self) -> str:
+        """Return the region that is asked, or "". Anybody may list the regions; with several, only the agent knows."""
+        regions = [self.api.region] if self.api.region else []
+        with suppress(ApiFailure):
+            regions = regions or self.find("/v1/regions", list[str]) or []
+            return regions[0] if len(regions) == 1 else self.get("/v1/agent/members", Gossip).ServerRegion
+        return ""
+
+    def agents(self, *, with_health: bool) -> tuple[Gossip | None, list[Node] | None, Health | None]:
+        """Return the servers, the clients and autopilot's view. Without a leader, the request for that view hangs."""
+        with ThreadPoolExecutor(thread_name_prefix="read") as threads:
+            gossip = threads.submit(self.optional, "members", "node:read", "/v1/agent/members", Gossip)
+            nodes = threads.submit(self.optional, "nodes", "node:read", "/v1/nodes", list[Node])
+            health = self.optional("autopilot health", "operator:read", _HEALTH, Health) if with_health else None
+        return gossip.result(), nodes.result(), health
+
+
+def read(session: NomadApi, path: str, kind: type[T], params: Params | None = None) -> T:
+    """Return the body at *path* of one agent as a *kind*. Raises ApiFailure."""
+    # Autopilot reports an unhealthy cluster with status 429.
+    accept = (HTTPStatus.TOO_MANY_REQUESTS,) if path == _HEALTH else ()
+    body = session.get(path, params, stale=True, accept=accept, decode=bytes).value or b"null"
+    # Go writes an empty list as null.
+    is_empty = get_origin(kind) is list and body.strip() == b"null"
+    with _STUDYING:
+        decoder = msgspec.json.Decoder(kind)
+    try:
+        return decoder.decode(b"[]" if is_empty else body)
+    except (msgspec.MsgspecError, ValueError, RecursionError) as error:
+        url = session.settings.address + path
+        raise ApiMalformed(
+            f"GET {url}: the answer is not Nomad's ({error}); is this the address of an agent?"
+        ) from error
+
+
+def stderr_of(api: NomadApi, namespace: str, allocation: str, task: str, size: int = LOG_BYTES) -> str:
+    """Return the last *size* bytes of a task's stderr as text. Raises ApiFailure."""
+    params = {"namespace": namespace, "task": task, "type": "stderr", "origin": "end", "offset": size, "plain": "true"}
+    # A task that keeps writing makes the answer longer than was asked for.
+    return api.get_text(f"/v1/client/fs/logs/{quote(allocation, safe='')}", params)[-size:]  # type: ignore[arg-type]
