@@ -101,15 +101,6 @@ def credentials_for(url: str, settings: Settings | None) -> Credentials:
     return settings.login.credentials() if settings is not None and is_named(url, settings) else Credentials()
 
 
-def credentials_in(file: Path, url: str, note: Callable[[str], object]) -> Credentials:
-    """Return the same from *file*, if it exists. For commands that work without settings, so an error goes to *note*."""
-    try:
-        return credentials_for(url, load_settings(file) if file.exists() else None)
-    except SettingsError as error:
-        note(f"the Prometheus login from the settings file is not used: {error}")
-        return Credentials()
-
-
 def named(given: ApiSettings, server_name: str) -> ApiSettings:
     """Return *given* with the name that the certificate of an agent must have, unless it has one already."""
     return replace(given, tls_server_name=given.tls_server_name or server_name)

@@ -7,16 +7,13 @@ from typing import Any
 import click
 
 from telemetry.apis.nomad_api import ApiSettings, from_options, with_overrides
-from telemetry.cli.credentials import CREDENTIALS, taken_credentials
+from telemetry.cli.credentials import taken_credentials, with_credentials
 
-_OPTIONS = (
-    click.option(
-        "--address", "addresses", metavar="URL", multiple=True, help="Address of an agent. Repeat for each agent. "
-        "[env: NOMAD_ADDR]"
-    ),
-    *CREDENTIALS,
-    click.option("-json", "--json", "as_json", is_flag=True, help="Print JSON."),
+_ADDRESS = click.option(
+    "--address", "addresses", metavar="URL", multiple=True, help="Address of an agent. Repeat for each agent. "
+    "[env: NOMAD_ADDR]"
 )  # fmt: skip
+_JSON = click.option("-json", "--json", "as_json", is_flag=True, help="Print JSON.")
 
 TIMEOUT_SECONDS = 10.0
 """For one response. Short, so that agents that hang do not hold up the report."""
@@ -36,10 +33,7 @@ def asks_agents(command: Callable[..., None]) -> Callable[..., None]:
             raise click.UsageError(str(error)) from None
         command(*args, api=api, **options)
 
-    decorated: Callable[..., None] = wrapped
-    for option in reversed(_OPTIONS):
-        decorated = option(decorated)
-    return decorated
+    return with_credentials(_JSON(wrapped), _ADDRESS)
 
 
 def url_of(address: str, api: ApiSettings, *, is_https: bool) -> str:

@@ -22,7 +22,7 @@ from compose.builder.fitness import form_notes, form_warnings, refusal
 from compose.builder.merge_prometheus import merged_prometheus
 from compose.builder.merged import ALERTMANAGER, FOLDER, PROMETHEUS, Merged
 from compose.builder.yaml_lists import lost_comments
-from compose.commands.shared import DEFAULT_FILE, DEFAULT_OUT, errors_as_sentences, settings_file
+from compose.commands.shared import DEFAULT_FILE, errors_as_sentences, out_option, settings_file
 from compose.local.links import LOOPBACK
 from compose.serve.files import build_warnings
 from compose.settings.file import Settings, load_settings
@@ -42,14 +42,7 @@ _THEIRS = click.Path(path_type=Path, exists=True, dir_okay=False)
 
 @click.command("build")
 @settings_file
-@click.option(
-    "-o",
-    "--out",
-    type=click.Path(path_type=Path),
-    default=DEFAULT_OUT,
-    show_default=True,
-    help="Directory for the generated files.",
-)
+@out_option(help="Directory for the generated files.")
 @click.option("--check", is_flag=True, help="Write nothing. Fail if a generated file is missing or out of date.")
 @click.option(
     "--merge-prometheus",

@@ -25,7 +25,7 @@ from compose.check.needed import needed_series, pages_of, rule_names, series_que
 from compose.check.options import asks_agents, url_of
 from compose.check.silent import Silent, silent_alerts, silent_as_json
 from compose.check.targets import unscraped_watchers
-from compose.commands.shared import DEFAULT_FILE, errors_as_sentences
+from compose.commands.shared import DEFAULT_FILE, errors_as_sentences, file_option
 from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError, read_sections
 from telemetry.apis.nomad_api import ApiSettings
@@ -41,9 +41,7 @@ SECOND_LOOK_SECONDS = 5.0
 
 @click.group("check", invoke_without_command=True)
 @click.pass_context
-@click.option(
-    "-f", "--file", "file", type=click.Path(path_type=Path), help=f"The settings file. [default: {DEFAULT_FILE}]"
-)
+@file_option(help=f"The settings file. [default: {DEFAULT_FILE}]")
 @click.option(
     "--prometheus",
     metavar="URL",
@@ -273,7 +271,7 @@ def _shipped(agents: Sequence[AgentFacts]) -> RuleSettings:
 
 
 @check_group.command("catalogue")
-@click.option("-f", "--file", "file", type=click.Path(path_type=Path), help="Settings file that lists the agents.")
+@file_option(help="Settings file that lists the agents.")
 @asks_agents
 def catalogue_command(*, file: Path | None, api: ApiSettings, addresses: tuple[str, ...], as_json: bool) -> None:
     """Compare the metrics of the agents with Outrider's catalogue of metrics.

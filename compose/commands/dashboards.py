@@ -10,13 +10,13 @@ import click
 
 from compose.builder.generate import write
 from compose.commands.preview import preview_command
-from compose.commands.shared import DEFAULT_OUT, errors_as_sentences, settings_file
+from compose.commands.shared import errors_as_sentences, out_option, settings_file
 from compose.grafana_api import Grafana, GrafanaError
 from compose.settings.file import load_settings
 from compose.settings.yaml_reader import SettingsError
 from dashboards.lint import lint
 from dashboards.render import DASHBOARDS, TAG, dashboard_files, document_of
-from telemetry.apis.tokens import GRAFANA_NAMES, TokenError, read_token, shown_path
+from telemetry.apis.tokens import GRAFANA_NAMES, TokenError, token_or_remedy
 
 FOLDER_UID = "outrider"
 _KEPT_BY_GRAFANA = frozenset({"id", "version", "iteration"})
@@ -49,14 +49,7 @@ dashboards_group.add_command(preview_command)
 
 @dashboards_group.command("build")
 @settings_file
-@click.option(
-    "-o",
-    "--out",
-    type=click.Path(path_type=Path),
-    default=DEFAULT_OUT,
-    show_default=True,
-    help="Directory for the dashboards.",
-)
+@out_option(help="Directory for the dashboards.")
 def build_command(file: Path, out: Path) -> None:
     """Write only the dashboards, and check them.
 
@@ -83,7 +76,7 @@ def import_command(file: Path, url: str, token_file: Path, folder: str, *, dry_r
 
     Nothing is imported if Grafana has a dashboard with the same uid but without the tag `outrider`.
     """
-    with errors_as_sentences(SettingsError, GrafanaError):
+    with errors_as_sentences(SettingsError, GrafanaError, TokenError):
         documents = _documents(file)
         grafana = Grafana(url, _token(token_file))
         there = {uid: grafana.dashboard(uid) for uid in documents}
@@ -112,7 +105,7 @@ def import_command(file: Path, url: str, token_file: Path, folder: str, *, dry_r
 def diff_command(file: Path, url: str, token_file: Path) -> None:
     """Show how the dashboards in Grafana differ from the settings. The exit code is 1 if they differ."""
     differing = 0
-    with errors_as_sentences(SettingsError, GrafanaError):
+    with errors_as_sentences(SettingsError, GrafanaError, TokenError):
         documents = _documents(file)
         grafana = Grafana(url, _token(token_file))
         for uid, document in documents.items():
@@ -189,12 +182,4 @@ def _short(value: Any) -> str:
 
 
 def _token(path: Path) -> str:
-    """Return the token in a file; raises GrafanaError if there is none."""
-    try:
-        return read_token(path, GRAFANA_NAMES)
-    except OSError as error:
-        raise GrafanaError(
-            f"{shown_path(path)}: the token cannot be read: {error.strerror}; give the token file with --token-file"
-        ) from None
-    except TokenError as error:
-        raise GrafanaError(str(error)) from None
+    return token_or_remedy(path, "give the token file with --token-file", GRAFANA_NAMES)

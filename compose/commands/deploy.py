@@ -13,7 +13,7 @@ from compose.api_access import named, with_access
 from compose.commands.shared import errors_as_sentences, settings_file
 from compose.configure.ask_nomad import ask_nomad
 from compose.configure.found import ConfigureError, Found
-from compose.configure.options import Asked
+from compose.configure.options import Asked, chosen_api
 from compose.configure.renewal import first
 from compose.configure.text import blocks
 from compose.deploy import deployment, rollout
@@ -27,8 +27,8 @@ from compose.settings.deploy import Driver
 from compose.settings.file import Settings, parse_settings
 from compose.settings.topology import read_text
 from compose.settings.yaml_reader import SettingsError
-from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi, from_options, with_overrides
-from telemetry.cli.credentials import CREDENTIALS, taken_credentials
+from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
+from telemetry.cli.credentials import with_credentials
 from telemetry.nomad.reader import Reader
 from telemetry.nomad.refusals import MANAGEMENT_TOKEN, explained
 from telemetry.shared.terminal import fail, say
@@ -44,8 +44,6 @@ _SAVED = {
     "grafana": ("grafana", "enabled"),
 }
 """The options that are saved, and their places below `deploy` in outrider.yaml."""
-_NOT_OURS = frozenset({"NOMAD_REGION", "NOMAD_NAMESPACE"})
-"""Ignored: the job runs in the region of the agent and the namespace of the settings, whatever shell asks."""
 _PLACES = {"grafana": "Grafana", "prometheus": "Prometheus", "alertmanager": "Alertmanager", "serve": "Runbooks"}
 
 
@@ -54,9 +52,7 @@ def _shared_options(command: Callable[..., None]) -> Callable[..., None]:
         click.option(f"--{each.name}", metavar=each.metavar, help=each.help, envvar=f"OUTRIDER_{each.item.upper()}", show_envvar=True)
         for each in RECEIVER_OPTIONS
     ]  # fmt: skip
-    for option in reversed((*receivers, *CREDENTIALS)):
-        command = option(command)
-    return command
+    return with_credentials(command, *receivers)
 
 
 @click.group("deploy", invoke_without_command=True, subcommand_metavar="")
@@ -113,11 +109,7 @@ def deploy_group(
         secrets = {each.item: checked_secret(each, text) for each, text in given}
         old = read_text(file) if file.exists() else ""
         has_address = bool(options["nomad"] or os.environ.get("NOMAD_ADDR"))
-        if not old and not has_address:
-            raise click.UsageError(
-                "give the address of any agent in the cluster, such as --nomad http://10.0.0.11:4646"
-            )
-        api = _api(options)
+        api = chosen_api(options, needs_address=not old)
         before = parse_settings(old or _configured(api), str(file))
         settings = _with_options(before, file, options)
         with _connected(api, settings, file, has_address=has_address) as session:
@@ -137,16 +129,6 @@ def prepare_command(data: Path, items: tuple[str, ...]) -> None:
     """Save the ITEMS of the job's variables and build the configuration. The job's first task runs this command."""
     with errors_as_sentences(DeployError, SettingsError):
         prepare(Task(os.environ), data, items)
-
-
-def _api(options: dict[str, Any]) -> ApiSettings:
-    environment = {name: text for name, text in os.environ.items() if name not in _NOT_OURS}
-    try:
-        api = from_options({**taken_credentials(options), "address": options["nomad"]}, environment)
-    except ValueError as error:
-        raise click.UsageError(str(error)) from None
-    files = ("ca_cert", "client_cert", "client_key")
-    return with_overrides(api, {name: str(Path(path).absolute()) for name in files if (path := getattr(api, name))})
 
 
 def _configured(api: ApiSettings) -> str:

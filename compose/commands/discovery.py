@@ -7,7 +7,7 @@ from typing import Any
 import click
 
 from compose.api_access import with_access
-from compose.commands.shared import DEFAULT_OUT, Duration, errors_as_sentences, settings_file
+from compose.commands.shared import Duration, errors_as_sentences, out_option, settings_file
 from compose.serve.plan import discovery_of
 from compose.serve.process import Process, given_api, listening, start_log
 from compose.settings.file import Settings, load_settings
@@ -69,14 +69,7 @@ def serve_command(file: Path, listen: str, interval: float) -> None:
 
 @discovery_group.command("write")
 @settings_file
-@click.option(
-    "-o",
-    "--out",
-    type=click.Path(path_type=Path),
-    default=DEFAULT_OUT,
-    show_default=True,
-    help="The directory of prometheus.yml.",
-)
+@out_option(help="The directory of prometheus.yml.")
 @_INTERVAL
 @click.option(
     "--once",

@@ -9,7 +9,7 @@ from typing import Any
 
 import click
 
-from compose.commands.shared import Duration, errors_as_sentences
+from compose.commands.shared import Duration, errors_as_sentences, file_option
 from compose.serve.plan import exporters_of
 from compose.serve.process import Process, given_api, listening, start_log, with_log_level
 from compose.settings.topology import load_regions
@@ -28,12 +28,7 @@ log = logging.getLogger("outrider.exporter")
 
 
 @click.command("exporter", cls=DashedCommand)
-@click.option(
-    "-f",
-    "--file",
-    type=click.Path(path_type=Path),
-    help="Take the servers, TLS files, token and Consul settings from this outrider.yaml.",
-)
+@file_option(help="Take the servers, TLS files, token and Consul settings from this outrider.yaml.")
 @click.option("--cluster", default="", help="The cluster to watch, if the file has several clusters.")
 @click.option("--region", default="", help="The region to watch, if the file has several regions.")
 @click.option(

@@ -28,15 +28,14 @@ EXPORTER_OFFSET = 4
 """From the first agent's first port: an agent has ten and uses four."""
 
 
-def _folder(command: _F) -> _F:
-    return click.option(
-        "--dir",
-        "directory",
-        type=click.Path(path_type=Path, file_okay=False),
-        default=LOCAL_FOLDER,
-        show_default=True,
-        help="Directory for data, logs and configuration.",
-    )(command)
+_folder = click.option(
+    "--dir",
+    "directory",
+    type=click.Path(path_type=Path, file_okay=False),
+    default=LOCAL_FOLDER,
+    show_default=True,
+    help="Directory for data, logs and configuration.",
+)
 
 
 def _interval(name: str, seconds: float, text: str) -> Callable[[_F], _F]:

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING
 
 import click
 
-from compose.api_access import credentials_in
-from compose.commands.shared import DEFAULT_FILE, DEFAULT_OUT, Duration
+from compose.api_access import credentials_for, optional_settings
+from compose.commands.shared import DEFAULT_FILE, DEFAULT_OUT, Duration, note
 from compose.local.settings import LOCAL_FOLDER
 from telemetry.apis.prometheus_api import Prometheus, PrometheusFailure
 from telemetry.shared.clock import SystemClock
@@ -33,9 +33,9 @@ _EXTRA_PACKAGES = frozenset({"plotly", "markdown_it"})
 
 
 def _prometheus(_context: click.Context, option: click.Parameter, url: str) -> Prometheus:
-    credentials = credentials_in(DEFAULT_FILE, url, lambda note: click.echo(f"note: {note}", err=True))
+    settings = optional_settings(DEFAULT_FILE, note) if DEFAULT_FILE.exists() else None
     try:
-        return Prometheus(url, credentials=credentials)
+        return Prometheus(url, credentials=credentials_for(url, settings))
     except ValueError as error:
         raise click.BadParameter(str(error), param=option) from None
 

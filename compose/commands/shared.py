@@ -3,26 +3,23 @@
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import partial
 from pathlib import Path
 
 import click
 
 from compose.tools import TOOLS_FOLDER
 from telemetry.scrape.duration import parse_duration
-from telemetry.shared.terminal import fail
+from telemetry.shared.terminal import fail, say
 
 DEFAULT_FILE = Path("outrider.yaml")
 DEFAULT_OUT = Path("generated")
 
-settings_file = click.option(
-    "-f",
-    "--file",
-    "file",
-    type=click.Path(path_type=Path),
-    default=DEFAULT_FILE,
-    show_default=True,
-    help="The settings file.",
+file_option = partial(click.option, "-f", "--file", type=click.Path(path_type=Path))
+out_option = partial(
+    click.option, "-o", "--out", type=click.Path(path_type=Path), default=DEFAULT_OUT, show_default=True
 )
+settings_file = file_option(default=DEFAULT_FILE, show_default=True, help="The settings file.")
 tools_folder = click.option(
     "--tools",
     type=click.Path(path_type=Path, file_okay=False),
@@ -52,6 +49,11 @@ def errors_as_sentences(*kinds: type[Exception], code: int = 1) -> Iterator[None
         yield
     except kinds as error:
         fail(f"Error: {error}", code)
+
+
+def note(text: str) -> None:
+    """Print a note on stderr."""
+    say(f"note: {text}", err=True)
 
 
 def given_labels(texts: tuple[str, ...]) -> dict[str, str]:

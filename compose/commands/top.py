@@ -13,7 +13,7 @@ from rich.text import Text
 
 from compose.api_access import credentials_for, optional_settings, servers_beside, with_serve_token
 from compose.check.options import asks_agents
-from compose.commands.shared import DEFAULT_FILE
+from compose.commands.shared import DEFAULT_FILE, file_option, note
 from compose.top.facts import Facts
 from compose.top.gather import TIMEOUT_SECONDS, NobodyAnswered, look
 from compose.top.view import as_json, screen
@@ -56,11 +56,7 @@ def _seconds(_context: click.Context, option: click.Parameter, text: str | None)
     callback=_seconds,
     help=f"Refresh every SECONDS until Ctrl-C. [default: {WATCH_DEFAULT}]",
 )
-@click.option(
-    "-f",
-    "--file",
-    "file",
-    type=click.Path(path_type=Path),
+@file_option(
     help="The settings file. It has the Prometheus login, the label names and the other servers. If you give no"
     " Nomad token, the command uses the token from the settings. [default: outrider.yaml]",
 )
@@ -82,11 +78,11 @@ def top_command(
     The token needs agent:read, node:read, operator:read and read-job.
     The exit code is 0 if there is a leader, 1 if there is none, and 2 if no agent answered.
     """
-    settings = optional_settings(file or DEFAULT_FILE, _note) if file or DEFAULT_FILE.exists() else None
+    settings = optional_settings(file or DEFAULT_FILE, note) if file or DEFAULT_FILE.exists() else None
     asked, rules = list(addresses or (api.address,)), None
     # An agent that the file does not list may belong to another cluster, which must not get the file's token.
     if settings is not None and (file or all(servers_beside(each, settings) is not None for each in addresses)):
-        api, others = with_serve_token(api, settings, _note), servers_beside(asked[0], settings)
+        api, others = with_serve_token(api, settings, note), servers_beside(asked[0], settings)
         rules = settings.rules if file or others is not None else None
         # An outrider.yaml that happens to be in the directory must not decide where a token goes.
         if file or not api.token:
@@ -109,10 +105,6 @@ def top_command(
         sys.exit(COULD_NOT_LOOK)
     _print(console, facts, is_json=as_json)
     sys.exit(LED if facts.leader else LEADERLESS)
-
-
-def _note(text: str) -> None:
-    say(f"note: {text}", err=True)
 
 
 def _print(console: Console, facts: Facts, *, is_json: bool) -> None:

@@ -5,24 +5,24 @@ import functools
 import os
 import shlex
 from collections.abc import Callable, Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
 import click
 
-from compose.commands.shared import DEFAULT_FILE
+from compose.commands.shared import DEFAULT_FILE, file_option
 from compose.configure.renewal import command_in
 from compose.settings.backend import Login
 from compose.settings.topology import read_text
 from telemetry.apis.nomad_api import ApiSettings, from_options, with_overrides
 from telemetry.apis.tokens import can_be_sent
-from telemetry.cli.credentials import CREDENTIALS, taken_credentials
+from telemetry.cli.credentials import taken_credentials, with_credentials
 
 TIMEOUT_SECONDS = 10.0
 _NOT_OURS = frozenset({"NOMAD_REGION", "NOMAD_NAMESPACE"})
-"""These would have one region asked in place of another."""
+"""Ignored: the region is that of the agent, and the namespace that of the settings, whatever shell asks."""
 _FILES = ("ca_cert", "client_cert", "client_key")
 _OF_NOMAD = (*_FILES, "tls_server_name")
 _WATCHERS = ("prometheus", "alertmanager", "grafana")
@@ -64,15 +64,7 @@ _OPTIONS = (
         help="If ACLs are enabled, create a read-only policy and a token for `outrider serve`. The new token "
         "is saved in FILE. Creating a token needs a management token.",
     ),
-    click.option(
-        "-f",
-        "--file",
-        type=click.Path(path_type=Path),
-        default=DEFAULT_FILE,
-        show_default=True,
-        help="The file to write.",
-    ),
-    *CREDENTIALS,
+    file_option(default=DEFAULT_FILE, show_default=True, help="The file to write."),
 )
 
 
@@ -113,32 +105,29 @@ def asks_around(command: Callable[[Asked, Path], None]) -> Callable[..., None]:
             # Another address must not get the login of the last one.
             known = {name: text for name, text in known.items() if not name.startswith("prometheus_")}
         given = {name: text or known.get(name) for name, text in options.items()}
-        if not given["nomad"] and not os.environ.get("NOMAD_ADDR"):
-            raise click.UsageError(
-                "give the address of any agent in the cluster, such as --nomad http://10.0.0.11:4646"
-            )
+        api = replace(chosen_api(given, needs_address=True), timeout_seconds=TIMEOUT_SECONDS)
         watchers = {name: given.pop(name) or "" for name in (*_WATCHERS, *_CHOICES)}
         if watchers["receiver"] and not watchers["alertmanager"]:
             raise click.UsageError("--receiver needs the address of your Alertmanager; add --alertmanager URL")
         if watchers["create_token"]:
             watchers["create_token"] = str(Path(watchers["create_token"]).absolute())
         login = _login({name: given.pop(f"prometheus_{name}") or "" for name in _OF_LOGIN}, watchers["prometheus"])
-        address = given.pop("nomad")
-        environment = {name: text for name, text in os.environ.items() if name not in _NOT_OURS}
-        try:
-            api = from_options(
-                {**taken_credentials(given), "address": address, "timeout_seconds": TIMEOUT_SECONDS}, environment
-            )
-        except ValueError as error:
-            raise click.UsageError(str(error)) from None
-        # Whoever reads them later does so from another folder.
-        files = {name: str(Path(path).absolute()) for name in _FILES if (path := getattr(api, name))}
-        command(Asked(api=with_overrides(api, files), login=login, **watchers), file)
+        command(Asked(api=api, login=login, **watchers), file)
 
-    decorated: Callable[..., None] = wrapped
-    for option in reversed(_OPTIONS):
-        decorated = option(decorated)
-    return decorated
+    return with_credentials(wrapped, *_OPTIONS)
+
+
+def chosen_api(options: dict[str, Any], *, needs_address: bool) -> ApiSettings:
+    """Return the agent, the token and the TLS files that *options* and the environment name. Raises UsageError."""
+    if needs_address and not options["nomad"] and not os.environ.get("NOMAD_ADDR"):
+        raise click.UsageError("give the address of any agent in the cluster, such as --nomad http://10.0.0.11:4646")
+    environment = {name: text for name, text in os.environ.items() if name not in _NOT_OURS}
+    try:
+        api = from_options({**taken_credentials(options), "address": options["nomad"]}, environment)
+    except ValueError as error:
+        raise click.UsageError(str(error)) from None
+    # The files are read later, from another folder.
+    return with_overrides(api, {name: str(Path(path).absolute()) for name in _FILES if (path := getattr(api, name))})
 
 
 def _login(given: Mapping[str, str], prometheus: str) -> Login:

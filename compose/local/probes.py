@@ -12,14 +12,10 @@ import msgspec
 import requests
 
 from compose.local.settings import LOOPBACK, LocalAgent, LocalRole, LocalSettings
+from telemetry.nomad.bodies import Node
 
 ASK_TIMEOUT_SECONDS = 1.0
 _T = TypeVar("_T")
-
-
-class _Node(msgspec.Struct, frozen=True, rename="pascal"):
-    name: str
-    status: str
 
 
 class _Target(msgspec.Struct, frozen=True, rename="camel"):
@@ -78,9 +74,9 @@ class Probes:
     def ready_clients(self) -> frozenset[str]:
         """Return the names of the clients that the cluster calls ready; empty without a leader."""
         for server in self.settings.server_agents:
-            nodes = self._ask(f"{self.settings.url(server)}/v1/nodes", list[_Node])
+            nodes = self._ask(f"{self.settings.url(server)}/v1/nodes", list[Node])
             if nodes is not None:
-                return frozenset(node.name for node in nodes if node.status == "ready")
+                return frozenset(node.Name for node in nodes if node.Status == "ready")
         return frozenset()
 
     def has_token(self) -> bool:

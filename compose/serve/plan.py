@@ -8,7 +8,6 @@ from typing import Any
 from urllib.parse import urlencode
 
 from compose.api_access import named, with_access
-from compose.serve.state import RegionState
 from compose.settings.file import Settings, load_settings
 from compose.settings.jobs import load_job_defaults
 from compose.settings.serve import HistorySettings
@@ -16,7 +15,7 @@ from compose.settings.thresholds import load_thresholds
 from compose.settings.topology import load_consuls
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiSettings, NomadApi
-from telemetry.apis.tokens import TokenError, read_token, shown_path
+from telemetry.apis.tokens import TokenError, token_or_remedy
 from telemetry.exporting.settings import CHECKS_PER_SECOND, ExporterSettings
 from telemetry.judging.alerts import Thresholds
 from telemetry.scrape.access import Access
@@ -46,10 +45,6 @@ class RegionPlan:
 
     region: Region
     exporter: ExporterSettings
-
-    def with_state(self, state: RegionState) -> ExporterSettings:
-        """Return the exporter's settings with the file of *state* and what that holds."""
-        return replace(self.exporter, state_file=state.checks_file, memory=state.memory())
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,14 +145,9 @@ def peers_of(region: Region, cluster: str) -> tuple[str, ...]:
 def token_from(path: Path) -> str:
     """Return the token in the file. Raises SettingsError."""
     try:
-        return read_token(path)
+        return token_or_remedy(path, "save the token there, pass another file with --token-file, or set NOMAD_TOKEN")
     except TokenError as error:
         raise SettingsError(str(error)) from None
-    except OSError as error:
-        raise SettingsError(
-            f"{shown_path(path)}: the token cannot be read: {error.strerror}. Save the token in"
-            f" {shown_path(path)}, pass another file with --token-file, or set NOMAD_TOKEN"
-        ) from None
 
 
 def _token_file(options: Options, settings: Settings) -> Path | None:

@@ -16,7 +16,7 @@ import click
 
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiSettings, from_options
-from telemetry.apis.tokens import read_token, shown_path
+from telemetry.apis.tokens import token_or_remedy
 
 GC_OBJECTS = 50_000
 """New objects between two garbage collections. At Python's 700, each scrape and each read of a large cluster's checks
@@ -43,11 +43,8 @@ def given_api(token_file: Path | None, credentials: dict[str, Any], ignored: Col
         raise click.UsageError("-token and -token-file cannot be combined; give one of them")
     environment = {name: text for name, text in os.environ.items() if name not in ignored}
     try:
-        api = from_options({**credentials, "token": read_token(token_file)} if token_file else credentials, environment)
-    except OSError as error:
-        raise click.ClickException(
-            f"{shown_path(token_file or '')}: the token cannot be read: {error.strerror}; give the token file with -token-file"
-        ) from None
+        saved = {"token": token_or_remedy(token_file, "give the token file with -token-file")} if token_file else {}
+        api = from_options(credentials | saved, environment)
     except ValueError as error:
         raise click.ClickException(str(error)) from None
     for path in (api.ca_cert, api.client_cert, api.client_key):

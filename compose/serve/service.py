@@ -65,7 +65,7 @@ class Watched:
     """One region: its exporter, and its discovery if Prometheus asks for one."""
 
     def __init__(self, plan: RegionPlan, state: RegionState, clock: Clock, version: str) -> None:
-        self.exporter = RegionExporter(plan.with_state(state), clock, version)
+        self.exporter = RegionExporter(replace(plan.exporter, memory=state.memory()), clock, version)
         self.history = Keeper(Store(state.history_file), clock)
         self._state = state
         self._clock = clock

@@ -91,7 +91,7 @@ def read_backend(top: Section) -> tuple[Backend, Times, Login]:
     if top.has("backend") and not isinstance(top.plain("backend"), dict):
         section, kind = top.empty("backend"), top.choice("backend", _KINDS, Kind.PROMETHEUS)
     else:
-        section = top.section("backend") or top.empty("backend")
+        section = top.fields("backend")
         kind = section.choice("kind", _KINDS, Kind.PROMETHEUS)
     backend = Backend(
         kind=kind,
@@ -162,11 +162,7 @@ def _times(top: Section, backend: Backend, delay_seconds: float) -> Times:
 
 
 def _login(section: Section) -> Login:
-    for name in ("password", "token"):
-        if section.has(name):
-            raise section.error(
-                name, f"must not be in outrider.yaml; put the secret into a file and set {name}_file to the file's path"
-            )
+    section.refuse_secrets("password", "token")
     given = {each.name: text for each in fields(Login) if (text := section.optional_text(each.name))}
     for one, other in (*_PAIRS, *(pair[::-1] for pair in _PAIRS), ("tenant_header", "tenant")):
         if one in given and other not in given:

@@ -62,11 +62,11 @@ class DeploySettings:
 
 def read_deploy(top: Section, regions: int) -> DeploySettings:
     """Return the section, or its defaults, for a file with this number of *regions*. Raises SettingsError."""
-    section = top.section("deploy") or top.empty("deploy")
+    section = top.fields("deploy")
     shipped = DeploySettings()
     programs: list[Program] = []
     for default in PROGRAMS:
-        own = section.section(default.name) or section.empty(default.name)
+        own = section.fields(default.name)
         program = _program(own, default)
         if default is not GRAFANA or own.boolean("enabled", default=True):
             if other := next((each.name for each in programs if each.port == program.port), None):

@@ -82,9 +82,7 @@ def read_receivers(
 
 def read_mute_times(top: Section) -> tuple[MuteTime, ...]:
     """Return the mute times, in the order of the file."""
-    section = top.section("mute_times")
-    if section is None:
-        return ()
+    section = top.fields("mute_times")
     found = []
     for name in section.names():
         if section.is_list(name):
@@ -124,10 +122,10 @@ def _receiver(section: Section, version: AlertmanagerVersion) -> Receiver:
 
 
 def _typed(parent: Section, channel: type[TypedChannel], receiver: str, version: AlertmanagerVersion) -> TypedChannel:
-    section = parent.section(channel.kind)
-    assert section is not None, "the caller saw the key"
+    section = parent.fields(channel.kind)
     options = options_of(channel)
-    _refuse_secrets(section, options)
+    keys = {each.key for each in options}
+    section.refuse_secrets(*(name for name in section.names() if name not in keys and f"{name}_file" in keys))
     values = {each.name: _value(section, each) for each in options}
     section.finish()
     _check_version(parent, section, channel, receiver, version)
@@ -148,16 +146,6 @@ def _check_version(
         raise section.error(newest.key, f"of receiver {receiver!r} {needs(since, version)}")
     if channel.since > version:
         raise parent.error(channel.kind, f"of receiver {receiver!r} {needs(channel.since, version)}")
-
-
-def _refuse_secrets(section: Section, options: tuple[OptionField, ...]) -> None:
-    """Raise SettingsError when a secret stands where only the path of its file may."""
-    keys = {each.key for each in options}
-    for name in section.names():
-        if name not in keys and f"{name}_file" in keys:
-            raise section.error(
-                name, f"must not be in outrider.yaml; put the secret into a file and set {name}_file to the file's path"
-            )
 
 
 def _value(section: Section, field: OptionField) -> Any:
@@ -197,8 +185,7 @@ def _check_url(section: Section, key: str, url: str, *, has_file: bool) -> None:
 
 
 def _raw(parent: Section, receiver: str, version: AlertmanagerVersion) -> Channel:
-    section = parent.section(Raw.kind)
-    assert section is not None, "the caller saw the key"
+    section = parent.fields(Raw.kind)
     if not section.names():
         raise parent.error(Raw.kind, f"of receiver {receiver!r} is empty; write a list such as pushover_configs")
     configs: dict[str, Any] = {}

@@ -78,9 +78,7 @@ def windows_of(top: Section, times: Times) -> Windows:
 
 def manifest_of(top: Section) -> Manifest:
     """Return how the PrometheusRule is to be called and labelled."""
-    section = top.section("kubernetes")
-    if section is None:
-        return Manifest()
+    section = top.fields("kubernetes")
     manifest = Manifest(
         name=section.optional_text("name") or DEFAULT_NAME,
         namespace=section.optional_text("namespace") or "",
@@ -98,9 +96,7 @@ def label_texts(top: Section, name: str) -> dict[str, str]:
 
 def rule_choices(top: Section) -> dict[str, Choice]:
     """Return what `rules` chooses, by alert; raise SettingsError for an alert, number or value that cannot be."""
-    section = top.section("rules")
-    if section is None:
-        return {}
+    section = top.fields("rules")
     choices = {}
     for name in section.names():
         if name not in _SPECS:
@@ -108,8 +104,7 @@ def rule_choices(top: Section) -> dict[str, Choice]:
             raise section.error(
                 name, f"is not an alert; did you mean {near[0]!r}? `outrider alert list` shows all alerts"
             )
-        chosen = section.section(name)
-        assert chosen is not None, "names() has no field that is null"
+        chosen = section.fields(name)
         choices[name] = _choice(chosen, _SPECS[name])
         chosen.finish()
     return choices
@@ -168,9 +163,7 @@ def _read(text: str, number: Number) -> float | None:
 
 def label_values(top: Section, name: str) -> dict[str, str]:
     """Return labels with their values, such as `{team: platform}`."""
-    section = top.section(name)
-    if section is None:
-        return {}
+    section = top.fields(name)
     values = {}
     for label in section.names():
         _check_label(section, label, label)
@@ -185,9 +178,7 @@ _RESERVED = {"alertname", "alertstate", "severity", CLUSTER, REGION, INSTANCE}
 
 def label_names(top: Section) -> dict[str, str]:
     """Return what targets call `cluster`, `region` and `instance`, where they call it otherwise; empty for none."""
-    section = top.section("labels")
-    if section is None:
-        return {}
+    section = top.fields("labels")
     names = {}
     for label in (CLUSTER, REGION, INSTANCE):
         if not section.has(label) and not section.is_null(label):
@@ -212,9 +203,7 @@ def label_names(top: Section) -> dict[str, str]:
 def selectors(top: Section) -> dict[str, str]:
     """Return the matchers that pick each role out of all targets, by role."""
     chosen = dict(SHIPPED_SELECTORS)
-    section = top.section("selectors")
-    if section is None:
-        return chosen
+    section = top.fields("selectors")
     for word, role in _ROLES.items():
         text = section.optional_text(word)
         if text is None:

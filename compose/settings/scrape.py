@@ -118,9 +118,7 @@ def _finding(section: Section, outer: Lookups | None, endpoints: tuple[str, ...]
 def read_scrape(top: Section, interval_seconds: float) -> ScrapeSettings:
     """Return how agents are scraped; raise SettingsError for what cannot be."""
     newest = _prometheus_version(top)
-    section = top.section("scrape")
-    if section is None:
-        return ScrapeSettings()
+    section = top.fields("scrape")
     timeout = section.seconds("timeout", interval_seconds) if section.has("timeout") else None
     if timeout is not None and timeout > interval_seconds:
         raise section.error(
@@ -144,9 +142,7 @@ def read_scrape(top: Section, interval_seconds: float) -> ScrapeSettings:
 
 def read_access(top: Section) -> Access:
     """Return how agents are reached, and look at nothing else under `scrape`; raise SettingsError for what cannot be."""
-    section = top.section("scrape")
-    if section is None:
-        return Access()
+    section = top.fields("scrape")
     return _access(section, token_header=section.optional_text("token_header") or "")
 
 
@@ -217,12 +213,8 @@ def _lookup(discovery: Discovery, section: Section, endpoints: tuple[str, ...]) 
 
 
 def _services(section: Section, shipped: Mapping[str, str]) -> dict[str, str]:
-    services = dict(shipped)
-    for name, role in _SERVICES.items():
-        text = section.optional_text(name)
-        if text is not None:
-            services[role] = text
-    return services
+    given = {role: section.text(name) for name, role in _SERVICES.items() if section.has(name)}
+    return {**shipped, **given}
 
 
 def _access(section: Section, *, is_https: bool | None = None, token_header: str = "") -> Access:
@@ -231,11 +223,7 @@ def _access(section: Section, *, is_https: bool | None = None, token_header: str
         name: section.optional_text(name) or ""
         for name in ("ca_file", "cert_file", "key_file", "server_name", "token_file")
     }
-    for name in ("token", "password"):
-        if section.has(name):
-            raise section.error(
-                name, f"must not be in outrider.yaml; put the secret into a file and set {name}_file to the file's path"
-            )
+    section.refuse_secrets("token", "password")
     if is_https is None:
         is_https = section.choice("scheme", _SCHEMES, default=False)
     try:

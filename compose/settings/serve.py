@@ -103,18 +103,13 @@ def read_serve(top: Section) -> ServeSettings | None:
         test_job=_test_job(section),
         elastic_node_pools=section.texts("elastic_node_pools", ()),
     )
-    if section.has("token"):
-        raise section.error(
-            "token", "must not be in outrider.yaml; put the token into a file and set token_file to the file's path"
-        )
+    section.refuse_secrets("token")
     section.finish()
     return serve
 
 
 def _history(serve: Section) -> HistorySettings:
-    section = serve.section("history")
-    if section is None:
-        return HistorySettings()
+    section = serve.fields("history")
     history = HistorySettings(
         enabled=section.boolean("enabled", default=True),
         logs=section.boolean("logs", default=False),

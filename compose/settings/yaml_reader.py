@@ -63,6 +63,13 @@ class Section:
             if count > 1:
                 raise self.error(name, f"contains {value!r} more than once; list each {noun} only once")
 
+    def refuse_secrets(self, *names: str) -> None:
+        """Raise if one of *names* is given, where only the path of its file may be."""
+        for name in filter(self.has, names):
+            raise self.error(
+                name, f"must not be in outrider.yaml; put the secret into a file and set {name}_file to the file's path"
+            )
+
     def has(self, name: str) -> bool:
         """Say whether *name* is given, and mark it as known."""
         self._known.append(name)
@@ -162,6 +169,10 @@ class Section:
         if not isinstance(node, yaml.MappingNode):
             raise self.error(name, "must be a mapping; indent its fields below it")
         return Section(self._file, self.field(name), node)
+
+    def fields(self, name: str) -> "Section":
+        """Return the mapping under *name*, which is empty when it is not given."""
+        return self.section(name) or self.empty(name)
 
     def sections(self, name: str) -> Iterator["Section"]:
         """Yield the mappings of the list under *name*; none when it is not given."""

@@ -87,9 +87,11 @@ def _lists(
     stubs = nomad.optional("jobs", "list-jobs", "/v1/jobs", list[JobStub], {"namespace": "*"})
     if stubs is not None:
         # Nomad leaves out the namespaces that a token may not list, and does not say so.
-        nomad.optional("jobs of every namespace", "list-jobs", "/v1/jobs", list[JobStub], {"namespace": ANY_NAMESPACE})
+        unused = {"namespace": ANY_NAMESPACE}
+        nomad.optional("jobs of every namespace", "list-jobs in all of them", "/v1/jobs", list[JobStub], unused)
     gossip, nodes, _ = agents.result()
-    notes += sorted(cannot_read(f"the {each.what}", each.right, each.error) for each in nomad.unread)
+    words = {"members": "servers", "nodes": "clients"}
+    notes += sorted(cannot_read(f"the {words.get(what, what)}", right, error) for what, _, right, error in nomad.unread)
     return gossip, nodes, stubs
 
 

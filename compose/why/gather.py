@@ -242,7 +242,8 @@ def optional(what: str, right: str, notes: list[str], read: Callable[[], T | Non
 
 def cannot_read(what: str, right: str, error: ApiFailure) -> str:
     """Return a note that names *what*, and the *right* if that is missing."""
-    reason = f"your token does not have `{right}`." if is_refusal(error) else str(error)
+    name, space, where = right.partition(" ")
+    reason = f"your token does not have `{name}`{space}{where}." if is_refusal(error) else str(error)
     if isinstance(error, ApiError) and error.status == HTTPStatus.NOT_FOUND:
         reason = error.body.strip() or reason
     return f"Cannot read {what}: {reason}"

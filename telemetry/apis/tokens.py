@@ -44,6 +44,14 @@ def read_token(path: Path, names: tuple[str, ...] = NOMAD_NAMES) -> str:
         raise TokenError(f"{path}: {error}; save only the token in it") from None
 
 
+def token_or_remedy(path: Path, remedy: str, names: tuple[str, ...] = NOMAD_NAMES) -> str:
+    """Return the token in the file at *path*. Raises TokenError, with *remedy* if the file cannot be read."""
+    try:
+        return read_token(path, names)
+    except OSError as error:
+        raise TokenError(f"{shown_path(path)}: the token cannot be read: {error.strerror}; {remedy}") from None
+
+
 def token_in(text: str, place: str, names: tuple[str, ...] = NOMAD_NAMES) -> str:
     """Return the token in *text*, which came from *place*. Raises TokenError."""
     lines = [line for each in text.split("\n") if (line := each.partition(" #")[0].strip(_BLANK)) and line[0] != "#"]

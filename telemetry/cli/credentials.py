@@ -24,9 +24,9 @@ CREDENTIALS = (
 _CREDENTIAL_NAMES = ("token", "ca_cert", "ca_path", "client_cert", "client_key", "tls_server_name")
 
 
-def with_credentials(command: Callable[..., None]) -> Callable[..., None]:
-    """Add the options for the token and for TLS to *command*."""
-    for option in reversed(CREDENTIALS):
+def with_credentials(command: Callable[..., None], *before: Callable[[Any], Any]) -> Callable[..., None]:
+    """Add the options for the token and for TLS to *command*, below the options *before*."""
+    for option in reversed((*before, *CREDENTIALS)):
         command = option(command)
     return command
 

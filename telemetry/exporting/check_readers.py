@@ -9,7 +9,7 @@ from collections import deque
 from telemetry.apis.nomad_api import ApiFailure, ApiUnreachable, NomadApi
 from telemetry.exporting.consul import ConsulChecks
 from telemetry.exporting.groups import GroupKey
-from telemetry.exporting.readers import Reading
+from telemetry.exporting.readers import Reading, Sessions
 from telemetry.exporting.service_checks import READ_SECONDS, Passes
 from telemetry.exporting.settings import ConsulSettings, ExporterSettings
 from telemetry.exporting.workload import Workload
@@ -34,10 +34,7 @@ class NomadChecksReader:
     def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
         self._settings = settings
         self._reading = reading
-        self._apis = {
-            server.name: NomadApi(settings.api_of(server, settings.timeout_seconds), clock=reading.clock)
-            for server in settings.servers
-        }
+        self._apis = Sessions(settings, settings.timeout_seconds, reading.clock)
         self._round: deque[GroupKey] = deque()
         self._urgent: deque[GroupKey] = deque()
         self._round_began: float | None = None
@@ -46,8 +43,7 @@ class NomadChecksReader:
 
     def close(self) -> None:
         """Close the connections."""
-        for api in self._apis.values():
-            api.close()
+        self._apis.close()
 
     def step(self) -> float:
         """Make the reads of one second."""

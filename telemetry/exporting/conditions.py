@@ -6,19 +6,19 @@ Source: Nomad 1.11.3, on which each condition was made.
 from collections.abc import Callable, Iterator
 from functools import partial
 from http import HTTPStatus
-from typing import Any
 from urllib.parse import quote
 
 import msgspec
 
 from telemetry.apis.nomad_api import ApiError, NomadApi
 from telemetry.catalogue import conditions
-from telemetry.exporting.readers import Reading
+from telemetry.exporting.readers import Reading, Sessions
 from telemetry.exporting.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings
 from telemetry.exporting.source import Source
 from telemetry.metrics.registry import Sampled
-from telemetry.nomad.bodies import BodyError, Client
-from telemetry.nomad.job_bodies import Allocation, decode_list
+from telemetry.nomad.bodies import Client
+from telemetry.nomad.job_bodies import Allocation
+from telemetry.nomad.reader import read
 
 ROUND_SECONDS = 10.0
 KEPT_SECONDS = 60.0
@@ -41,9 +41,6 @@ class _SchedulerAnswer(msgspec.Struct, frozen=True):
     """Null until a new region's first leader has written it."""
 
 
-_SCHEDULER = msgspec.json.Decoder(_SchedulerAnswer)
-
-
 class ConditionsReader:
     """Asks each server about its keyring, and one server about the broker and the drains."""
 
@@ -52,16 +49,14 @@ class ConditionsReader:
     def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
         self._settings = settings
         self._reading = reading
-        self._apis, self._list_apis = (
-            {each.name: NomadApi(settings.api_of(each, seconds), clock=reading.clock) for each in settings.servers}
-            for seconds in (settings.timeout_seconds, LIST_TIMEOUT_SECONDS)
-        )
+        self._apis = Sessions(settings, settings.timeout_seconds, reading.clock)
+        self._list_apis = Sessions(settings, LIST_TIMEOUT_SECONDS, reading.clock)
         self._drains_due = 0.0
 
     def close(self) -> None:
         """Close the connections."""
-        for api in (*self._apis.values(), *self._list_apis.values()):
-            api.close()
+        self._apis.close()
+        self._list_apis.close()
 
     def step(self) -> float:
         """Read each condition once."""
@@ -86,15 +81,8 @@ class ConditionsReader:
 
 
 def _broker(api: NomadApi) -> Iterator[Sampled]:
-    config = api.get(Source.SCHEDULER.path, stale=True, decode=_scheduler).value.SchedulerConfig
+    config = read(api, Source.SCHEDULER.path, _SchedulerAnswer).SchedulerConfig
     yield Sampled(conditions.BROKER_PAUSED, float(config is not None and config.PauseEvalBroker))
-
-
-def _scheduler(body: bytes) -> Any:
-    try:
-        return _SCHEDULER.decode(body)
-    except msgspec.MsgspecError as error:
-        raise BodyError(f"the response is not in Nomad's format: {error}") from error
 
 
 def _keyring(server: str, api: NomadApi) -> Iterator[Sampled]:
@@ -112,7 +100,7 @@ def _keyring(server: str, api: NomadApi) -> Iterator[Sampled]:
 def _drains(clients: tuple[Client, ...], api: NomadApi) -> Iterator[Sampled]:
     for client in clients:
         path = Source.DRAINS.path.replace("ID", quote(client.node_id, safe=""))
-        listed = api.get(path, {"namespace": "*"}, stale=True, decode=partial(decode_list, Allocation)).value
+        listed = read(api, path, list[Allocation], {"namespace": "*"})
         left = sorted(
             f"{each.Name[:LETTERS_MAX]} (ID {each.ID[:8]}, namespace {each.Namespace})"
             for each in listed

@@ -134,13 +134,8 @@ class JobLists:
     def _of_job(self, key: JobKey, part: str, decode: Callable[[bytes], Any]) -> Any:
         """Return a job or a part of it, None if it is gone."""
         self._check_is_wanted()
-        try:
-            path = f"/v1/job/{quote(key[1], safe='')}{part}"
-            return self._api.get(path, {"namespace": key[0]}, stale=True, decode=decode).value
-        except ApiError as error:
-            if error.status != 404:
-                raise
-            return None
+        path = f"/v1/job/{quote(key[1], safe='')}{part}"
+        return self._api.find(path, {"namespace": key[0]}, stale=True, decode=decode)
 
     def _pages(self, path: str, kind: type[T]) -> Iterator[T]:
         """Yield a whole list. Nomad leaves out what the token may no longer read, which must not look as if it were gone."""

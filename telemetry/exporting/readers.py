@@ -79,6 +79,19 @@ class Reading:
         return value
 
 
+class Sessions(dict[str, NomadApi]):
+    """A session with each server, by its name. A session connects at its first request."""
+
+    def __init__(self, settings: ExporterSettings, timeout_seconds: float, clock: Clock) -> None:
+        for server in settings.servers:
+            self[server.name] = NomadApi(settings.api_of(server, timeout_seconds), clock=clock)
+
+    def close(self) -> None:
+        """Close the connections."""
+        for api in self.values():
+            api.close()
+
+
 class ServerReader:
     """Reads what one server says of the leader and of itself, and when its certificate expires."""
 
@@ -146,25 +159,22 @@ class _ClusterReader:
     """Reads from one server what any of them can say: the leader first, another one after a failure."""
 
     def __init__(self, settings: ExporterSettings, reading: Reading, timeout_seconds: float) -> None:
-        self._targets = {server.name: server for server in settings.servers}
         self._settings = settings
         self._reading = reading
-        self._timeout = timeout_seconds
-        self._apis: dict[str, NomadApi] = {}
+        self._apis = Sessions(settings, timeout_seconds, reading.clock)
         self._failed_at: dict[str, float] = {}
 
     def close(self) -> None:
         """Close the connections."""
-        for api in self._apis.values():
-            api.close()
+        self._apis.close()
 
     def read(self, source: Source, ask: Callable[[str, NomadApi], Found]) -> bool:
         """Put what *ask* finds on the board; return False when another try soon may find more."""
         now = self._reading.clock.monotonic()
         avoided = {name for name, at in self._failed_at.items() if now - at < AVOIDED_SECONDS}
-        names = [name for name in self._reading.board.candidates() if name in self._targets]
+        names = [name for name in self._reading.board.candidates() if name in self._apis]
         for name in sorted(names, key=avoided.__contains__)[:TRIES]:
-            found = self._reading.read(name, source, lambda name=name: ask(name, self._api(name)))  # type: ignore[misc]
+            found = self._reading.read(name, source, lambda name=name: ask(name, self._apis[name]))  # type: ignore[misc]
             if self._reading.is_over:
                 return True
             if not isinstance(found, Exception):
@@ -176,26 +186,14 @@ class _ClusterReader:
             self._failed_at[name] = now
         return False
 
-    def _api(self, name: str) -> NomadApi:
-        if name not in self._apis:
-            settings = self._settings.api_of(self._targets[name], self._timeout)
-            self._apis[name] = NomadApi(settings, clock=self._reading.clock)
-        return self._apis[name]
 
-
-class AutopilotReader:
+class AutopilotReader(_ClusterReader):
     """Reads what the leader's autopilot thinks, while any server knows of a leader: else it would hang for 5 s."""
 
     task = "autopilot"
 
     def __init__(self, settings: ExporterSettings, reading: Reading) -> None:
-        self._interval = settings.poll_seconds
-        self._reading = reading
-        self._cluster = _ClusterReader(settings, reading, settings.timeout_seconds)
-
-    def close(self) -> None:
-        """Close the connections."""
-        self._cluster.close()
+        super().__init__(settings, reading, settings.timeout_seconds)
 
     def step(self) -> float:
         """Read it once."""
@@ -203,12 +201,12 @@ class AutopilotReader:
         if not self._reading.board.knows_leader():
             self._reading.board.forget(Source.AUTOPILOT)
             return LEADERLESS_POLL_SECONDS
-        if not self._cluster.read(Source.AUTOPILOT, _autopilot):
+        if not self.read(Source.AUTOPILOT, _autopilot):
             self._reading.board.forget(Source.AUTOPILOT)
-        return max(0.0, began + self._interval - self._reading.clock.monotonic())
+        return max(0.0, began + self._settings.poll_seconds - self._reading.clock.monotonic())
 
 
-class ListsReader:
+class ListsReader(_ClusterReader):
     """Reads nodes, jobs, deployments, evaluations, CSI plugins and volumes, each once in `list_seconds`.
 
     A page waits for the nodes, so they are read every second, or every five seconds for 1,000 clients.
@@ -220,15 +218,9 @@ class ListsReader:
     task = "lists"
 
     def __init__(self, settings: ExporterSettings, reading: Reading, sources: Iterable[Source] = LISTS) -> None:
-        self._settings = settings
-        self._reading = reading
-        self._cluster = _ClusterReader(settings, reading, LIST_TIMEOUT_SECONDS)
+        super().__init__(settings, reading, LIST_TIMEOUT_SECONDS)
         self._due = dict.fromkeys(sources, 0.0)
         self._known: dict[Source, tuple[str, int, Found]] = {}
-
-    def close(self) -> None:
-        """Close the connections."""
-        self._cluster.close()
 
     def step(self) -> float:
         """Read what is due."""
@@ -239,7 +231,7 @@ class ListsReader:
             now = clock.monotonic()
             if self._due[source] > now:
                 continue
-            done = self._cluster.read(source, lambda name, api, source=source: self._ask(source, name, api))  # type: ignore[misc]
+            done = self.read(source, lambda name, api, source=source: self._ask(source, name, api))  # type: ignore[misc]
             self._due[source] = now + (self._settings.list_seconds if done else self._settings.poll_seconds)
             if source in self._known and isinstance(nodes := self._known[source][2], bodies.NodeCounts):
                 self._due[source] = min(self._due[source], now + max(1.0, len(nodes.clients) / PAGE_ITEMS))

@@ -11,16 +11,14 @@ from enum import IntEnum
 from functools import partial
 from typing import Any
 
-import msgspec
-
 from telemetry.apis.nomad_api import ApiError, ApiFailure, NomadApi
 from telemetry.catalogue import conditions
 from telemetry.exporting.journal import is_denied
-from telemetry.exporting.readers import Reading
+from telemetry.exporting.readers import Reading, Sessions
 from telemetry.exporting.settings import LEADERLESS_POLL_SECONDS, LIST_TIMEOUT_SECONDS, ExporterSettings, SyntheticJob
 from telemetry.metrics.registry import Sampled
-from telemetry.nomad.bodies import BodyError
-from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, JobStub, PlacementFailure, decode_list
+from telemetry.nomad.bodies import BodyError, typed
+from telemetry.nomad.job_bodies import NANOSECONDS, Allocation, JobStub, Plan, decode_list
 
 log = logging.getLogger(__name__)
 
@@ -48,14 +46,6 @@ class Step(IntEnum):
     SCHEDULING = 3
     START = 4
     EXIT = 5
-
-
-class _Plan(msgspec.Struct, frozen=True):
-    FailedTGAllocs: dict[str, PlacementFailure] | None = None
-
-
-_PLAN = msgspec.json.Decoder(_Plan).type
-"""The decoder makes msgspec study the type now, and not in two threads at once."""
 
 
 def job_body(job: SyntheticJob, name: str) -> dict[str, Any]:
@@ -110,10 +100,7 @@ class SyntheticJobRunner:
         self._reading = reading
         self._name = PREFIX + secrets.token_hex(4)
         self._namespace = {"namespace": job.namespace}
-        self._apis = {
-            each.name: NomadApi(settings.api_of(each, LIST_TIMEOUT_SECONDS), clock=reading.clock)
-            for each in settings.servers
-        }
+        self._apis = Sessions(settings, LIST_TIMEOUT_SECONDS, reading.clock)
         self._began = 0.0
         self._is_running = False
         self._logged = ""
@@ -123,8 +110,7 @@ class SyntheticJobRunner:
         if self._is_running and (api := self._api()):
             with suppress(ApiFailure):  # The next runner purges what is left.
                 self._purge(api, self._name)
-        for each in self._apis.values():
-            each.close()
+        self._apis.close()
 
     def step(self) -> float:
         """Start a run, or look at the run that is under way."""
@@ -156,8 +142,8 @@ class SyntheticJobRunner:
                 self._purge(api, stub.ID)
         body = {"Job": job_body(self._job, self._name)}
         # A job that fits nowhere would leave a blocked evaluation, and raise NomadEvaluationsBlocked.
-        if failed := _placement_failures(api.put(f"/v1/job/{self._name}/plan", body, self._namespace).value):
-            self._end(Step.PLACEMENT, "; ".join(each.reason for each in failed))
+        if failed := typed(api.put(f"/v1/job/{self._name}/plan", body, self._namespace).value, Plan).FailedTGAllocs:
+            self._end(Step.PLACEMENT, "; ".join(each.reason for each in failed.values()))
             return
         api.put("/v1/jobs", body, self._namespace)
         self._is_running = True
@@ -196,11 +182,3 @@ class SyntheticJobRunner:
         elif self._logged and not text:
             log.info("the test job succeeds again")
         self._logged = text
-
-
-def _placement_failures(body: Any) -> list[PlacementFailure]:
-    try:
-        plan: _Plan = msgspec.convert(body, _PLAN)
-    except msgspec.ValidationError as error:
-        raise BodyError(f"the response is not in Nomad's format: {error}") from error
-    return list((plan.FailedTGAllocs or {}).values())
