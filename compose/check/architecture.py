@@ -78,7 +78,7 @@ def _ports(region: RegionFacts, facts: Facts) -> Iterator[Seen]:
     """Judge by what the agents see of each other: a port may rightly be closed to the machine that checks."""
     answering = {agent.name: agent for agent in facts.servers_of(region.name)}
     for member in region.servers:
-        name = member.agent
+        name = member.Name.rpartition(".")[0]
         if (agent := answering.get(name)) is None:
             continue
         if member.Status == "failed":

@@ -154,7 +154,7 @@ def _reader(api: ApiSettings, settings: "Settings | None", notes: list[str], *, 
 
     reader = Reader(api, *(replace(api, address=url) for url in servers_beside(api.address, settings) or ()))
     try:
-        reader.leader()
+        reader.leader(ASK_SECONDS)
     except ApiFailure:
         return Reader(api)  # The next read reports the error, without waiting for every server again.
     if reader.api != api:

@@ -30,6 +30,7 @@ FORMER_NAMES = {
     "exporter_command": "commands.exporter",
     "generate": "builder.generate",
     "links": "local.links",
+    "local.receiver:split_address": "..telemetry.shared.address",
     "local:*": "local.cluster",
     "local_commands": "commands.local",
     "local_config": "local.config",

@@ -6,20 +6,19 @@ Source: Alertmanager's documentation of `webhook_config`, version "4" of the bod
 
 import html
 import os
-import signal
 import sys
 import threading
 from collections import deque
 from datetime import UTC, datetime
 from http import HTTPStatus
 from pathlib import Path
-from types import FrameType
 from typing import Any, TextIO, cast
 
 import click
 import msgspec
 
 from alert_rules.runbooks import runbook_pages
+from compose.serve.process import Process, listening
 from telemetry.shared.bounded_http import BoundedHandler, BoundedServer
 from telemetry.shared.clock import Clock, SystemClock
 
@@ -251,14 +250,6 @@ _RUNBOOKS = """<!doctype html>
 """
 
 
-def split_address(address: str) -> tuple[str, int]:
-    """Return host and port of `host:port`; raises ValueError that says what is wrong."""
-    host, _, port = address.rpartition(":")
-    if not host or not port.isdigit() or int(port) > 65535:
-        raise ValueError(f"{address!r} is not an address: write host:port, such as 127.0.0.1:9095")
-    return host.strip("[]"), int(port)
-
-
 @click.command("receiver")
 @click.option("--listen", default="127.0.0.1:9095", show_default=True, help="Address to listen on.")
 @click.option(
@@ -272,27 +263,10 @@ def receiver_command(listen: str, record: Path | None) -> None:
     The same address shows the last notifications in a browser, and the runbooks at /runbooks.
     """
     try:
-        address = split_address(listen)
-    except ValueError as error:
-        raise click.BadParameter(str(error), param_hint="--listen") from error
-    try:
         receiver = Receiver(sys.stdout, SystemClock(), record)
     except OSError as error:
         raise click.ClickException(f"cannot write to {record}: {error.strerror}") from error
-    try:
-        server = ReceiverServer(address, receiver)
-    except OSError as error:
-        raise click.ClickException(
-            f"cannot listen on {listen}: {error.strerror}; choose another with --listen"
-        ) from error
-
-    def stop(_signal: int, _frame: FrameType | None) -> None:
-        # shutdown() waits for the loop, which runs in the thread that this handler interrupts.
-        threading.Thread(target=server.shutdown, name="receiver-stop", daemon=True).start()
-
-    signal.signal(signal.SIGTERM, stop)
-    signal.signal(signal.SIGINT, stop)
+    server, process = listening(listen, lambda address: ReceiverServer(address, receiver)), Process()
     click.echo(f"waiting for notifications on http://{listen}/")
-    server.serve_forever(poll_interval=0.1)
-    server.server_close()
+    process.serve(server)
     receiver.close()

@@ -1,4 +1,4 @@
-"""The process around `serve`, `exporter` and `discovery`: its log, token, port and signals."""
+"""The process around `serve`, `exporter`, `discovery` and `receiver`: its log, token, port and signals."""
 
 import errno
 import gc
@@ -17,6 +17,7 @@ import click
 from compose.settings.yaml_reader import SettingsError
 from telemetry.apis.nomad_api import ApiSettings, from_options
 from telemetry.apis.tokens import token_or_remedy
+from telemetry.shared.address import split_address
 
 GC_OBJECTS = 50_000
 """New objects between two garbage collections. At Python's 700, each scrape and each read of a large cluster's checks
@@ -59,11 +60,12 @@ def given_api(token_file: Path | None, credentials: dict[str, Any], ignored: Col
 
 def listening(listen: str, make: Callable[[tuple[str, int]], T], flag: str = "--listen") -> T:
     """Return the server that *make* opens at *listen*, the value of *flag*. Raises ClickException."""
-    host, _, port = listen.rpartition(":")
-    if not host or not port.isdecimal() or int(port) > 65_535:
-        raise click.UsageError(f"{flag} {listen!r}: write HOST:PORT, such as 127.0.0.1:4650")
     try:
-        return make((host.strip("[]"), int(port)))
+        address = split_address(listen)
+    except ValueError:
+        raise click.UsageError(f"{flag} {listen!r}: write HOST:PORT, such as 127.0.0.1:4650") from None
+    try:
+        return make(address)
     except OSError as error:
         question = ". Is Outrider already running there?" if error.errno == errno.EADDRINUSE else ""
         raise click.ClickException(

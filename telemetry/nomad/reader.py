@@ -18,8 +18,6 @@ import msgspec
 from telemetry.apis.nomad_api import ApiError, ApiFailure, ApiMalformed, ApiSettings, ApiUnreachable, NomadApi, Params
 from telemetry.nomad.bodies import Gossip, Health, Node
 
-PROBE_SECONDS = 3.0
-"""For the first answer of an agent, if there are others to ask."""
 LOG_BYTES = 2_048
 """How much of the end of stderr is read."""
 _HEALTH = "/v1/operator/autopilot/health"
@@ -55,7 +53,10 @@ class Reader:
     def ask(
         self, question: Callable[[NomadApi], T], seconds: float = 0.0, passed: type[ApiFailure] = ApiUnreachable
     ) -> T:
-        """Return the first answer to *question*, which must be safe to repeat. Raises the first agent's ApiFailure."""
+        """Return the first answer to *question*, which must be safe to repeat. Raises the first agent's ApiFailure.
+
+        After an error of the kind *passed*, the next agent is asked. *seconds* replaces the timeout.
+        """
         errors = []
         for api in dict.fromkeys((self.api, *self._agents)):
             try:
@@ -90,7 +91,7 @@ class Reader:
             self.unread.append(Unread(what, path, right, error))
             return None
 
-    def leader(self) -> str:
+    def leader(self, seconds: float = 0.0) -> str:
         """Find an agent that answers, and return its leader's RPC address, "" for none. Raises ApiFailure."""
 
         def question(session: NomadApi) -> str:
@@ -103,7 +104,7 @@ class Reader:
                 self.unread.append(Unread("cannot read the leader", "/v1/status/leader", "", error))
                 return ""
 
-        return self.ask(question, PROBE_SECONDS if self._agents[1:] else 0.0, ApiFailure)
+        return self.ask(question, seconds, ApiFailure)
 
     def region(self) -> str:
         """Return the region that is asked, or "". Anybody may list the regions; with several, only the agent knows."""

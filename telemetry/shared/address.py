@@ -27,6 +27,14 @@ def join_host_port(host: str, port: int) -> str:
     return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
 
 
+def split_address(address: str) -> tuple[str, int]:
+    """Return host and port of `host:port`; raises ValueError that says what is wrong."""
+    host, _, port = address.rpartition(":")
+    if not host or not port.isdigit() or int(port) > 65535:
+        raise ValueError(f"{address!r} is not an address: write host:port, such as 127.0.0.1:9095")
+    return host.strip("[]"), int(port)
+
+
 def remedy(text: str, example: str) -> str:
     """Return what to write instead of *text*, which is not host:port; *example* has the usual port.
 

@@ -16,8 +16,8 @@ from compose.local.receiver import (
     Receiver,
     ReceiverServer,
     read_records,
-    split_address,
 )
+from telemetry.shared.address import split_address
 from telemetry.shared.clock import ManualClock
 
 AT = 1_700_000_000.0  # 2023-11-14 22:13:20 UTC

@@ -114,7 +114,7 @@ def test_links_open_its_runbooks_with_the_labels_of_the_alert():
         ("serve: {url: 'a:4650'}", "serve.url is 'a:4650'; write a URL"),
         ("serve: {url: 'https://me:secret@a'}", "serve.url is 'a'; write a URL without a password"),
         ("serve: {url: 'https://a/{{.}}'}", "write a URL"),
-        ("serve: {token: secret}", "put the token into a file"),
+        ("serve: {token: secret}", "put the secret into a file"),
         ("serve: {adress: 'a:1'}", "did you mean 'address'"),
         ("serve: {}\nexporters: [{name: serve, address: 'a:1'}]", "set another `serve.name`"),
     ],

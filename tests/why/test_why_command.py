@@ -235,6 +235,7 @@ def test_only_addresses_that_the_settings_name_are_asked_for_alerts(nomad, other
     """The default ports of Alertmanager and Prometheus may belong to any program on the caller's machine."""
     monkeypatch.setattr("compose.settings.file._WATCHERS", dict.fromkeys(("prometheus", "alertmanager"), other.url))
     nomad.lists["/v1/jobs"], other.answers["/api/v2/alerts"] = [], (200, b"[]")
+    nomad.answers["/v1/agent/members"] = 200, b"{}"
     settings = f'cluster: c\nservers: [{{name: s1, address: "{nomad.target.address}"}}]\n'
 
     for more, notes, paths in (("", 1, []), (f'alertmanager: "{other.url}"', 0, ["/api/v2/alerts"])):

@@ -74,6 +74,7 @@ def test_a_cluster_becomes_settings_that_build(nomad, tmp_path):
     settings = load_settings(tmp_path / "outrider.yaml")
     [region] = settings.description.regions
     assert [("s2", urlsplit(url).netloc)] == [(server.name, server.address) for server in region.servers]
+    assert ["dc1"] == [server.datacenter for server in region.servers]
     assert ((), "http") == (region.clients, settings.description.discovery.value)
     assert ["pager"] == [receiver.name for receiver in settings.rules.receivers]
     assert "  # - name: 'chat: #1'\n" in (tmp_path / "outrider.yaml").read_text()

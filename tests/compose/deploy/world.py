@@ -5,7 +5,7 @@ import uuid
 
 from agent.jobspec.parser import parse_job
 from agent.jobspec.variables import values_in
-from telemetry.apis.nomad_api import ApiAnswer, ApiError, ApiSettings
+from telemetry.apis.nomad_api import ApiAnswer, ApiError, ApiSettings, NomadApi
 
 SETTINGS = """\
 cluster: prod
@@ -39,6 +39,8 @@ class FakeNomad:
             "/v1/nodes": nodes,
             **{f"/v1/node/{each['ID']}": each for each in nodes},
         }
+
+    find = NomadApi.find
 
     def get(self, path, params=None):
         if prefix := {"/v1/acl/tokens": "/v1/acl/token/", "/v1/volumes": "/v1/volume/"}.get(path):

@@ -198,7 +198,7 @@ def test_what_nobody_expected_is_counted_and_the_reader_goes_on(run, servers, ca
 def test_health_is_that_of_the_readers(run, servers):
     """An exporter whose readers ended says so: it would serve old series until they are dropped, and none after."""
     running = run(servers[0])
-    running.exporter._region.stop()
+    running.exporter.region.stop()
 
     def health():
         with contextlib.suppress(urllib.error.HTTPError):
