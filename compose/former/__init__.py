@@ -4,6 +4,7 @@ FORMER_NAMES = {
     "alert_command": "commands.alert",
     "alertmanager_api": "alertmanager.api",
     "build_command": "commands.build",
+    "build_command:DEFAULT_OUT": "commands.shared",
     "builder.generate:unheard": "builder.generate:unrouted_severities",
     "check.command": "commands.check",
     "check.facts:Facts.__init__(has_settings, clusters, has_unheard_pages)": "former.records:make_facts",

@@ -262,6 +262,7 @@ def test_state_that_can_be_neither_read_nor_written_stops_nothing(running):
 
     failed = re.compile(r'outrider_task_failures_total\{task="state"\} [1-9]')
     wait_until(lambda: failed.search(running.get("/metrics?region=west").text), 60, "the failure is counted")
+    wait_until(lambda: running.clients("west"), 60, "the agents are listed")
     assert ["c3"] == running.clients("west")
 
 
