@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from pathlib import Path
+from urllib.parse import urlsplit
 
 from compose.settings.file import Settings, load_settings
 from compose.settings.yaml_reader import SettingsError
@@ -69,6 +70,24 @@ def with_serve_token(given: ApiSettings, settings: Settings, note: Callable[[str
     return given
 
 
+def optional_settings(file: Path, note: Callable[[str], object]) -> Settings | None:
+    """Return the settings for a command that works without them. A broken file must not hide the state of the cluster."""
+    try:
+        return load_settings(file)
+    except SettingsError as error:
+        note(f"the settings are not used: {error}")
+        return None
+
+
+def servers_beside(url: str, settings: Settings) -> list[str] | None:
+    """Return the URLs of the servers in the region of the agent at *url*; None if *settings* do not list that agent."""
+    asked = urlsplit(url)
+    for region in settings.description.regions:
+        if asked.netloc in {agent.address for agent in (*region.servers, *region.clients)}:
+            return [f"{asked.scheme}://{server.address}" for server in region.servers]
+    return None
+
+
 def is_named(url: str, settings: Settings) -> bool:
     """Tell whether *settings* name *url* as their Prometheus."""
     try:
@@ -80,20 +99,6 @@ def is_named(url: str, settings: Settings) -> bool:
 def credentials_for(url: str, settings: Settings | None) -> Credentials:
     """Return the login of *settings* if they name *url* as their Prometheus. No other address gets it."""
     return settings.login.credentials() if settings is not None and is_named(url, settings) else Credentials()
-
-
-def credentials_in(file: Path, url: str, note: Callable[[str], object]) -> Credentials:
-    """Return the same from *file*, if it exists. For commands that work without settings, so an error goes to *note*."""
-    try:
-        return credentials_for(url, load_settings(file) if file.exists() else None)
-    except SettingsError as error:
-        note(f"the Prometheus login from the settings file is not used: {error}")
-        return Credentials()
-
-
-def token_remedy(api: ApiSettings, needed: str) -> str:
-    """Return what to do after a 403. Nomad may answer a wrong token and a missing one alike."""
-    return f"the token was refused; use {needed}" if api.token else f"give {needed}"
 
 
 def named(given: ApiSettings, server_name: str) -> ApiSettings:

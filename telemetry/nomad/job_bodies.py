@@ -1,4 +1,4 @@
-"""Jobs, allocations and deployments as a Nomad's lists and event stream have them, and what a task's events say.
+"""Jobs, allocations and deployments as a Nomad's lists and event stream have them.
 
 Pure. Decoded straight from the text, as 20,000 allocations are 50 MB of JSON of which little is used here. Lists write
 null where events leave a field out.
@@ -6,10 +6,9 @@ Source: Nomad 1.3.14 and 1.11.3, whose streams were recorded; nomad/structs/stru
 """
 
 import re
-from collections.abc import Iterator
 from datetime import datetime
 from enum import Enum
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, TypeVar
 
 import msgspec
 
@@ -19,12 +18,6 @@ NANOSECONDS = 1e9
 
 _CHILD = re.compile(r"(.+?)/(?:periodic|dispatch)-\d")
 _LOST = "alloc is lost since its node is down"
-_OUT_OF_MEMORY = "out of memory"
-_FROM_VAULT = re.compile(r"Vault: failed|(?:Missing|Template failed): .*\bvault\.(?:read|list|write|pki)\(")
-
-NO_SECRET = "no secret from Vault"  # noqa: S105
-"""Why a task failed whose login to Vault, or whose template with a secret, failed."""
-
 T = TypeVar("T")
 
 
@@ -226,10 +219,14 @@ class TaskGroup(msgspec.Struct, frozen=True):
         return tuple(service for service in (*(self.Services or ()), *of_tasks) if service.Checks)
 
     @property
+    def is_deployed(self) -> bool:
+        """Whether a new version gets a deployment."""
+        return self.Update is not None and self.Update.MaxParallel > 0
+
+    @property
     def is_judged_by_checks(self) -> bool:
         """Whether Nomad looks at the checks before it calls an allocation healthy."""
-        is_deployed = self.Update is not None and self.Update.MaxParallel > 0
-        return ((self.Update if is_deployed else self.Migrate) or Strategy()).HealthCheck == "checks"
+        return ((self.Update if self.is_deployed else self.Migrate) or Strategy()).HealthCheck == "checks"
 
     @property
     def main_tasks(self) -> frozenset[str]:
@@ -278,10 +275,15 @@ class Job(msgspec.Struct, frozen=True):
     Name: str = ""
     is_stopped_by_revert: bool = False
     """Not from Nomad: see `deployments.as_intended`."""
+    Datacenters: list[str] | None = None
+    NodePool: str = ""
 
 
-class _Versions(msgspec.Struct, frozen=True):
+class JobVersions(msgspec.Struct, frozen=True):
+    """The versions of a job, newest first, and on request the differences between them."""
+
     Versions: list[Job] | None = None
+    Diffs: list[dict[str, Any]] | None = None
 
 
 class Namespace(msgspec.Struct, frozen=True):
@@ -295,6 +297,9 @@ class CheckResult(msgspec.Struct, frozen=True):
 
     Service: str
     Status: str
+    Check: str = ""
+    Output: str = ""
+    StatusCode: int = 0
 
 
 class GroupSummary(msgspec.Struct, frozen=True):
@@ -389,6 +394,31 @@ class PlacementFailure(msgspec.Struct, frozen=True):
         return "; ".join(reasons) or ("" if self.NodesEvaluated else "no eligible client in its datacenters and pool")
 
 
+class _Updates(msgspec.Struct, frozen=True):
+    Place: int = 0
+    Migrate: int = 0
+    Canary: int = 0
+    DestructiveUpdate: int = 0
+
+
+class _Annotations(msgspec.Struct, frozen=True):
+    DesiredTGUpdates: dict[str, _Updates] | None = None
+
+
+class Plan(msgspec.Struct, frozen=True):
+    """What the scheduler would do with a job."""
+
+    FailedTGAllocs: dict[str, PlacementFailure] | None = None
+    Annotations: _Annotations | None = None
+
+    @property
+    def tried(self) -> dict[str, PlacementFailure | None]:
+        """The groups in the plan, each with its placement failure, if any."""
+        updates = (self.Annotations and self.Annotations.DesiredTGUpdates) or {}
+        placed = [group for group, each in updates.items() if each != _Updates()]
+        return {**dict.fromkeys(placed), **(self.FailedTGAllocs or {})}
+
+
 class Evaluation(msgspec.Struct, frozen=True):
     """What a scheduler came to."""
 
@@ -426,58 +456,10 @@ class _Line(msgspec.Struct, frozen=True):
     Events: list[Event] | None = None
 
 
-class Failure(NamedTuple):
-    """A task that failed: when, in nanoseconds, which, and why in words of which there are few."""
-
-    at: int
-    task: str
-    reason: str
-
-    @property
-    def is_out_of_memory(self) -> bool:
-        """Whether the kernel killed it for lack of memory."""
-        return self.reason == _OUT_OF_MEMORY
-
-
 def parent_of(job: str) -> str:
     """Guess from its ID which job started *job*. The exporter itself goes by `ParentID`."""
     found = _CHILD.match(job)
     return found[1] if found else job
-
-
-def failures(allocation: Allocation) -> Iterator[Failure]:
-    """Yield each time a task failed, whether Nomad restarts it or gives the allocation up.
-
-    Restarts that a person or a template asked for have no reason, and are none.
-    """
-    for task, state in (allocation.TaskStates or {}).items():
-        reason = "failed"
-        for event in state.Events or ():
-            if event.Type == "Killing" and is_about_vault(event.DisplayMessage):
-                yield Failure(event.Time, task, NO_SECRET)
-            elif event.Type not in {"Restarting", "Not Restarting"}:
-                reason = _reason(event) or reason
-            elif event.RestartReason or (event.Details or {}).get("restart_reason"):
-                yield Failure(event.Time, task, reason)
-
-
-def is_about_vault(message: str) -> bool:
-    """Say whether the message of a task event reports a failed login to Vault, or a secret that did not come."""
-    return _FROM_VAULT.search(message) is not None
-
-
-def _reason(event: TaskEvent) -> str:
-    match event.Type:
-        case "Terminated" if (event.Details or {}).get("oom_killed") == "true":
-            return _OUT_OF_MEMORY
-        case "Terminated" if event.Signal:
-            return f"signal {event.Signal}"
-        case "Terminated":
-            return f"exit code {event.ExitCode}"
-        case "Driver Failure" | "Failed Artifact Download" | "Setup Failure" | "Failed Validation":
-            return event.Type.lower()
-        case _:
-            return ""
 
 
 def seconds_of(moment: datetime | None) -> float:
@@ -493,8 +475,9 @@ _LISTS: dict[type, msgspec.json.Decoder[Any]] = {
     JobStub: msgspec.json.Decoder(list[JobStub]),
     Namespace: msgspec.json.Decoder(list[Namespace]),
 }
-_VERSIONS = msgspec.json.Decoder(_Versions)
+_VERSIONS = msgspec.json.Decoder(JobVersions)
 _CHECKS = msgspec.json.Decoder(dict[str, CheckResult] | None)
+msgspec.json.Decoder(Plan)  # Studied before any thread uses it: see the end of bodies.py.
 _LINE = msgspec.json.Decoder(_Line)
 
 
