@@ -35,12 +35,14 @@ def cluster(world=World(seconds=END), lost_at=END + 1, led_at=END + 1):  # noqa:
     found = world.input_series() | of_serve("up", lambda _: 1) | of_serve("outrider_jobs_left_out", lambda _: 0)
     for name in BY_NAME:
         found |= of_serve("outrider_alert_judged_seconds", float, f'alert="{name}"')
-    lost = of_serve("outrider_alert", float, 'alert="NomadQuorumLost"', lost_at)
-    return found | of_serve("outrider_verdict_unknown", lambda _: 0) | silent(lost, led_at)
+    lost = of_serve("outrider_alert", lambda at: min(at, led_at - 1), 'alert="NomadQuorumLost"', lost_at)
+    return found | of_serve("outrider_verdict_unknown", lambda _: 0) | silent(lost, led_at + 75)
 
 
-def job_down(cause=CAUSES[0], since=FAULT):
-    return of_serve("outrider_alert", float, f'alert="NomadJobDown",{GROUP},cause="{cause}"', since)
+def job_down(cause=CAUSES[0], since=FAULT, until=END + 1):
+    return of_serve(
+        "outrider_alert", lambda at: min(at, until - 1), f'alert="NomadJobDown",{GROUP},cause="{cause}"', since
+    )
 
 
 def silent(series, start, end=END + 1, only=("",)):
@@ -51,6 +53,16 @@ def silent(series, start, end=END + 1, only=("",)):
             for number, sample in enumerate(samples)
         ]
         for name, samples in series.items()
+    }
+
+
+def failing(series, start, *targets):
+    """Return *series* as a scraper writes them that cannot reach *targets* from *start* on."""
+    kept = start // STEP
+    return series | {
+        name: samples[:kept] + ([0] * len(samples[kept:]) if name.startswith("up{") else ["stale"])
+        for name, samples in series.items()
+        if any(f"instance={target}" in name for target in targets)
     }
 
 
@@ -66,6 +78,10 @@ HISTORIES = {
         silent(cluster() | job_down(), GAP, only=('"serve"',)),
         {"NomadJobDown": FAULT, "OutriderExporterDown": GAP + 210},
     ),
+    "serve-fails-its-scrapes-before-the-outage": (
+        failing(failing(cluster(LED_NO_MORE), FAULT - 20, '"serve"'), FAULT, '"s2"', '"s3"'),
+        {"NomadQuorumLost": FAULT + 20, "OutriderExporterDown": FAULT + 70},
+    ),
     "serve-dies-with-the-majority": (
         silent(cluster(LED_NO_MORE), FAULT, only=('"serve"', '"s2"', '"s3"')),
         {"NomadQuorumLost": FAULT + 310, "OutriderExporterDown": FAULT + 210},
@@ -74,8 +90,8 @@ HISTORIES = {
 """The samples, and every alert that fires with the time by which it does."""
 
 ENDING = {
-    "short-outage": (cluster(lost_at=FAULT, led_at=FAULT + 5), "NomadQuorumLost", FAULT + 5 + 147),
-    "job-purged": (cluster() | silent(job_down(), GAP), "NomadJobDown", GAP + 147),
+    "short-outage": (cluster(lost_at=FAULT, led_at=FAULT + 5), "NomadQuorumLost", FAULT + 5 + 12),
+    "job-purged": (cluster() | silent(job_down(until=GAP), GAP + 75), "NomadJobDown", GAP + 12),
 }
 """The samples, a page that begins at the fault, and when it ends."""
 
@@ -89,7 +105,7 @@ def answers():
     regions = tuple(ExpectedRegion(name=name, expected_servers=3) for name in histories)
     series = {
         selector.replace(f'region="{REGION}"', f'region="{name}"'): " ".join(
-            "_" if sample is None else f"{sample:.15g}" for sample in samples
+            {None: "_", "stale": "stale"}.get(sample) or f"{sample:.15g}" for sample in samples
         )
         for name, history in histories.items()
         for selector, samples in history.items()
@@ -127,7 +143,7 @@ def test_missing_samples_start_no_false_alert_and_resolve_none(name):
 
 @pytest.mark.parametrize("name", ENDING)
 def test_a_page_ends_when_the_exporter_reports_the_end(name):
-    """It first waits for as long as the record's samples could be held up."""
+    """The time of an ended record stands still, which tells it from samples that are held up."""
     _, alert, end = ENDING[name]
 
     assert {alert: list(range(FAULT, end, EVERY))} == firing(name)
