@@ -8,6 +8,7 @@ import math
 import re
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
+from typing import Any
 
 from alert_rules import budget, records
 from alert_rules.budget import Context as Context  # noqa: PLC0414, a released name
@@ -16,7 +17,7 @@ from alert_rules.groups import Group
 from alert_rules.records import Fallback
 from alert_rules.rule_types import AlertRule, Part, RecordingRule, RuleError
 from alert_rules.settings import Choice, RuleSettings, Severity
-from alert_rules.views import CLUSTER, Also, On, View
+from alert_rules.views import CLUSTER, JOB, Also, On, View
 from telemetry.catalogue.metric import Unit
 from telemetry.judging import alerts as judging
 from telemetry.scrape.duration import format_duration
@@ -84,7 +85,7 @@ class AlertSpec:
     if the fault does not change those series, for example if they only say which server is the leader.
     *hold_seconds* is the least it is held; the rules lengthen it to what the causes that silence it promise.
     *hold_is_stated* says that the summary or description states the hold ("for longer than an hour"), so that it is no
-    delay of detection. *counts_events* says that the expression remembers events for `windows.events`.
+    delay of detection. *counts_events* is accepted for scripts, and has no effect.
     *expr_with_both* replaces the expression where agents are server and client at once.
     *oldest_nomad* is the oldest version whose own series let it fire, None where no Nomad says enough by itself;
     *works_with_exporter* says that with `outrider exporter` it fires on every version.
@@ -239,6 +240,13 @@ class AlertSpec:
             is_owned=self.is_owned,
             is_about_serve=self.is_about_serve,
         )
+
+
+def decided(alert: judging.Alert, **fields: Any) -> AlertSpec:
+    """Return the spec of an alert that `outrider serve` decides, with the fields that follow from *alert*."""
+    implied: dict[str, Any] = {} if alert.has_fallback else {"oldest_nomad": None, "works_with_exporter": True}
+    implied |= {"is_owned": True, "dashboard": JOB} if "job" in alert.subject else {}
+    return AlertSpec(alert=alert.name, hold_seconds=alert.hold_seconds, **implied, **fields)
 
 
 def standard(settings: RuleSettings) -> dict[str, str]:

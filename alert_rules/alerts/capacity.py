@@ -6,8 +6,8 @@ from alert_rules.groups import Group
 from alert_rules.recording.slow import FILLING, PRESSURE, SLOW_SECONDS, THROTTLED_PERIODS
 from alert_rules.records import CAUSE
 from alert_rules.settings import Severity
-from alert_rules.spec import KEPT_SECONDS, AlertSpec, Number
-from alert_rules.views import CLIENTS, JOB
+from alert_rules.spec import KEPT_SECONDS, AlertSpec, Number, decided
+from alert_rules.views import CLIENTS
 from telemetry.catalogue.metric import Unit
 from telemetry.judging import alerts
 
@@ -191,8 +191,8 @@ THROTTLED = AlertSpec(
     no_fault="Only the docker driver limits CPU, and no receiver gets an alert of severity info.",
 )
 
-AT_MAXIMUM = AlertSpec(
-    alert=alerts.AT_MAXIMUM.name,
+AT_MAXIMUM = decided(
+    alerts.AT_MAXIMUM,
     group=Group.CAPACITY,
     onset=budget.SCRAPE,
     hold_why="The group has been at its maximum for long enough.",
@@ -205,16 +205,12 @@ AT_MAXIMUM = AlertSpec(
             why="A daily peak may need the maximum for a while.",
         ),
     ),
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.WARNING,
     summary=group_summary("has reached its autoscaling maximum"),
     description=f"""
     {CAUSE} The autoscaler cannot add allocations. {_STATE} Raise `max` in the group's `scaling` block if the cluster
     has capacity.
     """,
-    is_owned=True,
-    dashboard=JOB,
     panels=("Task groups", "CPU usage by allocation", "Memory usage by allocation"),
     fault="scaled-to-maximum",
 )

@@ -9,7 +9,7 @@ from alert_rules.recording.rules import UNLESS_OUT_OF_SERVICE, events
 from alert_rules.records import CAUSE, Fallback, cause_or, judged, open_records, with_argument
 from alert_rules.rule_types import Part, Recorded
 from alert_rules.settings import Severity
-from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number
+from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, decided
 from alert_rules.views import CLIENTS, CLUSTER, REVIEW, SCHEDULER, Also, On
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.source import LIST_SECONDS
@@ -101,8 +101,8 @@ def unless_dismissed(alert: alerts.Alert) -> str:
     return f"unless ({known} and on (cluster, region) {judged(alert, '$recent')})"
 
 
-MANY_DOWN = AlertSpec(
-    alert=alerts.MANY_CLIENTS_DOWN.name,
+MANY_DOWN = decided(
+    alerts.MANY_CLIENTS_DOWN,
     group=Group.CLIENTS,
     waits_for_other_groups=False,
     fallback=Fallback(
@@ -116,7 +116,6 @@ MANY_DOWN = AlertSpec(
         stays="outrider:client_loss_lasts == 1",
     ),
     onset=_LISTED,
-    hold_seconds=alerts.MANY_CLIENTS_DOWN.hold_seconds,
     hold_why="Longer than a restart of many agents at once, such as for a new configuration.",
     keep_firing_seconds=KEPT_SECONDS,
     numbers=(
@@ -171,8 +170,8 @@ MANY_DOWN = AlertSpec(
     fault="zone-lost",
 )
 
-CLIENT_DOWN = AlertSpec(
-    alert=alerts.CLIENT_DOWN.name,
+CLIENT_DOWN = decided(
+    alerts.CLIENT_DOWN,
     group=Group.NODES,
     waits_for_other_groups=False,
     fallback=Fallback(
@@ -187,7 +186,6 @@ CLIENT_DOWN = AlertSpec(
         ),
     ),
     onset=_LISTED.plus(seconds=15.0),
-    hold_seconds=alerts.CLIENT_DOWN.hold_seconds,
     hold_why="Longer than a restart of 15 s. The warning still arrives within 20 s after the servers mark the client down.",
     keep_firing_seconds=KEPT_SECONDS,
     severity=Severity.WARNING,
@@ -373,8 +371,8 @@ INELIGIBLE = AlertSpec(
     no_fault="Fires only after hours.",
 )
 
-DRAIN_STUCK = AlertSpec(
-    alert=alerts.DRAIN_STUCK.name,
+DRAIN_STUCK = decided(
+    alerts.DRAIN_STUCK,
     group=Group.NODES,
     oldest_nomad=None,
     works_with_exporter=True,
@@ -388,7 +386,6 @@ DRAIN_STUCK = AlertSpec(
         onset=Onset(scrapes=1, seconds=2 * LIST_SECONDS),
     ),
     onset=Onset(scrapes=1, seconds=2 * LIST_SECONDS),
-    hold_seconds=alerts.DRAIN_STUCK.hold_seconds,
     hold_why="The default deadline of a drain in Nomad.",
     hold_is_stated=True,
     severity=Severity.WARNING,

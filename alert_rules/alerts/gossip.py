@@ -51,7 +51,6 @@ FLAPPING = AlertSpec(
     hold_seconds=60.0,
     hold_why="Lets the alerts about an outage or a dead server fire first.",
     keep_firing_seconds=KEPT_SECONDS,
-    counts_events=True,
     numbers=(
         Number(
             name="flaps",
@@ -138,7 +137,6 @@ FAILED = AlertSpec(
     hold_why="Lets NomadServerDown fire first. A restarted server can also be missing from a member list for almost"
     " this long.",
     keep_firing_seconds=KEPT_SECONDS,
-    counts_events=True,
     numbers=(lists_number(),),
     severity=Severity.WARNING,
     summary="A Nomad server is running, but gossip has marked it as failed (cluster {{ $labels.cluster }}, region {{ $labels.region }}).",

@@ -5,8 +5,7 @@ from alert_rules.budget import Onset
 from alert_rules.groups import Group
 from alert_rules.records import CAUSE, with_argument
 from alert_rules.settings import Severity
-from alert_rules.spec import AlertSpec, Number
-from alert_rules.views import JOB
+from alert_rules.spec import Number, decided
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.runs import SETTLED_SECONDS
 from telemetry.judging import alerts
@@ -17,24 +16,20 @@ _LOGS = with_argument(
 )
 _STATUS = with_argument("`nomad job status -namespace {{ $labels.namespace }} {{ . }}` shows the details.")
 
-FAILED = AlertSpec(
-    alert=alerts.RUN_FAILED.name,
+FAILED = decided(
+    alerts.RUN_FAILED,
     group=Group.BATCH,
     onset=Onset(scrapes=1, seconds=EVENT_SECONDS + SETTLED_SECONDS),
     hold_why="The run is over, and Nomad does not retry it.",
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.WARNING,
     summary=job_summary("A run of {job} failed"),
     description=f"{CAUSE} Nomad will not retry a failed run. {WHY} {_LOGS}",
-    is_owned=True,
-    dashboard=JOB,
     panels=("Last run", "Task restarts and failures"),
     fault="batch-job-failed",
 )
 
-MISSED = AlertSpec(
-    alert=alerts.RUN_MISSED.name,
+MISSED = decided(
+    alerts.RUN_MISSED,
     group=Group.BATCH,
     onset=Onset(scrapes=1),
     hold_why="The job is late already.",
@@ -47,19 +42,15 @@ MISSED = AlertSpec(
             why="Long enough for a new leader to launch the runs that were missed during an election.",
         ),
     ),
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.WARNING,
     summary=job_summary("{job} did not start when it was due"),
     description=f"{CAUSE} {_LOOK}",
-    is_owned=True,
-    dashboard=JOB,
     panels=("Last run",),
     fault="periodic-job-missed",
 )
 
-SLOW = AlertSpec(
-    alert=alerts.RUN_SLOW.name,
+SLOW = decided(
+    alerts.RUN_SLOW,
     group=Group.BATCH,
     onset=Onset(scrapes=1),
     hold_why="The run has taken too long already.",
@@ -78,19 +69,15 @@ SLOW = AlertSpec(
             why="Shorter runs never fire, because a short job that takes a minute longer does no harm.",
         ),
     ),
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.WARNING,
     summary=job_summary("A run of {job} is taking far longer than usual"),
     description=f"{CAUSE} The alert fires at $times times the longest of the last ten successful runs. {_LOOK}",
-    is_owned=True,
-    dashboard=JOB,
     panels=("Run duration", "CPU usage by allocation"),
     fault="batch-job-hangs",
 )
 
-NOT_STARTING = AlertSpec(
-    alert=alerts.RUN_NOT_STARTING.name,
+NOT_STARTING = decided(
+    alerts.RUN_NOT_STARTING,
     group=Group.BATCH,
     onset=Onset(scrapes=1, seconds=EVENT_SECONDS),
     hold_why="The run has waited long enough.",
@@ -103,19 +90,15 @@ NOT_STARTING = AlertSpec(
             why="Batch work may wait for a new client, a large image or a prestart task that fetches its input.",
         ),
     ),
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.WARNING,
     summary=job_summary("A run of {job} has not started"),
     description=f"{CAUSE} {WHY} {_STATUS}",
-    is_owned=True,
-    dashboard=JOB,
     panels=("Last run",),
     fault="batch-run-waits",
 )
 
-BLOCKED = AlertSpec(
-    alert=alerts.RUN_BLOCKING.name,
+BLOCKED = decided(
+    alerts.RUN_BLOCKING,
     group=Group.BATCH,
     onset=Onset(scrapes=1),
     hold_why="The job has been blocked long enough.",
@@ -128,13 +111,9 @@ BLOCKED = AlertSpec(
             why="Many jobs are scheduled more often than they can finish, and rely on `prohibit_overlap`.",
         ),
     ),
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.WARNING,
     summary=job_summary("A run of {job} is blocking all later runs"),
     description=f"{CAUSE} An earlier run has not finished, and the job sets `prohibit_overlap`. {_LOOK}",
-    is_owned=True,
-    dashboard=JOB,
     panels=("Last run", "CPU usage by allocation"),
     fault="periodic-job-blocked",
 )

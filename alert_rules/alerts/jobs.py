@@ -13,12 +13,13 @@ from alert_rules.budget import Onset
 from alert_rules.groups import Group
 from alert_rules.records import CAUSE, Fallback, cause_or, with_argument
 from alert_rules.settings import Severity
-from alert_rules.spec import AlertSpec, Number
-from alert_rules.views import JOB, JOBS, Also
+from alert_rules.spec import Number, decided
+from alert_rules.views import JOBS, Also
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.owner import DOWN_AFTER_SECONDS
 from telemetry.judging import alerts
 from telemetry.judging.alerts import MEMORY_SECONDS
+from telemetry.judging.jobs import GENERAL
 
 EVENT_SECONDS = 1.0
 """From a change on a client to the exporter: clients tell their servers at once, or a fifth of a second later."""
@@ -31,15 +32,7 @@ _OWNER = "team, severity, runbook"
 OF_A_JOB = f"cluster, region, namespace, exported_job, {_OWNER}"
 OF_A_GROUP = f"cluster, region, namespace, exported_job, task_group, {_OWNER}"
 
-WARNINGS = (
-    "NomadJobCrashLooping",
-    "NomadJobOutOfMemory",
-    "NomadDeploymentFailed",
-    "NomadDeploymentStuck",
-    "NomadAllocationNotStarting",
-    "NomadJobAllocationsMissing",
-    "NomadSystemJobMissing",
-)
+WARNINGS = tuple(alert.name for alert in GENERAL)
 """Those of which a job has one at a time."""
 
 
@@ -68,8 +61,8 @@ def job_summary(title: str) -> str:
     )
 
 
-DOWN = AlertSpec(
-    alert=alerts.JOB_DOWN.name,
+DOWN = decided(
+    alerts.JOB_DOWN,
     group=Group.JOB_HEALTH,
     onset=Onset(scrapes=1, seconds=EVENT_SECONDS + DOWN_AFTER_SECONDS),
     hold_why="The exporter already waits 30 s, or the job's `outrider_down_after`, so that one restart does not page.",
@@ -83,13 +76,9 @@ DOWN = AlertSpec(
             why="How long the alert keeps firing while no exporter sees the job. OutriderBlind pages long before that.",
         ),
     ),
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.CRITICAL,
     summary=group_summary("is down"),
     description=f"The group stopped serving. {CAUSE} {LOOK}",
-    is_owned=True,
-    dashboard=JOB,
     panels=("Running allocations", "Groups that do not serve", "Task groups", "Last failures"),
     see_also=(
         Also(
@@ -101,8 +90,8 @@ DOWN = AlertSpec(
     fault="job-down",
 )
 
-CRASH_LOOPING = AlertSpec(
-    alert=alerts.CRASH_LOOPING.name,
+CRASH_LOOPING = decided(
+    alerts.CRASH_LOOPING,
     group=Group.JOB_WARNINGS,
     onset=_TOLD,
     hold_why="The failures have already happened. The count resets after the task has run for five minutes.",
@@ -115,20 +104,16 @@ CRASH_LOOPING = AlertSpec(
             why="By default Nomad restarts a service's task twice. The third failure fails the allocation.",
         ),
     ),
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.WARNING,
     summary=group_summary("keeps failing"),
     description=f"{CAUSE} Restarts and reschedules both count as failures. {LOOK}",
-    is_owned=True,
-    dashboard=JOB,
     panels=("Last failures", "Task restarts", "Task restarts and failures"),
     see_also=(Also(JOBS, ("Failing tasks", "Task restarts by job"), "whether other jobs fail, too"),),
     fault="crash-looping-task",
 )
 
-OUT_OF_MEMORY = AlertSpec(
-    alert=alerts.OUT_OF_MEMORY.name,
+OUT_OF_MEMORY = decided(
+    alerts.OUT_OF_MEMORY,
     group=Group.JOB_WARNINGS,
     fallback=Fallback(condition="outrider:group_oom_kills", why="Nomad counts the kills itself.", onset=_TOLD),
     onset=_TOLD,
@@ -139,34 +124,28 @@ OUT_OF_MEMORY = AlertSpec(
     {cause_or("In the last hour, the kernel killed a task that reached its memory limit.")} {LOOK} Raise `memory` in the
     task's `resources`, or fix the leak.
     """,
-    is_owned=True,
-    dashboard=JOB,
     panels=("Out-of-memory kills", "Memory usage by allocation"),
     see_also=(Also(JOBS, ("Out-of-memory kills by job",), "whether other jobs are affected"),),
     fault="out-of-memory",
 )
 
-DEPLOYMENT_FAILED = AlertSpec(
-    alert=alerts.DEPLOYMENT_FAILED.name,
+DEPLOYMENT_FAILED = decided(
+    alerts.DEPLOYMENT_FAILED,
     group=Group.JOB_WARNINGS,
     onset=_TOLD,
     hold_why="The deployment has already failed.",
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.WARNING,
     summary=job_summary("The last deployment of {job} failed"),
     description=f"""
     {CAUSE} Without `auto_revert`, old and new allocations run side by side until the next deployment. {LOOK}
     """,
-    is_owned=True,
-    dashboard=JOB,
     panels=("Last deployment", "Last failures", "Task groups"),
     see_also=(Also(JOBS, ("Failed deployments",), "whether others failed, too"),),
     fault="deployment-failed",
 )
 
-DEPLOYMENT_STUCK = AlertSpec(
-    alert=alerts.DEPLOYMENT_STUCK.name,
+DEPLOYMENT_STUCK = decided(
+    alerts.DEPLOYMENT_STUCK,
     group=Group.JOB_WARNINGS,
     onset=_TOLD,
     hold_why="The deployment has waited long enough.",
@@ -188,19 +167,15 @@ DEPLOYMENT_STUCK = AlertSpec(
             " forgotten.",
         ),
     ),
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.WARNING,
     summary=job_summary("The deployment of {job} is stuck"),
     description=f"{CAUSE} {LOOK}",
-    is_owned=True,
-    dashboard=JOB,
     panels=("Last deployment", "Task groups"),
     fault="deployment-stuck",
 )
 
-NOT_STARTING = AlertSpec(
-    alert=alerts.NOT_STARTING.name,
+NOT_STARTING = decided(
+    alerts.NOT_STARTING,
     group=Group.JOB_WARNINGS,
     onset=_TOLD,
     hold_why="The allocation has waited long enough.",
@@ -213,59 +188,44 @@ NOT_STARTING = AlertSpec(
             why="Large images take minutes to pull. Nomad's pull times out after five minutes.",
         ),
     ),
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.WARNING,
     summary=group_summary("is not starting"),
     description=f"{CAUSE} {WHY} `nomad job status {_JOB}` lists the allocations.",
-    is_owned=True,
-    dashboard=JOB,
     panels=("Task groups",),
     fault="task-waits",
 )
 
 _PLACED_AGAIN = "Nomad reschedules a failed allocation after 30 s, and the next time after a minute."
 
-ALLOCATIONS_MISSING = AlertSpec(
-    alert=alerts.ALLOCATIONS_MISSING.name,
+ALLOCATIONS_MISSING = decided(
+    alerts.ALLOCATIONS_MISSING,
     group=Group.JOB_WARNINGS,
     onset=_TOLD,
-    hold_seconds=alerts.ALLOCATIONS_MISSING.hold_seconds,
     hold_why=_PLACED_AGAIN,
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.WARNING,
     summary=group_summary("has too few running allocations"),
     description=f"{CAUSE} {LOOK}",
-    is_owned=True,
-    dashboard=JOB,
     panels=("Task groups", "Running and wanted allocations", "Sidecars, checks and placement"),
     see_also=(Also(JOBS, ("Blocked placements",), "whether other jobs cannot be placed either"),),
     fault="job-too-large",
 )
 
-SYSTEM_MISSING = AlertSpec(
-    alert=alerts.SYSTEM_MISSING.name,
+SYSTEM_MISSING = decided(
+    alerts.SYSTEM_MISSING,
     group=Group.JOB_WARNINGS,
     onset=_TOLD,
-    hold_seconds=alerts.SYSTEM_MISSING.hold_seconds,
     hold_why="A client that has just joined starts its system jobs one after the other.",
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.WARNING,
     summary=group_summary("is missing on some clients"),
     description=f"{CAUSE} Nomad does not reschedule failed system allocations. {LOOK}",
-    is_owned=True,
-    dashboard=JOB,
     panels=("Task groups", "Allocations"),
     fault="system-job-missing",
 )
 
-SIDECAR_DOWN = AlertSpec(
-    alert=alerts.SIDECAR_DOWN.name,
+SIDECAR_DOWN = decided(
+    alerts.SIDECAR_DOWN,
     group=Group.JOB_HEALTH,
     onset=_TOLD,
-    hold_seconds=alerts.SIDECAR_DOWN.hold_seconds,
     hold_why="Longer than one restart, for which Nomad waits 15 s by default.",
     numbers=(
         replace(
@@ -273,54 +233,40 @@ SIDECAR_DOWN = AlertSpec(
             why="After this many failures NomadJobCrashLooping reports the job instead. Keep both numbers the same.",
         ),
     ),
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.WARNING,
     summary=group_summary("has a sidecar that is down"),
     description=f"{CAUSE} The main tasks are still running. {LOOK}",
-    is_owned=True,
-    dashboard=JOB,
     panels=("Last failures", "Sidecars, checks and placement"),
     fault="sidecar-dead",
 )
 
-SERVICE_FAILING = AlertSpec(
-    alert=alerts.SERVICE_FAILING.name,
+SERVICE_FAILING = decided(
+    alerts.SERVICE_FAILING,
     group=Group.JOB_HEALTH,
     onset=_TOLD,
-    hold_seconds=alerts.SERVICE_FAILING.hold_seconds,
     hold_is_stated=True,
     hold_why="The default `healthy_deadline` of Nomad. A slow start may take this long.",
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.WARNING,
     summary=group_summary("is failing its health checks"),
     description=f"""
     {CAUSE} The checks have been failing for $hold. Outrider has never seen them pass. {LOOK} Make sure that the health
     check uses the right port and path for the task.
     """,
-    is_owned=True,
-    dashboard=JOB,
     panels=("Groups that do not serve", "Sidecars, checks and placement"),
     fault="check-never-passes",
 )
 
-ALLOCATIONS_UNKNOWN = AlertSpec(
-    alert=alerts.ALLOCATIONS_UNKNOWN.name,
+ALLOCATIONS_UNKNOWN = decided(
+    alerts.ALLOCATIONS_UNKNOWN,
     group=Group.JOB_HEALTH,
     onset=_TOLD,
-    hold_seconds=alerts.ALLOCATIONS_UNKNOWN.hold_seconds,
     hold_why="A job with a `disconnect` block expects short disconnects.",
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.WARNING,
     summary=group_summary("has allocations in an unknown state"),
     description=f"""
     {CAUSE} Nomad cannot tell whether these allocations are still running, so they do not trigger NomadJobDown. {WHY}
     `nomad job status {_JOB}` shows their clients.
     """,
-    is_owned=True,
-    dashboard=JOB,
     panels=("Groups that do not serve", "Sidecars, checks and placement"),
     fault="client-disconnected",
 )

@@ -12,7 +12,7 @@ from alert_rules.recording.evidence import SCRAPED, UNCOUNTED_LEADER, current, n
 from alert_rules.records import CAUSE, Fallback, cause_or, open_records
 from alert_rules.rule_types import Recorded
 from alert_rules.settings import Severity
-from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number
+from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Context, Number, decided
 from alert_rules.views import CLUSTER, FLEET, RAFT, TELEMETRY, Also, On
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.probes import PROBE_SECONDS
@@ -82,8 +82,8 @@ def _leaderless(context: Context) -> Onset:
     return budget.FROZEN.plus(seconds=budget.restart_seconds(context.times))
 
 
-QUORUM_LOST = AlertSpec(
-    alert=alerts.QUORUM_LOST.name,
+QUORUM_LOST = decided(
+    alerts.QUORUM_LOST,
     group=Group.QUORUM,
     waits_for_other_groups=False,
     fallback=Fallback(
@@ -129,8 +129,8 @@ QUORUM_LOST = AlertSpec(
     fault="kill-majority",
 )
 
-NO_LEADER = AlertSpec(
-    alert=alerts.NO_LEADER.name,
+NO_LEADER = decided(
+    alerts.NO_LEADER,
     group=Group.QUORUM,
     waits_for_other_groups=False,
     fallback=Fallback(
@@ -167,7 +167,6 @@ NO_LEADER = AlertSpec(
         """,
     ),
     onset=_verdict_on_leader,
-    hold_seconds=alerts.NO_LEADER.hold_seconds,
     hold_why="Two evaluations. Together with `patience` this is longer than a failover, which takes Nomad 2 to 4 s.",
     numbers=(
         Number(
@@ -217,8 +216,8 @@ NO_LEADER = AlertSpec(
     fault="cut-all",
 )
 
-TWO_LEADERS = AlertSpec(
-    alert=alerts.TWO_LEADERS.name,
+TWO_LEADERS = decided(
+    alerts.TWO_LEADERS,
     group=Group.QUORUM,
     fallback=Fallback(
         condition=f"count by (cluster, region) {current('outrider:leader')} > 1",
@@ -226,7 +225,6 @@ TWO_LEADERS = AlertSpec(
         onset=budget.SCRAPE,
     ),
     onset=probed(),
-    hold_seconds=alerts.TWO_LEADERS.hold_seconds,
     hold_why="After a failover, the former leader can still look like a leader for two scrapes.",
     severity=Severity.CRITICAL,
     summary="Nomad cluster {{ $labels.cluster }} has two leaders in region {{ $labels.region }}.",
@@ -245,8 +243,8 @@ TWO_LEADERS = AlertSpec(
     no_fault="The drill cannot produce two leaders: the old leader steps down within its lease.",
 )
 
-AT_RISK = AlertSpec(
-    alert=alerts.AT_RISK.name,
+AT_RISK = decided(
+    alerts.AT_RISK,
     group=Group.VOTERS,
     fallback=Fallback(
         condition="""
@@ -295,7 +293,6 @@ AT_RISK = AlertSpec(
         ),
     ),
     onset=_verdict_on_risk,
-    hold_seconds=alerts.AT_RISK.hold_seconds,
     hold_why="Longer than a restart. A server that left and rejoined also has no vote for 20 to 33 s.",
     keep_firing_seconds=KEPT_SECONDS,
     numbers=(
@@ -326,8 +323,8 @@ AT_RISK = AlertSpec(
     fault="kill-leader",
 )
 
-SHRUNK = AlertSpec(
-    alert=alerts.SHRUNK.name,
+SHRUNK = decided(
+    alerts.SHRUNK,
     group=Group.VOTERS,
     fallback=Fallback(
         condition="""
@@ -341,7 +338,6 @@ SHRUNK = AlertSpec(
     ),
     onset=probed(LIST_SECONDS),
     waits_for_other_groups=False,
-    hold_seconds=alerts.SHRUNK.hold_seconds,
     hold_why="Longer than a restart of servers that left the cluster gracefully.",
     keep_firing_seconds=KEPT_SECONDS,
     severity=Severity.WARNING,
@@ -360,8 +356,8 @@ SHRUNK = AlertSpec(
     fault="kill-minority",
 )
 
-SERVER_DOWN = AlertSpec(
-    alert=alerts.SERVER_DOWN.name,
+SERVER_DOWN = decided(
+    alerts.SERVER_DOWN,
     group=Group.SERVERS,
     fallback=Fallback(
         condition=f"""
@@ -379,7 +375,6 @@ SERVER_DOWN = AlertSpec(
     ),
     onset=probed(_GOSSIP_SECONDS),
     waits_for_other_groups=False,
-    hold_seconds=alerts.SERVER_DOWN.hold_seconds,
     hold_why="Lets NomadQuorumAtRisk or NomadClusterShrunk fire first. Autopilot takes up to 67 s to remove a dead server.",
     keep_firing_seconds=KEPT_SECONDS,
     severity=Severity.WARNING,
@@ -401,8 +396,8 @@ SERVER_DOWN = AlertSpec(
     fault="kill-leader",
 )
 
-SERVER_UNHEALTHY = AlertSpec(
-    alert=alerts.SERVER_UNHEALTHY.name,
+SERVER_UNHEALTHY = decided(
+    alerts.SERVER_UNHEALTHY,
     group=Group.VOTERS,
     fallback=Fallback(
         condition="""
@@ -422,7 +417,6 @@ SERVER_UNHEALTHY = AlertSpec(
         onset=budget.JUDGED,
     ),
     onset=probed(LIST_SECONDS),
-    hold_seconds=alerts.SERVER_UNHEALTHY.hold_seconds,
     hold_why="Lets the alerts about a dead server or slow followers fire first. A new server also has no vote until"
     " it has been stable for ten seconds.",
     keep_firing_seconds=KEPT_SECONDS,

@@ -24,7 +24,6 @@ FLAPPING = AlertSpec(
     hold_seconds=90.0,
     hold_why="Lets the alerts about an outage or lost leases fire first.",
     keep_firing_seconds=KEPT_SECONDS,
-    counts_events=True,
     numbers=(
         Number(
             name="elections",
@@ -72,7 +71,6 @@ LEASE_LOST = AlertSpec(
     hold_seconds=60.0,
     hold_why="Lets the alerts about an outage fire first. The leader also loses its lease in an outage.",
     keep_firing_seconds=KEPT_SECONDS,
-    counts_events=True,
     numbers=(
         Number(
             name="losses",

@@ -11,15 +11,15 @@ from alert_rules.recording.rules import cut_off
 from alert_rules.records import Fallback, cause_or, open_records
 from alert_rules.rule_types import Part, Recorded
 from alert_rules.settings import Severity
-from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number
+from alert_rules.spec import KEPT_SECONDS, OUTAGE, AlertSpec, Number, decided
 from alert_rules.views import CLIENTS, CLUSTER, FLEET, RAFT, TELEMETRY, On
 from telemetry.catalogue.metric import Unit
 from telemetry.judging import alerts
 
 _ZONE = "cluster, region, datacenter"
 
-ZONE_DOWN = AlertSpec(
-    alert=alerts.ZONE_DOWN.name,
+ZONE_DOWN = decided(
+    alerts.ZONE_DOWN,
     group=Group.CLIENTS,
     waits_for_other_groups=False,
     fallback=Fallback(
@@ -51,7 +51,6 @@ ZONE_DOWN = AlertSpec(
         """,
     ),
     onset=probed(),
-    hold_seconds=alerts.ZONE_DOWN.hold_seconds,
     hold_why="One scrape shorter than the `for` of NomadManyClientsDown, so that this alert fires first.",
     # A returning server has no vote for up to 33 s. NomadQuorumAtRisk must resolve first.
     keep_firing_seconds=60.0,

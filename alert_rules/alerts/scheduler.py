@@ -273,7 +273,6 @@ FAILING = AlertSpec(
     hold_seconds=40.0,
     hold_why="Lets NomadKeyringBroken fire first.",
     keep_firing_seconds=KEPT_SECONDS,
-    counts_events=True,
     numbers=(
         Number(
             name="evaluations",

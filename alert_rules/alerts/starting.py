@@ -6,7 +6,7 @@ from alert_rules.budget import Onset
 from alert_rules.groups import Group
 from alert_rules.records import CAUSE
 from alert_rules.settings import Severity
-from alert_rules.spec import AlertSpec, Number
+from alert_rules.spec import AlertSpec, Number, decided
 from alert_rules.views import CLIENTS, JOBS, SCHEDULER, TELEMETRY, On
 from telemetry.catalogue.metric import Unit
 from telemetry.exporting.conditions import ROUND_SECONDS
@@ -18,14 +18,11 @@ _READ = Onset(scrapes=1, seconds=ROUND_SECONDS)
 _PLACE = "(cluster {{ $labels.cluster }}, region {{ $labels.region }})"
 _NO_PLACEMENTS = "Nomad does not place new allocations or replace failed allocations. Running tasks keep running."
 
-KEYRING = AlertSpec(
-    alert=alerts.KEYRING_BROKEN.name,
+KEYRING = decided(
+    alerts.KEYRING_BROKEN,
     group=Group.STARTING,
     onset=_READ,
-    hold_seconds=alerts.KEYRING_BROKEN.hold_seconds,
     hold_why="Longer than two reads. A server needs a moment to decrypt its keys after a start or a key rotation.",
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.CRITICAL,
     summary=f"A root key is missing from the keyring of Nomad server {{{{ $labels.server }}}} {_PLACE}.",
     description=f"""
@@ -39,14 +36,11 @@ KEYRING = AlertSpec(
     fault="keyring-locked",
 )
 
-BROKER_PAUSED = AlertSpec(
-    alert=alerts.BROKER_PAUSED.name,
+BROKER_PAUSED = decided(
+    alerts.BROKER_PAUSED,
     group=Group.STARTING,
     onset=_READ,
-    hold_seconds=alerts.BROKER_PAUSED.hold_seconds,
     hold_why="Operators pause the broker for a moment to delete evaluations.",
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.WARNING,
     summary=f"Nomad has stopped scheduling because the evaluation broker is paused {_PLACE}.",
     description=f"""
@@ -84,15 +78,12 @@ NO_WORKERS = AlertSpec(
     fault="backlog",
 )
 
-DRIVER = AlertSpec(
-    alert=alerts.DRIVER_UNHEALTHY.name,
+DRIVER = decided(
+    alerts.DRIVER_UNHEALTHY,
     group=Group.STARTING,
     onset=Onset(scrapes=1, seconds=LIST_SECONDS),
-    hold_seconds=alerts.DRIVER_UNHEALTHY.hold_seconds,
     hold_why="Longer than a restart of Docker. The client checks Docker every 30 s, and the exporter reads the clients"
     " every 30 s.",
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.WARNING,
     summary=f"The {{{{ $labels.driver }}}} driver is unhealthy on Nomad client {{{{ $labels.client }}}} {_PLACE}.",
     description=f"""
@@ -104,11 +95,10 @@ DRIVER = AlertSpec(
     fault="docker-dead",
 )
 
-VAULT = AlertSpec(
-    alert=alerts.SECRETS_UNAVAILABLE.name,
+VAULT = decided(
+    alerts.SECRETS_UNAVAILABLE,
     group=Group.STARTING,
     onset=Onset(scrapes=1, seconds=EVENT_SECONDS),
-    hold_seconds=alerts.SECRETS_UNAVAILABLE.hold_seconds,
     hold_why="Longer than a leader election in Vault.",
     numbers=(
         Number(
@@ -119,8 +109,6 @@ VAULT = AlertSpec(
             why="One or two jobs may name a wrong role or path. The alerts about those jobs report that.",
         ),
     ),
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.WARNING,
     summary=f"Several Nomad jobs cannot get their secrets from Vault {_PLACE}.",
     description=f"""

@@ -4,20 +4,17 @@ from alert_rules.budget import Onset
 from alert_rules.groups import Group
 from alert_rules.records import CAUSE
 from alert_rules.settings import Severity
-from alert_rules.spec import AlertSpec
+from alert_rules.spec import decided
 from alert_rules.views import JOBS
 from telemetry.exporting.source import LIST_SECONDS
 from telemetry.judging import alerts
 
-CSI_UNHEALTHY = AlertSpec(
-    alert=alerts.CSI_UNHEALTHY.name,
+CSI_UNHEALTHY = decided(
+    alerts.CSI_UNHEALTHY,
     group=Group.CAPACITY,
     onset=Onset(scrapes=1, seconds=LIST_SECONDS),
-    hold_seconds=alerts.CSI_UNHEALTHY.hold_seconds,
     hold_why="A plugin is unavailable for a while when it is updated, or when its client is drained or restarted.",
     hold_is_stated=True,
-    oldest_nomad=None,
-    works_with_exporter=True,
     severity=Severity.WARNING,
     summary="CSI plugin {{ $labels.plugin }} of Nomad cluster {{ $labels.cluster }} is unhealthy in region {{ $labels.region }}.",
     description=f"""

@@ -4,6 +4,8 @@ from collections.abc import Iterator, Sequence
 
 from alert_rules.backend import Kind
 from alert_rules.budget import WINDOW_SCRAPES
+from alert_rules.groups import Group
+from alert_rules.rule_set import rule_set
 from alert_rules.settings import RuleSettings
 from compose.check.check import Check, Seen
 from compose.check.facts import AgentFacts, Facts, PrometheusFacts
@@ -159,8 +161,8 @@ def _as_built(prometheus: PrometheusFacts, settings: RuleSettings, lacking: Sequ
             " load generated/rules/nomad.yml again.",
         )
     expected = settings.times.evaluation_interval_seconds
-    # Some recording rules, whose names have a colon, are evaluated once a minute.
-    of_alerts = {loaded[rule] for rule in written & loaded.keys() if ":" not in rule[0]}
+    fast = {rule.alert for rule in rule_set(settings).alerts if rule.group is not Group.USAGE}
+    of_alerts = {loaded[rule] for rule in written & loaded.keys() if rule[0] in fast}
     for seconds in sorted(of_alerts - {expected}):
         yield Seen(
             Weight.ERROR if seconds > expected else Weight.WARNING,

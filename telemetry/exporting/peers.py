@@ -7,14 +7,14 @@ incident, or a change of a job's `meta`. A process needs no other one to open or
 import logging
 from collections.abc import Mapping
 from contextlib import suppress
+from urllib.parse import urlsplit
 
-import requests
-from urllib3.exceptions import HTTPError
-
+from telemetry.apis.nomad_api import ApiFailure, ApiSettings, NomadApi
 from telemetry.exporting.board import Board
-from telemetry.exporting.memory import BYTES_MAX, Memory, decoded, encoded
+from telemetry.exporting.memory import Memory, decoded, encoded
 from telemetry.exporting.readers import Reading
 from telemetry.exporting.settings import ExporterSettings
+from telemetry.scrape.endpoint import query_of
 
 log = logging.getLogger(__name__)
 
@@ -78,11 +78,9 @@ class PeerReader:
 
 def _read(url: str, **query: str) -> Memory:
     """Raises ValueError."""
-    with requests.Session() as session:
-        session.trust_env = False  # Prometheus reaches this address without a proxy.
-        try:
-            with session.get(url, params=query, timeout=TIMEOUT_SECONDS, stream=True, allow_redirects=False) as answer:
-                answer.raise_for_status()
-                return decoded(answer.raw.read(BYTES_MAX))
-        except (OSError, HTTPError) as error:
-            raise ValueError(str(error)) from None
+    parts = urlsplit(url)
+    try:
+        with NomadApi(ApiSettings(address=f"http://{parts.netloc}", timeout_seconds=TIMEOUT_SECONDS)) as api:
+            return decoded(api.get(parts.path, query_of(parts.query) | query, decode=bytes).value or b"")
+    except ApiFailure as error:
+        raise ValueError(str(error)) from None

@@ -1,6 +1,6 @@
 """Judges the warnings about jobs by the series of each job, so that an alert and its dashboard agree.
 
-A job has one alert at a time. No warning opens while the job is down, and none of `_GENERAL` beside another warning. So
+A job has one alert at a time. No warning opens while the job is down, and none of `GENERAL` beside another warning. So
 a crash loop that makes a deployment fail is reported once.
 """
 
@@ -16,7 +16,7 @@ from telemetry.judging.records import Finding, Subject, listed
 from telemetry.metrics.registry import Sampled
 
 _PRECISE = (alerts.SIDECAR_DOWN, alerts.SERVICE_FAILING, alerts.ALLOCATIONS_UNKNOWN)
-_GENERAL = (
+GENERAL = (
     alerts.CRASH_LOOPING,
     alerts.OUT_OF_MEMORY,
     alerts.DEPLOYMENT_FAILED,
@@ -34,7 +34,7 @@ _OTHERS = (
     alerts.RUN_NOT_STARTING,
     alerts.RUN_BLOCKING,
 )
-WARNINGS = (*_PRECISE, *_GENERAL, *_OTHERS)
+WARNINGS = (*_PRECISE, *GENERAL, *_OTHERS)
 
 _STUCK = {"paused": "It is paused.", "promotion": "The canaries are healthy and are waiting to be promoted."}
 
@@ -110,7 +110,7 @@ def judge_warnings(
             found[alert].append(finding)
     ledger.judge({alert: [] for alert in WARNINGS if not found[alert]}, now)
     for alert in filter(found.get, WARNINGS):
-        others = (each for each in (*_PRECISE, *_GENERAL) if each is not alert and alert in _GENERAL)
+        others = (each for each in (*_PRECISE, *GENERAL) if each is not alert and alert in GENERAL)
         busy = set() if alert in _OTHERS else down | {subject[:2] for subject in ledger.notified(*others)}
         # A finding that is left out waits from its start again, so it is not reported just as the other alert ends.
         free = {each.subject for each in found[alert] if each.may_open and each.subject[:2] not in busy}
