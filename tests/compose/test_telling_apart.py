@@ -235,7 +235,7 @@ def firing(promtool, folder, text, series, moments):
     """Check with promtool which alerts fire at each of *moments*, in seconds; *series* has values by series."""
     rules = folder / "nomad.yml"
     rules.write_text(artefacts(parse_settings(text))["rules/nomad.yml"])
-    expr = 'count by (alertname) (ALERTS{alertstate="firing", severity=~"critical|warning"})'
+    expr = 'group by (alertname) (ALERTS{alertstate="firing", severity=~"critical|warning"})'
     test = {
         "interval": "5s",
         "input_series": [{"series": name, "values": values} for name, values in series.items()],
@@ -286,8 +286,8 @@ def test_a_quorum_lost_in_one_job_is_paged_as_such(tmp_path):
 @pytest.mark.skipif(not PROMTOOLS, reason=PROMTOOL_ABSENT)
 def test_a_lost_agent_that_is_both_is_one_notification(tmp_path):
     """
-    With one of three the quorum is at risk, with two it is lost, which inhibits the risk. That their clients are gone
-    too is the same fault.
+    With one of three the quorum is at risk, with two it is lost. Both inhibit NomadServerDown. That their clients are
+    gone too is the same fault.
     """
     labels = 'cluster="home", region="global", role="server-client"'
     series = world(labels, {"n1": 100, "n2": 60, "n3": None}, ())
@@ -297,5 +297,5 @@ def test_a_lost_agent_that_is_both_is_one_notification(tmp_path):
         tmp_path,
         BOTH,
         series,
-        {290: [], 490: ["NomadQuorumAtRisk"], 680: ["NomadQuorumAtRisk", "NomadQuorumLost"]},
+        {290: [], 490: ["NomadQuorumAtRisk", "NomadServerDown"], 680: ["NomadQuorumLost", "NomadServerDown"]},
     )
